@@ -8,10 +8,10 @@ import (
 
 const allocConns = 32
 
-// allocs compares how many objects a request allocates in the daemon and in the bare server (a minimal HTTP server used
+// measureAllocs compares how many objects a request allocates in the daemon and in the bare server (a minimal HTTP server used
 // as the baseline). Reading a server's allocation counter also allocates, but that is negligible next to several
 // seconds of requests.
-func (b *bench) allocs(ctx context.Context) error {
+func (b *bench) measureAllocs(ctx context.Context) error {
 	bare, err := b.startBare(ctx, sharedKeys)
 	if err != nil {
 		return err
@@ -25,34 +25,34 @@ func (b *bench) allocs(ctx context.Context) error {
 	fmt.Println("| allocations per request | bare | estorajed |")
 	fmt.Println("| --- | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		l := load{Method: method, Conns: allocConns, Length: b.length, Keys: sharedKeys, Value: b.value}
-		atBare, err := b.allocated(ctx, l, bare.port, bare.metrics)
+		l := load{Method: method, Conns: allocConns, Length: b.duration, Keys: sharedKeys, Value: b.valueSize}
+		bareAllocs, err := b.allocsPerRequest(ctx, l, bare.port, bare.metricsURL)
 		if err != nil {
 			return err
 		}
-		atDaemon, err := b.allocated(ctx, l, d.Ports.API, d.URL("metrics"))
+		daemonAllocs, err := b.allocsPerRequest(ctx, l, d.Ports.API, d.URL("metrics"))
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %.1f | %.1f |\n", method, atBare, atDaemon)
+		fmt.Printf("| %s | %.1f | %.1f |\n", method, bareAllocs, daemonAllocs)
 	}
 	return nil
 }
 
-// allocated runs a load and returns how many objects each request allocated.
-func (b *bench) allocated(ctx context.Context, l load, port int, metrics string) (float64, error) {
+// allocsPerRequest runs a load and returns how many objects each request allocated.
+func (b *bench) allocsPerRequest(ctx context.Context, l load, port int, metricsURL string) (float64, error) {
 	l.Port = port
-	if _, err := b.load(ctx, l); err != nil { // warm up, so that one-time allocations are not counted
+	if _, err := b.runLoad(ctx, l); err != nil { // warm up, so that one-time allocations are not counted
 		return 0, err
 	}
-	before, err := metric(metrics, mallocsMetric, "")
+	before, err := scrapeMetric(metricsURL, mallocsMetric, "")
 	if err != nil {
 		return 0, err
 	}
-	r, err := b.load(ctx, l)
+	r, err := b.runLoad(ctx, l)
 	if err != nil {
 		return 0, err
 	}
-	after, err := metric(metrics, mallocsMetric, "")
+	after, err := scrapeMetric(metricsURL, mallocsMetric, "")
 	return (after - before) / float64(r.Requests), err
 }

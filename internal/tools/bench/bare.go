@@ -47,32 +47,32 @@ func serveBare(args []string) error {
 		runtime.ReadMemStats(&m)
 		fmt.Fprintln(w, mallocsMetric, m.Mallocs)
 	})
-	failed := make(chan error, 2)
-	go func() { failed <- http.ListenAndServe(local(*statsPort), stats) }()
-	go func() { failed <- http.ListenAndServe(local(*port), router) }()
-	return <-failed
+	errc := make(chan error, 2)
+	go func() { errc <- http.ListenAndServe(localAddr(*statsPort), stats) }()
+	go func() { errc <- http.ListenAndServe(localAddr(*port), router) }()
+	return <-errc
 }
 
-func local(port int) string { return net.JoinHostPort(harness.Host, strconv.Itoa(port)) }
+func localAddr(port int) string { return net.JoinHostPort(harness.Host, strconv.Itoa(port)) }
 
 // mallocsMetric is the metric in which the Prometheus Go client counts allocated objects.
 const mallocsMetric = "go_memstats_mallocs_total"
 
-// A bare is a running bare server.
-type bare struct {
+// A bareServer is a running bare server.
+type bareServer struct {
 	*process
-	port    int
-	metrics string // URL of the server's metrics
+	port       int
+	metricsURL string // URL of the server's metrics
 }
 
 // startBare starts a bare server with the given number of keys, one file each.
-func (b *bench) startBare(ctx context.Context, keys int) (*bare, error) {
-	dir, err := b.folder("bare")
+func (b *bench) startBare(ctx context.Context, keys int) (*bareServer, error) {
+	dir, err := b.makeFolder("bare")
 	if err != nil {
 		return nil, err
 	}
 	for i := range keys {
-		if err := os.WriteFile(filepath.Join(dir, keyText(i)), make([]byte, b.value), 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, keyName(i)), make([]byte, b.valueSize), 0o600); err != nil {
 			return nil, err
 		}
 	}
@@ -80,12 +80,12 @@ func (b *bench) startBare(ctx context.Context, keys int) (*bare, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &bare{port: ports.API, metrics: "http://" + local(ports.Peer) + "/metrics"}
-	s.process, err = b.spawn(ctx, serverCore, dir+".log", b.self, "bare", "-port", strconv.Itoa(s.port), "-stats-port", strconv.Itoa(ports.Peer), "-dir", dir)
+	s := &bareServer{port: ports.API, metricsURL: "http://" + localAddr(ports.Peer) + "/metrics"}
+	s.process, err = b.spawn(ctx, serverCore, dir+".log", b.selfPath, "bare", "-port", strconv.Itoa(s.port), "-stats-port", strconv.Itoa(ports.Peer), "-dir", dir)
 	if err != nil {
 		return nil, err
 	}
-	for _, url := range []string{s.metrics, "http://" + local(s.port) + "/" + keyText(0)} {
+	for _, url := range []string{s.metricsURL, "http://" + localAddr(s.port) + "/" + keyName(0)} {
 		if err := s.awaitServing(ctx, url); err != nil {
 			s.stop()
 			return nil, err

@@ -13,7 +13,7 @@ import (
 // connection in the default, raw-socket load generator (see load.go).
 type caller struct {
 	load
-	request   func(ctx context.Context, key string) error
+	send      func(ctx context.Context, key string) error
 	rng       *rand.Rand
 	sent      *atomic.Int64 // number of requests sent, shared by all callers
 	latencies []time.Duration
@@ -25,26 +25,26 @@ func (l load) runCallers(ctx context.Context, newSender func(i int) func(ctx con
 	callers := make([]*caller, l.Conns)
 	var sent atomic.Int64
 	for i := range callers {
-		callers[i] = &caller{load: l, request: newSender(i), rng: rand.New(rand.NewPCG(1, uint64(i))), sent: &sent}
+		callers[i] = &caller{load: l, send: newSender(i), rng: rand.New(rand.NewPCG(1, uint64(i))), sent: &sent}
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	start, before := time.Now(), ownCPU()
+	start, cpuBefore := time.Now(), processCPUTime()
 	for _, c := range callers {
-		group.Go(func() error { return c.call(ctx, start) })
+		group.Go(func() error { return c.sendLoop(ctx, start) })
 	}
 	if err := group.Wait(); err != nil {
 		return result{}, err
 	}
-	elapsed, used := time.Since(start), ownCPU()-before
+	elapsed, cpuUsed := time.Since(start), processCPUTime()-cpuBefore
 	var latencies []time.Duration
 	for _, c := range callers {
 		latencies = append(latencies, c.latencies...)
 	}
-	return summary(latencies, elapsed, used), nil
+	return summarize(latencies, elapsed, cpuUsed), nil
 }
 
-// call sends one request after the other until the load is over.
-func (c *caller) call(ctx context.Context, start time.Time) error {
+// sendLoop sends one request after the other until the load is over.
+func (c *caller) sendLoop(ctx context.Context, start time.Time) error {
 	for began := time.Now(); c.Length == 0 || began.Sub(start) < c.Length; {
 		sent := int(c.sent.Add(1))
 		if c.Count > 0 && sent > c.Count {
@@ -54,7 +54,7 @@ func (c *caller) call(ctx context.Context, start time.Time) error {
 		if c.Keys > 0 {
 			n = c.rng.IntN(c.Keys)
 		}
-		if err := c.request(ctx, keyText(n)); err != nil {
+		if err := c.send(ctx, keyName(n)); err != nil {
 			return err
 		}
 		ended := time.Now()

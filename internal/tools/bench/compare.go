@@ -16,11 +16,11 @@ const (
 	sharedKeys     = 10_000                 // keys that the requests are spread over
 )
 
-// get benchmarks reads.
-func (b *bench) get(ctx context.Context) error { return b.compare(ctx, http.MethodGet) }
+// measureGet benchmarks reads.
+func (b *bench) measureGet(ctx context.Context) error { return b.compare(ctx, http.MethodGet) }
 
-// post benchmarks writes.
-func (b *bench) post(ctx context.Context) error { return b.compare(ctx, http.MethodPost) }
+// measurePost benchmarks writes.
+func (b *bench) measurePost(ctx context.Context) error { return b.compare(ctx, http.MethodPost) }
 
 // compare measures one HTTP method on the daemon and on the bare server (a minimal HTTP server used as the baseline).
 // It prints one table row for each number of connections.
@@ -39,7 +39,7 @@ func (b *bench) compare(ctx context.Context, method string) error {
 	fmt.Println("| connections | bare req/s | estorajed req/s | ratio | bare p50 | p50 | bare p99 | p99 | syncs per write | generator busy |")
 	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, conns := range b.conns {
-		row, err := b.compareWithBare(ctx, load{Method: method, Conns: conns, Keys: sharedKeys, Value: b.value, Length: b.length}, bare, d)
+		row, err := b.compareWithBare(ctx, load{Method: method, Conns: conns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration}, bare, d)
 		if err != nil {
 			return err
 		}
@@ -49,45 +49,45 @@ func (b *bench) compare(ctx context.Context, method string) error {
 }
 
 // compareWithBare runs the load l against the bare server and the daemon in turn, and returns one row of the table.
-func (b *bench) compareWithBare(ctx context.Context, l load, bare *bare, d *harness.Daemon) (string, error) {
-	atBare, atDaemon := l, l
-	atBare.Port, atDaemon.Port = bare.port, d.Ports.API
-	for _, l := range []load{atBare, atDaemon} {
+func (b *bench) compareWithBare(ctx context.Context, l load, bare *bareServer, d *harness.Daemon) (string, error) {
+	bareLoad, daemonLoad := l, l
+	bareLoad.Port, daemonLoad.Port = bare.port, d.Ports.API
+	for _, l := range []load{bareLoad, daemonLoad} {
 		l.Length = warmupDuration
-		if _, err := b.load(ctx, l); err != nil {
+		if _, err := b.runLoad(ctx, l); err != nil {
 			return "", err
 		}
 	}
-	var bares, daemons rounds
+	var bareRounds, daemonRounds rounds
 	for range b.rounds {
-		if err := bares.add(b.load(ctx, atBare)); err != nil {
+		if err := bareRounds.add(b.runLoad(ctx, bareLoad)); err != nil {
 			return "", err
 		}
-		before, err := metric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
+		before, err := scrapeMetric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
 		if err != nil {
 			return "", err
 		}
-		if err := daemons.add(b.load(ctx, atDaemon)); err != nil {
+		if err := daemonRounds.add(b.runLoad(ctx, daemonLoad)); err != nil {
 			return "", err
 		}
-		after, err := metric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
+		after, err := scrapeMetric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
 		if err != nil {
 			return "", err
 		}
-		daemons.syncs += after - before
+		daemonRounds.syncs += after - before
 	}
 	syncs := "-"
 	if l.Method == http.MethodPost {
-		syncs = fmt.Sprintf("%.3f", daemons.syncs/float64(daemons.requests))
+		syncs = fmt.Sprintf("%.3f", daemonRounds.syncs/float64(daemonRounds.requests))
 	}
 	ratios := make([]float64, b.rounds)
 	for i := range ratios {
-		ratios[i] = daemons.rates[i] / bares.rates[i]
+		ratios[i] = daemonRounds.rates[i] / bareRounds.rates[i]
 	}
 	return fmt.Sprintf("| %d | %.0f | %.0f | **%.2f** | %s | %s | %s | %s | %s | %.0f %%, %.0f %% |",
-		l.Conns, median(bares.rates), median(daemons.rates), median(ratios),
-		inMicros(bares.p50s), inMicros(daemons.p50s), inMicros(bares.p99s), inMicros(daemons.p99s),
-		syncs, 100*median(bares.busy), 100*median(daemons.busy)), nil
+		l.Conns, median(bareRounds.rates), median(daemonRounds.rates), median(ratios),
+		formatMedianMicros(bareRounds.p50s), formatMedianMicros(daemonRounds.p50s), formatMedianMicros(bareRounds.p99s), formatMedianMicros(daemonRounds.p99s),
+		syncs, 100*median(bareRounds.busy), 100*median(daemonRounds.busy)), nil
 }
 
 // rounds holds the results of one server.
@@ -97,21 +97,21 @@ type rounds struct {
 	syncs                   float64
 }
 
-// add records one round. Its arguments are the results of bench.load. If err is not nil, add records nothing and
+// add records one round. Its arguments are the results of bench.runLoad. If err is not nil, add records nothing and
 // returns err.
-func (r *rounds) add(got result, err error) error {
+func (r *rounds) add(res result, err error) error {
 	if err != nil {
 		return err
 	}
-	r.rates = append(r.rates, got.rate())
-	r.p50s = append(r.p50s, float64(got.P50.Microseconds()))
-	r.p99s = append(r.p99s, float64(got.P99.Microseconds()))
-	r.busy = append(r.busy, got.Busy)
-	r.requests += got.Requests
+	r.rates = append(r.rates, res.rate())
+	r.p50s = append(r.p50s, float64(res.P50.Microseconds()))
+	r.p99s = append(r.p99s, float64(res.P99.Microseconds()))
+	r.busy = append(r.busy, res.Busy)
+	r.requests += res.Requests
 	return nil
 }
 
-func inMicros(values []float64) string { return fmt.Sprintf("%.0f µs", median(values)) }
+func formatMedianMicros(values []float64) string { return fmt.Sprintf("%.0f µs", median(values)) }
 
 // median returns NaN for an empty slice. For an even number of values, it averages the middle two.
 func median(values []float64) float64 {
@@ -128,10 +128,10 @@ func median(values []float64) float64 {
 
 // percentile returns the given quantile (0 to 1) of the sorted latencies, or 0 if there are none. It uses the
 // nearest-rank method, so the result is always a measured value.
-func percentile(sorted []time.Duration, share float64) time.Duration {
+func percentile(sorted []time.Duration, quantile float64) time.Duration {
 	if len(sorted) == 0 {
 		return 0
 	}
-	rank := int(math.Ceil(share * float64(len(sorted))))
+	rank := int(math.Ceil(quantile * float64(len(sorted))))
 	return sorted[min(max(rank, 1), len(sorted))-1]
 }

@@ -40,10 +40,10 @@ func TestPercentile(t *testing.T) {
 		hundred[i] = time.Duration(i + 1)
 	}
 	for _, tc := range []struct {
-		name   string
-		sorted []time.Duration
-		share  float64
-		want   time.Duration
+		name     string
+		sorted   []time.Duration
+		quantile float64
+		want     time.Duration
 	}{
 		{"no values", nil, 0.5, 0},
 		{"one value is every percentile", hundred[:1], 0.99, 1},
@@ -53,8 +53,8 @@ func TestPercentile(t *testing.T) {
 		{"p0 is the smallest value", hundred, 0, 1},
 		{"p99 of 10 values is the largest", hundred[:10], 0.99, 10},
 	} {
-		if got := percentile(tc.sorted, tc.share); got != tc.want {
-			t.Errorf("%s: percentile(%v) = %v, want %v", tc.name, tc.share, got, tc.want)
+		if got := percentile(tc.sorted, tc.quantile); got != tc.want {
+			t.Errorf("%s: percentile(%v) = %v, want %v", tc.name, tc.quantile, got, tc.want)
 		}
 	}
 }

@@ -24,11 +24,11 @@ type cpuComparison struct {
 //     Its idle CPU use between two loads is subtracted. Including that would pull all ratios towards 1.
 //     The parameter idle is the result of idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
-	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length / 2}
+	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
 	requests := 0
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round
-		r, err := b.load(ctx, s.withTarget(l))
+		r, err := b.runLoad(ctx, s.withTarget(l))
 		if err != nil {
 			return c, fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -51,7 +51,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idl
 				cost := used - usedBefore[i] - idle*time.Since(loadEnded[i]).Seconds()
 				c.costs[i] = append(c.costs[i], cost/float64(requests))
 			}
-			if _, err := b.load(ctx, sides[i].withTarget(l)); err != nil {
+			if _, err := b.runLoad(ctx, sides[i].withTarget(l)); err != nil {
 				return c, fmt.Errorf("%s: %w", sides[i].name, err)
 			}
 			usedBefore[i], loadEnded[i] = used, time.Now()
@@ -88,18 +88,18 @@ func idleCost(ctx context.Context, s *side) (float64, error) {
 }
 
 // add appends the rounds of another comparison of the same sides.
-func (c *cpuComparison) add(more cpuComparison) {
+func (c *cpuComparison) add(other cpuComparison) {
 	if c.costs == nil {
-		c.costs = make([][]float64, len(more.costs))
+		c.costs = make([][]float64, len(other.costs))
 	}
-	for side, costs := range more.costs {
+	for side, costs := range other.costs {
 		c.costs[side] = append(c.costs[side], costs...)
 	}
 }
 
-// ratio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval, and then
+// formatRatio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval, and then
 // the ratio of the totals. The median resists disturbances, but only the totals include costs that hit few rounds.
-func (c cpuComparison) ratio(side int) string {
+func (c cpuComparison) formatRatio(side int) string {
 	ratios := make([]float64, len(c.costs[side]))
 	var total, baselineTotal float64
 	for round, cost := range c.costs[side] {

@@ -17,17 +17,17 @@ import (
 )
 
 const (
-	readyWithin = 2 * time.Minute // generous: even with a million keys, a start should take only seconds
-	stopWithin  = 2 * time.Minute
-	fillConns   = 64
-	loadSlack   = time.Minute // how far a load may overrun its Length before it is killed
-	loadWithin  = time.Hour   // timeout for a load with a Count but no Length
+	readyTimeout = 2 * time.Minute // generous: even with a million keys, a start should take only seconds
+	stopTimeout  = 2 * time.Minute
+	fillConns    = 64
+	loadSlack    = time.Minute // how far a load may overrun its Length before it is killed
+	loadTimeout  = time.Hour   // timeout for a load with a Count but no Length
 )
 
 // newDaemon configures a daemon that is pinned to serverCore, but does not start it. Its flags have their defaults,
 // except for name, drain delay, ports and data directory.
 func (b *bench) newDaemon(name string) (*harness.Daemon, error) {
-	dir, err := b.folder(name)
+	dir, err := b.makeFolder(name)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (b *bench) newDaemon(name string) (*harness.Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.Wrap = b.pinned(serverCore)
+	d.Wrap = b.pinPrefix(serverCore)
 	return d, nil
 }
 
@@ -45,19 +45,19 @@ func (b *bench) startDaemon(ctx context.Context, name string, keys int) (*harnes
 	if err != nil {
 		return nil, err
 	}
-	if _, err := start(ctx, d); err != nil {
+	if _, err := timedStart(ctx, d); err != nil {
 		return nil, err
 	}
-	if _, err := b.load(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.value}); err != nil {
+	if _, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.valueSize}); err != nil {
 		d.Kill()
 		return nil, fmt.Errorf("write the initial keys: %w", err)
 	}
 	return d, nil
 }
 
-// start starts a daemon and returns how long it took until the daemon was ready.
-func start(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, readyWithin)
+// timedStart starts a daemon and returns how long it took until the daemon was ready.
+func timedStart(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	began := time.Now()
 	if err := d.Start(ctx); err != nil {
@@ -67,36 +67,36 @@ func start(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// stop stops a daemon gracefully and returns how long that took.
-func stop(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
-	ctx, cancel := context.WithTimeout(ctx, stopWithin)
+// timedStop stops a daemon gracefully and returns how long that took.
+func timedStop(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	began := time.Now()
 	err := d.Stop(ctx)
 	return time.Since(began), err
 }
 
-// load runs l in a load generator process that is pinned to generatorCore.
-func (b *bench) load(ctx context.Context, l load) (result, error) {
-	limit := loadWithin
+// runLoad runs l in a load generator process that is pinned to generatorCore.
+func (b *bench) runLoad(ctx context.Context, l load) (result, error) {
+	timeout := loadTimeout
 	if l.Length > 0 {
-		limit = l.Length + loadSlack
+		timeout = l.Length + loadSlack
 	}
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	args := append(b.pinned(generatorCore), b.self)
+	args := append(b.pinPrefix(generatorCore), b.selfPath)
 	args = append(args, l.args()...)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	var out, complaint bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &complaint
+	var stdout, stderr bytes.Buffer
+	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Run(); err != nil {
-		return result{}, fmt.Errorf("load generator: %w: %s", err, strings.TrimSpace(complaint.String()))
+		return result{}, fmt.Errorf("load generator: %w: %s", err, strings.TrimSpace(stderr.String()))
 	}
 	var r result
-	err := json.Unmarshal(out.Bytes(), &r)
+	err := json.Unmarshal(stdout.Bytes(), &r)
 	return r, err
 }
 
-// remove deletes a stopped daemon's folder, so that a million files do not stay until the end of the bench.
-func remove(d *harness.Daemon) error { return os.RemoveAll(filepath.Dir(d.DataPath)) }
+// removeDaemonDir deletes a stopped daemon's folder, so that a million files do not stay until the end of the bench.
+func removeDaemonDir(d *harness.Daemon) error { return os.RemoveAll(filepath.Dir(d.DataPath)) }

@@ -23,15 +23,15 @@ func serveEtcd(args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	clients, err := url.Parse(*client)
+	clientURL, err := url.Parse(*client)
 	if err != nil {
 		return err
 	}
-	peers, err := url.Parse(*peer)
+	peerURL, err := url.Parse(*peer)
 	if err != nil {
 		return err
 	}
-	cfg.ListenClientUrls, cfg.ListenPeerUrls = []url.URL{*clients}, []url.URL{*peers}
+	cfg.ListenClientUrls, cfg.ListenPeerUrls = []url.URL{*clientURL}, []url.URL{*peerURL}
 	cfg.AdvertiseClientUrls, cfg.AdvertisePeerUrls = cfg.ListenClientUrls, cfg.ListenPeerUrls
 	e, err := embed.StartEtcd(cfg)
 	if err != nil {
@@ -47,11 +47,11 @@ func (b *bench) startEtcd(ctx context.Context, s *side) error {
 	if err != nil {
 		return err
 	}
-	s.targetSettings = load{Port: ports.EtcdClient, Hosts: nodes, Etcd: true}
+	s.targetSettings = load{Port: ports.EtcdClient, Hosts: numNodes, Etcd: true}
 	return b.launch(ctx, s, "/health", sharedKeys, func(i int, name, dir string) []string {
 		return []string{
-			b.self, "etcd", "-name", name, "-dir", dir, "-initial-cluster", initialCluster(ports.EtcdPeer),
-			"-client", node(i, ports.EtcdClient), "-peer", node(i, ports.EtcdPeer),
+			b.selfPath, "etcd", "-name", name, "-dir", dir, "-initial-cluster", initialCluster(ports.EtcdPeer),
+			"-client", nodeURL(i, ports.EtcdClient), "-peer", nodeURL(i, ports.EtcdPeer),
 		}
 	})
 }

@@ -16,7 +16,7 @@ func (l load) runEtcd() (result, error) {
 	ctx := context.Background()
 	if l.Length > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, l.Length+answerWithin)
+		ctx, cancel = context.WithTimeout(ctx, l.Length+responseTimeout)
 		defer cancel()
 	}
 	members := max(l.Hosts, 1)
@@ -25,12 +25,12 @@ func (l load) runEtcd() (result, error) {
 		clients = make([]*clientv3.Client, l.Conns)
 	}
 	for i := range clients {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{node(i%members, l.Port)}, Logger: zap.NewNop()})
+		client, err := clientv3.New(clientv3.Config{Endpoints: []string{nodeURL(i%members, l.Port)}, Logger: zap.NewNop()})
 		if err != nil {
 			return result{}, err
 		}
 		defer client.Close()
-		if _, err := client.Get(ctx, keyText(0)); err != nil { // connect before the measurement starts
+		if _, err := client.Get(ctx, keyName(0)); err != nil { // connect before the measurement starts
 			return result{}, err
 		}
 		clients[i] = client
@@ -38,12 +38,12 @@ func (l load) runEtcd() (result, error) {
 	value := strings.Repeat("v", l.Value)
 	return l.runCallers(ctx, func(i int) func(context.Context, string) error {
 		client := clients[i%len(clients)]
-		return func(ctx context.Context, key string) error { return l.askEtcd(ctx, client, key, value) }
+		return func(ctx context.Context, key string) error { return l.sendEtcdRequest(ctx, client, key, value) }
 	})
 }
 
-// askEtcd puts or gets one key.
-func (l load) askEtcd(ctx context.Context, client *clientv3.Client, key, value string) error {
+// sendEtcdRequest puts or gets one key.
+func (l load) sendEtcdRequest(ctx context.Context, client *clientv3.Client, key, value string) error {
 	if l.Method == "POST" {
 		_, err := client.Put(ctx, key, value)
 		return err

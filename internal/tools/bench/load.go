@@ -61,8 +61,8 @@ func (l load) args() []string {
 	}
 }
 
-// generate implements 'bench load': it runs a load and prints the result as JSON.
-func generate(args []string) error {
+// runGenerator implements 'bench load': it runs a load and prints the result as JSON.
+func runGenerator(args []string) error {
 	var l load
 	flags := flag.NewFlagSet("load", flag.ContinueOnError)
 	flags.IntVar(&l.Port, "port", 0, "")
@@ -99,52 +99,52 @@ func generate(args []string) error {
 }
 
 const (
-	keyDigits    = 9
-	responseMax  = 64 << 10         // largest response in bytes, headers included
-	responseHead = 4 << 10          // buffer space for the headers or for an error response
-	answerWithin = 30 * time.Second // the load fails if no response arrives for this long
-	latencyRoom  = 1 << 20          // initial capacity for latencies
+	keyDigits           = 9
+	maxResponseBytes    = 64 << 10         // largest response in bytes, headers included
+	responseHeaderBytes = 4 << 10          // buffer space for the headers or for an error response
+	responseTimeout     = 30 * time.Second // the load fails if no response arrives for this long
+	initialLatencyCap   = 1 << 20          // initial capacity for latencies
 )
 
-// keyText returns the n-th key. All keys have the same length.
-func keyText(n int) string { return fmt.Sprintf("k%0*d", keyDigits, n) }
+// keyName returns the n-th key. All keys have the same length.
+func keyName(n int) string { return fmt.Sprintf("k%0*d", keyDigits, n) }
 
 // A generator runs a load in one thread. It reads and writes the sockets directly and waits for them with epoll, so
 // that it uses less CPU time than the servers that it measures.
 type generator struct {
 	load
-	request   []byte // template; send fills in the key's digits
-	digits    int    // offset of the key's digits in the template
-	rng       *rand.Rand
-	sent      int
-	shed      int
-	latencies []time.Duration
-	start     time.Time
-	conns     map[int32]*connection // by file descriptor
-	poll      int                   // the epoll descriptor
+	request      []byte // template; send fills in the key's digits
+	digitsOffset int    // offset of the key's digits in the template
+	rng          *rand.Rand
+	sent         int
+	shed         int
+	latencies    []time.Duration
+	start        time.Time
+	conns        map[int32]*connection // by file descriptor
+	epollFD      int                   // the epoll descriptor
 }
 
 // A connection has at most one request in flight.
 type connection struct {
-	fd   int
-	sent time.Time
-	in   []byte
-	have int // number of response bytes received so far
+	fd       int
+	sentAt   time.Time
+	buf      []byte
+	received int // number of response bytes received so far
 }
 
 // run runs the load.
 func (l load) run() (result, error) {
 	runtime.LockOSThread()
-	g := &generator{load: l, rng: rand.New(rand.NewPCG(1, 2)), latencies: make([]time.Duration, 0, latencyRoom), conns: make(map[int32]*connection)}
-	g.prepare()
+	g := &generator{load: l, rng: rand.New(rand.NewPCG(1, 2)), latencies: make([]time.Duration, 0, initialLatencyCap), conns: make(map[int32]*connection)}
+	g.buildRequest()
 	if err := g.connect(); err != nil {
 		return result{}, err
 	}
-	before := ownCPU()
-	if err := g.exchange(); err != nil {
+	cpuBefore := processCPUTime()
+	if err := g.eventLoop(); err != nil {
 		return result{}, err
 	}
-	r := summary(g.latencies, time.Since(g.start), ownCPU()-before)
+	r := summarize(g.latencies, time.Since(g.start), processCPUTime()-cpuBefore)
 	r.Shed = g.shed
 	if g.List {
 		r.All = g.latencies
@@ -152,8 +152,8 @@ func (l load) run() (result, error) {
 	return r, nil
 }
 
-// summary computes the result of a load from its latencies, which it sorts in place.
-func summary(latencies []time.Duration, elapsed, cpu time.Duration) result {
+// summarize computes the result of a load from its latencies, which it sorts in place.
+func summarize(latencies []time.Duration, elapsed, cpu time.Duration) result {
 	slices.Sort(latencies)
 	return result{
 		Requests: len(latencies), Elapsed: elapsed,
@@ -162,18 +162,18 @@ func summary(latencies []time.Duration, elapsed, cpu time.Duration) result {
 	}
 }
 
-// ownCPU returns the processor time that this process has used so far.
-func ownCPU() time.Duration {
+// processCPUTime returns the processor time that this process has used so far.
+func processCPUTime() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail with these arguments
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// prepare builds the request. Only the key changes from one request to the next.
-func (g *generator) prepare() {
+// buildRequest builds the request. Only the key changes from one request to the next.
+func (g *generator) buildRequest() {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "%s /k", g.Method)
-	g.digits = b.Len()
+	g.digitsOffset = b.Len()
 	fmt.Fprintf(&b, "%0*d", keyDigits, 0)
 	if g.Eventual {
 		b.WriteString("?consistency=eventual")
@@ -190,12 +190,12 @@ func (g *generator) prepare() {
 }
 
 func (g *generator) connect() (err error) {
-	if g.poll, err = unix.EpollCreate1(0); err != nil {
+	if g.epollFD, err = unix.EpollCreate1(0); err != nil {
 		return err
 	}
-	size := responseMax
+	size := maxResponseBytes
 	if g.Shed {
-		size = g.Value + responseHead // there are many connections, so each gets a small buffer
+		size = g.Value + responseHeaderBytes // there are many connections, so each gets a small buffer
 	}
 	for i := range g.Conns {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
@@ -210,19 +210,19 @@ func (g *generator) connect() (err error) {
 			return err
 		}
 		event := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(fd)}
-		if err := unix.EpollCtl(g.poll, unix.EPOLL_CTL_ADD, fd, &event); err != nil {
+		if err := unix.EpollCtl(g.epollFD, unix.EPOLL_CTL_ADD, fd, &event); err != nil {
 			return err
 		}
-		g.conns[int32(fd)] = &connection{fd: fd, in: make([]byte, size)}
+		g.conns[int32(fd)] = &connection{fd: fd, buf: make([]byte, size)}
 	}
 	return nil
 }
 
-// exchange sends requests until the load is over, and returns when the last one is answered.
-func (g *generator) exchange() error {
+// eventLoop sends requests until the load is over, and returns when the last one is answered.
+func (g *generator) eventLoop() error {
 	g.start = time.Now()
 	for _, c := range g.conns {
-		if g.over(g.start) {
+		if g.done(g.start) {
 			break
 		}
 		if err := g.send(c, time.Now()); err != nil {
@@ -231,7 +231,7 @@ func (g *generator) exchange() error {
 	}
 	events := make([]unix.EpollEvent, g.Conns)
 	for len(g.latencies)+g.shed < g.sent {
-		n, err := unix.EpollWait(g.poll, events, int(answerWithin.Milliseconds()))
+		n, err := unix.EpollWait(g.epollFD, events, int(responseTimeout.Milliseconds()))
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
@@ -239,7 +239,7 @@ func (g *generator) exchange() error {
 			return err
 		}
 		if n == 0 {
-			return fmt.Errorf("no answer within %v", answerWithin)
+			return fmt.Errorf("no answer within %v", responseTimeout)
 		}
 		for _, e := range events[:n] {
 			if err := g.receive(g.conns[e.Fd]); err != nil {
@@ -250,8 +250,8 @@ func (g *generator) exchange() error {
 	return nil
 }
 
-// over reports whether the load has reached its request count or its duration.
-func (g *generator) over(now time.Time) bool {
+// done reports whether the load has reached its request count or its duration.
+func (g *generator) done(now time.Time) bool {
 	return g.Count > 0 && g.sent >= g.Count || g.Length > 0 && now.Sub(g.start) >= g.Length
 }
 
@@ -261,14 +261,14 @@ func (g *generator) send(c *connection, now time.Time) error {
 	if g.Keys > 0 {
 		n = g.rng.IntN(g.Keys)
 	}
-	for at := g.digits + keyDigits - 1; at >= g.digits; at-- {
-		g.request[at] = byte('0' + n%10)
+	for i := g.digitsOffset + keyDigits - 1; i >= g.digitsOffset; i-- {
+		g.request[i] = byte('0' + n%10)
 		n /= 10
 	}
 	g.sent++
-	c.sent = now
-	w, err := unix.Write(c.fd, g.request)
-	if err == nil && w < len(g.request) {
+	c.sentAt = now
+	written, err := unix.Write(c.fd, g.request)
+	if err == nil && written < len(g.request) {
 		err = errors.New("short write: the socket accepted only part of the request")
 	}
 	return err
@@ -276,31 +276,31 @@ func (g *generator) send(c *connection, now time.Time) error {
 
 // receive reads what has arrived. If the response is complete, it sends the next request.
 func (g *generator) receive(c *connection) error {
-	n, err := unix.Read(c.fd, c.in[c.have:])
+	n, err := unix.Read(c.fd, c.buf[c.received:])
 	if err != nil {
 		return err
 	}
 	if n == 0 {
-		return fmt.Errorf("the server closed a connection; response received so far: %q", c.in[:c.have])
+		return fmt.Errorf("the server closed a connection; response received so far: %q", c.buf[:c.received])
 	}
-	c.have += n
-	away := g.Shed && turnedAway(c.in[:c.have])
+	c.received += n
+	shed := g.Shed && isOverloadResponse(c.buf[:c.received])
 	method := g.Method
-	if away {
+	if shed {
 		method = anyMethod
 	}
-	whole, err := complete(c.in[:c.have], method, g.Value)
-	if err != nil || !whole {
+	isComplete, err := responseComplete(c.buf[:c.received], method, g.Value)
+	if err != nil || !isComplete {
 		return err
 	}
 	now := time.Now()
-	if away {
+	if shed {
 		g.shed++
 	} else {
-		g.latencies = append(g.latencies, now.Sub(c.sent))
+		g.latencies = append(g.latencies, now.Sub(c.sentAt))
 	}
-	c.have = 0
-	if g.over(now) {
+	c.received = 0
+	if g.done(now) {
 		return nil
 	}
 	return g.send(c, now)

@@ -16,12 +16,12 @@ import (
 // canPin reports whether the load generator and the servers can run on separate cores.
 func canPin() bool { return runtime.NumCPU() > max(generatorCore, serverCore) }
 
-// pinned returns the command prefix that pins a program to the given core, or nil if there are too few cores.
-func (b *bench) pinned(core int) []string {
+// pinPrefix returns the command prefix that pins a program to the given core, or nil if there are too few cores.
+func (b *bench) pinPrefix(core int) []string {
 	if !canPin() {
 		return nil
 	}
-	return []string{b.self, "pin", strconv.Itoa(core)}
+	return []string{b.selfPath, "pin", strconv.Itoa(core)}
 }
 
 // pin pins this process to the core args[0] and then execs the command args[1:]. The new program inherits the CPU
@@ -49,8 +49,8 @@ func pin(args []string) error {
 	return syscall.Exec(command, args[1:], append(os.Environ(), "GOMAXPROCS="+strconv.Itoa(runtime.NumCPU())))
 }
 
-// processor returns the name of the machine's processor.
-func processor() string {
+// cpuModel returns the name of the machine's processor.
+func cpuModel() string {
 	info, err := os.ReadFile("/proc/cpuinfo")
 	if err != nil {
 		return runtime.GOARCH
@@ -63,8 +63,8 @@ func processor() string {
 	return runtime.GOARCH
 }
 
-// fileSystem names the file system that holds dir.
-func fileSystem(dir string) string {
+// fileSystemName names the file system that holds dir.
+func fileSystemName(dir string) string {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return err.Error()

@@ -47,13 +47,13 @@ func main() {
 
 // run runs the subcommand that args names, or the benchmarks if args names none.
 func run(ctx context.Context, args []string) error {
-	roles := map[string]func([]string) error{"pin": pin, "load": generate, "bare": serveBare, "etcd": serveEtcd, "watch": watch}
+	subcommands := map[string]func([]string) error{"pin": pin, "load": runGenerator, "bare": serveBare, "etcd": serveEtcd, "watch": watch}
 	if len(args) > 0 {
-		if role, ok := roles[args[0]]; ok {
-			return role(args[1:])
+		if subcommand, ok := subcommands[args[0]]; ok {
+			return subcommand(args[1:])
 		}
 	}
-	b, err := parse(args)
+	b, err := parseFlags(args)
 	if err != nil {
 		return err
 	}
@@ -68,33 +68,33 @@ const (
 
 // A bench holds the settings for one run of the command. A run consists of parts, each a separate benchmark.
 type bench struct {
-	only     []string // parts to run; empty means all
-	rounds   int
-	length   time.Duration // duration of one measurement
-	conns    []int
-	keys     int // number of keys for the 'keys' benchmark
-	value    int // value size in bytes
-	keyValue int // value size in bytes for the 'keys' benchmark
-	dir      string
-	binary   string // path of the daemon
-	profile  string // path for a CPU profile; if set, no part is run
-	self     string
+	only              []string // parts to run; empty means all
+	rounds            int
+	duration          time.Duration // duration of one measurement
+	conns             []int
+	manyKeysCount     int // number of keys for the 'keys' benchmark
+	valueSize         int // value size in bytes
+	manyKeysValueSize int // value size in bytes for the 'keys' benchmark
+	dir               string
+	binary            string // path of the daemon
+	profilePath       string // path for a CPU profile; if set, no part is run
+	selfPath          string
 }
 
 // parts returns all parts, in the order in which they run.
 func parts() []part {
 	return []part{
-		{"get", "GET against os.ReadFile", (*bench).get},
-		{"post", "POST against a server that discards the body", (*bench).post},
-		{"syncs", "Syncs per acknowledged write", (*bench).syncs},
-		{"allocs", "Allocations per request", (*bench).allocs},
+		{"get", "GET against os.ReadFile", (*bench).measureGet},
+		{"post", "POST against a server that discards the body", (*bench).measurePost},
+		{"syncs", "Syncs per acknowledged write", (*bench).measureSyncs},
+		{"allocs", "Allocations per request", (*bench).measureAllocs},
 		{"keys", "Many keys", (*bench).measureManyKeys},
 		{"repair", "A node that was away", (*bench).measureCatchUp},
-		{"moves", "A node that joins, and one that leaves", (*bench).moves},
-		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).overload},
-		{"telemetry", "What telemetry costs", (*bench).telemetry},
-		{"tls", "What TLS costs", (*bench).tls},
-		{"cluster", "Three nodes against three members of etcd", (*bench).cluster},
+		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
+		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
+		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
+		{"tls", "What TLS costs", (*bench).measureTLS},
+		{"cluster", "Three nodes against three members of etcd", (*bench).measureCluster},
 	}
 }
 
@@ -103,18 +103,18 @@ type part struct {
 	run         func(*bench, context.Context) error
 }
 
-func parse(args []string) (*bench, error) {
+func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
 	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
-	flags.DurationVar(&b.length, "length", 2*time.Second, "duration of one measurement")
-	flags.IntVar(&b.keys, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
-	flags.IntVar(&b.value, "value", 1<<10, "value size in bytes")
-	flags.IntVar(&b.keyValue, "key-value", 100, "value size in bytes for the 'keys' benchmark")
+	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
+	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
+	flags.IntVar(&b.valueSize, "value", 1<<10, "value size in bytes")
+	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys' benchmark")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
-	flags.StringVar(&b.profile, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
+	flags.StringVar(&b.profilePath, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
@@ -134,7 +134,7 @@ func parse(args []string) (*bench, error) {
 			return nil, fmt.Errorf("-only %s: unknown benchmark %q", *only, name)
 		}
 	}
-	if b.rounds < 1 || b.length <= 0 || b.keys < 1 {
+	if b.rounds < 1 || b.duration <= 0 || b.manyKeysCount < 1 {
 		return nil, errors.New("-rounds, -length and -keys must be positive")
 	}
 	return b, nil
@@ -142,7 +142,7 @@ func parse(args []string) (*bench, error) {
 
 // run runs the chosen parts in a temporary folder, which is removed at the end.
 func (b *bench) run(ctx context.Context) (err error) {
-	if b.self, err = os.Executable(); err != nil {
+	if b.selfPath, err = os.Executable(); err != nil {
 		return err
 	}
 	if b.dir, err = os.MkdirTemp(b.dir, "estorajed-bench-"); err != nil {
@@ -151,17 +151,17 @@ func (b *bench) run(ctx context.Context) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
 	if b.binary == "" {
 		var flags []string
-		if b.profile != "" {
+		if b.profilePath != "" {
 			flags = []string{"-tags=profile"}
 		}
 		if b.binary, err = harness.Build(b.dir, flags...); err != nil {
 			return err
 		}
 	}
-	if b.profile != "" {
-		return b.record(ctx)
+	if b.profilePath != "" {
+		return b.recordProfile(ctx)
 	}
-	fmt.Println(b.setting())
+	fmt.Println(b.describeSetup())
 	for _, p := range parts() {
 		if len(b.only) > 0 && !slices.Contains(b.only, p.name) {
 			continue
@@ -174,18 +174,18 @@ func (b *bench) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// setting describes the machine and the parameters of the measurement.
-func (b *bench) setting() string {
+// describeSetup describes the machine and the parameters of the measurement.
+func (b *bench) describeSetup() string {
 	pinned := fmt.Sprintf("load generator pinned to core %d, servers to core %d", generatorCore, serverCore)
 	if !canPin() {
 		pinned = "load generator and servers share one core"
 	}
 	return fmt.Sprintf("%s, %s, %d cores of %s, data on %s; %s; median of %d interleaved rounds of %v; values of %d bytes.",
-		time.Now().UTC().Format(time.DateOnly), runtime.Version(), runtime.NumCPU(), processor(), fileSystem(b.dir), pinned, b.rounds, b.length, b.value)
+		time.Now().UTC().Format(time.DateOnly), runtime.Version(), runtime.NumCPU(), cpuModel(), fileSystemName(b.dir), pinned, b.rounds, b.duration, b.valueSize)
 }
 
-// folder makes a new folder for one part's data.
-func (b *bench) folder(name string) (string, error) {
+// makeFolder makes a new folder for one part's data.
+func (b *bench) makeFolder(name string) (string, error) {
 	dir := filepath.Join(b.dir, name)
 	return dir, os.MkdirAll(dir, 0o700)
 }

@@ -18,42 +18,42 @@ import (
 
 // This benchmark measures latency while partitions move, in a large cluster (many keys) and a small one (few keys).
 const (
-	hotKeys     = 200    // keys that receive requests; the small cluster has only these
-	coldKeys    = 10_000 // keys in the large cluster
-	moveWithin  = 10 * time.Minute
-	moveTarget  = 2 // highest acceptable ratio of the large cluster's p99 to the small cluster's
-	moveMethods = http.MethodGet + " " + http.MethodPost
+	hotKeys            = 200    // keys that receive requests; the small cluster has only these
+	largeClusterKeys   = 10_000 // keys in the large cluster
+	moveTimeout        = 10 * time.Minute
+	moveP99RatioTarget = 2 // highest acceptable ratio of the large cluster's p99 to the small cluster's
+	moveMethods        = http.MethodGet + " " + http.MethodPost
 )
 
 // A mover is a cluster of three nodes for this benchmark. A fourth node joins it and leaves again.
 type mover struct {
 	*side
 	*bench
-	fourth *struct{ before, now int }             // previous and current ID of the fourth node; each join changes it
-	admin  string                                 // the -admin-port flag, with its value
-	more   func(i int, name, dir string) []string // command line of a node that joins
+	fourthID    *struct{ previous, current int }       // previous and current ID of the fourth node; each join changes it
+	admin       string                                 // the -admin-port flag, with its value
+	joinCommand func(i int, name, dir string) []string // command line of a node that joins
 }
 
 // An event is something that happens to the fourth node.
 type event struct {
-	title string
-	begin func(mover, context.Context) error
-	over  func(mover) error
+	title     string
+	begin     func(mover, context.Context) error
+	checkDone func(mover) error
 }
 
 func events() []event {
 	return []event{
-		{"a node joins", mover.join, mover.joined},
-		{"its disk is lost, and a replacement joins", mover.replaceNode, mover.joined},
-		{"it is removed", mover.remove, mover.removed},
+		{"a node joins", mover.join, mover.checkJoined},
+		{"its disk is lost, and a replacement joins", mover.replaceNode, mover.checkJoined},
+		{"it is removed", mover.remove, mover.checkRemoved},
 	}
 }
 
-// moves measures client latency while partitions move. A cluster with many keys is compared with one that has almost
+// measureMoves measures client latency while partitions move. A cluster with many keys is compared with one that has almost
 // nothing to move. The comparison separates the cost of copying from the cost of starting a process.
-func (b *bench) moves(ctx context.Context) error {
+func (b *bench) measureMoves(ctx context.Context) error {
 	var movers []mover
-	for _, keys := range []int{coldKeys, hotKeys} {
+	for _, keys := range []int{largeClusterKeys, hotKeys} {
 		m, stop, err := b.mover(ctx, keys)
 		if err != nil {
 			return err
@@ -61,28 +61,28 @@ func (b *bench) moves(ctx context.Context) error {
 		defer stop()
 		movers = append(movers, m)
 	}
-	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. One cluster has %d keys, the other %d. The load on the larger cluster lasts until the event is over. The load on the smaller one lasts at least as long.\n\n", easyConns, hotKeys, coldKeys)
+	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. One cluster has %d keys, the other %d. The load on the larger cluster lasts until the event is over. The load on the smaller one lasts at least as long.\n\n", lightConns, hotKeys, largeClusterKeys)
 	fmt.Println("| event | operation | p99 with nothing to move, ms | p99, ms | ratio | target | time, s |")
 	fmt.Println("| --- | --- | ---: | ---: | ---: | ---: | ---: |")
-	type row struct{ few, many, ratios, took []float64 }
+	type row struct{ small, large, ratios, took []float64 }
 	rows := map[string]*row{}
 	for range b.rounds {
 		for _, e := range events() {
-			many, took, err := movers[0].measureEvent(ctx, e, 0)
+			large, took, err := movers[0].measureEvent(ctx, e, 0)
 			if err != nil {
 				return err
 			}
-			few, _, err := movers[1].measureEvent(ctx, e, took)
+			small, _, err := movers[1].measureEvent(ctx, e, took)
 			if err != nil {
 				return err
 			}
-			for method, p99 := range many {
+			for method, p99 := range large {
 				name := e.title + " | " + method
 				if rows[name] == nil {
 					rows[name] = &row{}
 				}
 				r := rows[name]
-				r.few, r.many, r.ratios, r.took = append(r.few, few[method]), append(r.many, p99), append(r.ratios, p99/few[method]), append(r.took, took.Seconds())
+				r.small, r.large, r.ratios, r.took = append(r.small, small[method]), append(r.large, p99), append(r.ratios, p99/small[method]), append(r.took, took.Seconds())
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func (b *bench) moves(ctx context.Context) error {
 		for method := range strings.FieldsSeq(moveMethods) {
 			name := e.title + " | " + method
 			r := rows[name]
-			fmt.Printf("| %s | %.1f | %.1f | **%.2f** | %d | %.0f |\n", name, median(r.few), median(r.many), median(r.ratios), moveTarget, median(r.took))
+			fmt.Printf("| %s | %.1f | %.1f | **%.2f** | %d | %.0f |\n", name, median(r.small), median(r.large), median(r.ratios), moveP99RatioTarget, median(r.took))
 		}
 	}
 	return nil
@@ -98,28 +98,28 @@ func (b *bench) moves(ctx context.Context) error {
 
 // mover starts a cluster with the given number of keys.
 func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err error) {
-	ports, err := harness.FreePorts(harness.Hosts(nodes + 1)...)
+	ports, err := harness.FreePorts(harness.Hosts(numNodes + 1)...)
 	if err != nil {
 		return mover{}, nil, err
 	}
-	admin, err := freeport.Free(1, harness.Hosts(nodes+1)...)
+	admin, err := freeport.Free(1, harness.Hosts(numNodes+1)...)
 	if err != nil {
 		return mover{}, nil, err
 	}
-	observers, err := b.startWatch(ctx, ports.API)
+	collector, err := b.startWatch(ctx, ports.API)
 	if err != nil {
 		return mover{}, nil, err
 	}
-	m = mover{side: &side{name: fmt.Sprint("moves-", keys), targetSettings: load{Port: ports.API, Hosts: nodes}}, bench: b, fourth: &struct{ before, now int }{}, admin: "-admin-port=" + strconv.Itoa(admin[0])}
+	m = mover{side: &side{name: fmt.Sprint("moves-", keys), targetSettings: load{Port: ports.API, Hosts: numNodes}}, bench: b, fourthID: &struct{ previous, current int }{}, admin: "-admin-port=" + strconv.Itoa(admin[0])}
 	stop = func() {
 		m.stop()
-		observers.stop()
+		collector.stop()
 	}
-	m.more = func(i int, name, dir string) []string {
-		list := fmt.Sprintf("%s=%s,%s=%s", nodeName(0), node(0, ports.EtcdPeer), name, node(i, ports.EtcdPeer))
-		return b.defaultCommand(ports, observers.url, m.admin, "-add", "-initialCluster="+list)(i, name, dir)
+	m.joinCommand = func(i int, name, dir string) []string {
+		members := fmt.Sprintf("%s=%s,%s=%s", nodeName(0), nodeURL(0, ports.EtcdPeer), name, nodeURL(i, ports.EtcdPeer))
+		return b.defaultCommand(ports, collector.url, m.admin, "-add", "-initialCluster="+members)(i, name, dir)
 	}
-	if err := b.launch(ctx, m.side, "/_ready", keys, b.defaultCommand(ports, observers.url, m.admin, "-partitions=64")); err != nil {
+	if err := b.launch(ctx, m.side, "/_ready", keys, b.defaultCommand(ports, collector.url, m.admin, "-partitions=64")); err != nil {
 		stop()
 		return mover{}, nil, err
 	}
@@ -129,23 +129,23 @@ func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err 
 // measureEvent starts an event and keeps the cluster under load until the event is over, but at least for minDuration. It
 // returns the p99 of each method in ms, and how long the load lasted.
 func (m mover) measureEvent(ctx context.Context, e event, minDuration time.Duration) (p99s map[string]float64, took time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, moveWithin)
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	began, all := time.Now(), map[string][]time.Duration{}
+	began, byMethod := time.Now(), map[string][]time.Duration{}
 	if err := e.begin(m, ctx); err != nil {
 		return nil, 0, fmt.Errorf("%s: %w", e.title, err)
 	}
-	for busy := true; busy || time.Since(began) < minDuration; busy = busy && e.over(m) != nil {
+	for busy := true; busy || time.Since(began) < minDuration; busy = busy && e.checkDone(m) != nil {
 		for method := range strings.FieldsSeq(moveMethods) {
-			r, err := m.load(ctx, m.withTarget(load{Method: method, Conns: easyConns, Keys: hotKeys, Value: m.value, Length: m.length, List: true}))
+			r, err := m.runLoad(ctx, m.withTarget(load{Method: method, Conns: lightConns, Keys: hotKeys, Value: m.valueSize, Length: m.duration, List: true}))
 			if err != nil {
 				return nil, 0, fmt.Errorf("%s: %w", e.title, err)
 			}
-			all[method] = append(all[method], r.All...)
+			byMethod[method] = append(byMethod[method], r.All...)
 		}
 	}
 	p99s = map[string]float64{}
-	for method, latencies := range all {
+	for method, latencies := range byMethod {
 		slices.Sort(latencies)
 		p99s[method] = millis(percentile(latencies, 0.99))
 	}
@@ -154,12 +154,12 @@ func (m mover) measureEvent(ctx context.Context, e event, minDuration time.Durat
 
 // join starts the fourth node with an empty directory.
 func (m mover) join(ctx context.Context) error {
-	m.fourth.before = m.fourth.now
+	m.fourthID.previous = m.fourthID.current
 	dir := filepath.Join(m.dir, m.name+"-joining")
 	if err := os.RemoveAll(dir); err != nil {
 		return err
 	}
-	p, err := m.spawn(ctx, serverCore, dir+".log", m.more(nodes, nodeName(nodes), dir)...)
+	p, err := m.spawn(ctx, serverCore, dir+".log", m.joinCommand(numNodes, nodeName(numNodes), dir)...)
 	if err == nil {
 		m.servers = append(m.servers, server{p, ""})
 	}
@@ -168,38 +168,38 @@ func (m mover) join(ctx context.Context) error {
 
 // replaceNode kills the fourth node, deletes its data, and starts a replacement.
 func (m mover) replaceNode(ctx context.Context) error {
-	m.servers[nodes].stop()
-	m.servers = m.servers[:nodes]
+	m.servers[numNodes].stop()
+	m.servers = m.servers[:numNodes]
 	return m.join(ctx)
 }
 
 // remove asks the cluster to remove the fourth node, which then exits by itself.
 func (m mover) remove(ctx context.Context) error {
-	p, err := m.spawn(ctx, generatorCore, filepath.Join(m.dir, m.name+"-removing.log"), m.binary, "remove", nodeName(nodes), m.admin)
+	p, err := m.spawn(ctx, generatorCore, filepath.Join(m.dir, m.name+"-removing.log"), m.binary, "remove", nodeName(numNodes), m.admin)
 	if err != nil {
 		return err
 	}
 	return p.cmd.Wait()
 }
 
-// joined returns nil once the node that joined last holds its share of the partitions.
-func (m mover) joined() error {
-	return m.settled(func(id, partitions int) bool { return partitions > 0 && id != m.fourth.before })
+// checkJoined returns nil once the node that joined last holds its share of the partitions.
+func (m mover) checkJoined() error {
+	return m.checkRebalanced(func(id, partitions int) bool { return partitions > 0 && id != m.fourthID.previous })
 }
 
-func (m mover) removed() error {
-	if err := m.settled(func(id, _ int) bool { return id == 0 }); err != nil {
+func (m mover) checkRemoved() error {
+	if err := m.checkRebalanced(func(id, _ int) bool { return id == 0 }); err != nil {
 		return err
 	}
-	m.servers[nodes].stop()
-	m.servers = m.servers[:nodes]
+	m.servers[numNodes].stop()
+	m.servers = m.servers[:numNodes]
 	return nil
 }
 
-// settled returns nil if no partition is left to move and checkNode accepts the fourth node's ID and partition count.
+// checkRebalanced returns nil if no partition is left to move and checkNode accepts the fourth node's ID and partition count.
 // The ID is 0 if the cluster has no fourth node.
-func (m mover) settled(checkNode func(id, partitions int) bool) error {
-	resp, err := http.Get(node(0, m.targetSettings.Port) + "/_cluster_status")
+func (m mover) checkRebalanced(checkNode func(id, partitions int) bool) error {
+	resp, err := http.Get(nodeURL(0, m.targetSettings.Port) + "/_cluster_status")
 	if err != nil {
 		return err
 	}
@@ -217,14 +217,14 @@ func (m mover) settled(checkNode func(id, partitions int) bool) error {
 		return err
 	}
 	id, partitions := 0, 0
-	for _, one := range s.Members {
-		if one.Name == nodeName(nodes) {
-			id, partitions = one.ID, one.Partitions
+	for _, member := range s.Members {
+		if member.Name == nodeName(numNodes) {
+			id, partitions = member.ID, member.Partitions
 		}
 	}
 	if s.Rebalance.Left > 0 || !checkNode(id, partitions) {
-		return fmt.Errorf("rebalancing is not finished: %d partitions have yet to move, and %s holds %d partitions", s.Rebalance.Left, nodeName(nodes), partitions)
+		return fmt.Errorf("rebalancing is not finished: %d partitions have yet to move, and %s holds %d partitions", s.Rebalance.Left, nodeName(numNodes), partitions)
 	}
-	m.fourth.now = id
+	m.fourthID.current = id
 	return nil
 }

@@ -8,7 +8,7 @@ func TestComplete(t *testing.T) {
 	const head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 3\r\n\r\n"
 	for _, tc := range []struct {
 		name, method, in string
-		whole, faulty    bool
+		whole, wantErr   bool
 	}{
 		{"nothing yet", "GET", "", false, false},
 		{"half a header", "GET", head[:40], false, false},
@@ -21,9 +21,9 @@ func TestComplete(t *testing.T) {
 		{"created", "POST", "HTTP/1.1 201 Created\r\nContent-Length: 0\r\n\r\n", true, false},
 		{"overload", "POST", "HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\n\r\n", false, true},
 	} {
-		whole, err := complete([]byte(tc.in), tc.method, 3)
-		if whole != tc.whole || (err != nil) != tc.faulty {
-			t.Errorf("%s: complete = %v, %v; want %v, error: %v", tc.name, whole, err, tc.whole, tc.faulty)
+		whole, err := responseComplete([]byte(tc.in), tc.method, 3)
+		if whole != tc.whole || (err != nil) != tc.wantErr {
+			t.Errorf("%s: complete = %v, %v; want %v, error: %v", tc.name, whole, err, tc.whole, tc.wantErr)
 		}
 	}
 }
@@ -38,7 +38,7 @@ func TestTurnedAway(t *testing.T) {
 		"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n":                                    false,
 		"HTTP/1.1 504 Gateway Timeout\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n":     false,
 	} {
-		if got := turnedAway([]byte(in)); got != want {
+		if got := isOverloadResponse([]byte(in)); got != want {
 			t.Errorf("turnedAway(%q) = %v, want %v", in, got, want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestTurnedAway(t *testing.T) {
 
 func TestCompleteAllocatesNothing(t *testing.T) {
 	in := []byte("HTTP/1.1 201 Created\r\nEtag: \"1-1\"\r\nContent-Length: 0\r\n\r\n")
-	if n := testing.AllocsPerRun(100, func() { _, _ = complete(in, "POST", 0) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { _, _ = responseComplete(in, "POST", 0) }); n > 0 {
 		t.Errorf("%v allocations, want 0", n)
 	}
 }
@@ -71,11 +71,11 @@ mallocs 12
 		{"bytes_total", `direction="lost"`, 0, false},
 		{"bytes", "", 0, false},
 	} {
-		if got, found, err := total(text, tc.name, tc.label); got != tc.want || found != tc.found || err != nil {
+		if got, found, err := sumSeries(text, tc.name, tc.label); got != tc.want || found != tc.found || err != nil {
 			t.Errorf("total(%s{%s}) = %v, %v, %v; want %v, %v", tc.name, tc.label, got, found, err, tc.want, tc.found)
 		}
 	}
-	if _, _, err := total("mallocs many\n", "mallocs", ""); err == nil {
+	if _, _, err := sumSeries("mallocs many\n", "mallocs", ""); err == nil {
 		t.Error("a non-numeric value was accepted; want an error")
 	}
 }

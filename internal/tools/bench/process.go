@@ -17,24 +17,24 @@ import (
 
 // A process is a child process. It is killed when the bench exits.
 type process struct {
-	cmd *exec.Cmd
-	log string // path of the file that receives stdout and stderr
+	cmd     *exec.Cmd
+	logPath string // path of the file that receives stdout and stderr
 }
 
-const startWithin = 30 * time.Second
+const startTimeout = 30 * time.Second
 
 // spawn starts a command pinned to the given core.
-func (b *bench) spawn(ctx context.Context, core int, log string, command ...string) (*process, error) {
-	file, err := os.Create(log)
+func (b *bench) spawn(ctx context.Context, core int, logPath string, command ...string) (*process, error) {
+	file, err := os.Create(logPath)
 	if err != nil {
 		return nil, err
 	}
 	defer file.Close() // the child has its own descriptor for the file
-	args := append(b.pinned(core), command...)
+	args := append(b.pinPrefix(core), command...)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = file, file
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	return &process{cmd: cmd, log: log}, cmd.Start()
+	return &process{cmd: cmd, logPath: logPath}, cmd.Start()
 }
 
 func (p *process) stop() {
@@ -44,7 +44,7 @@ func (p *process) stop() {
 
 // awaitServing waits until url answers with 200.
 func (p *process) awaitServing(ctx context.Context, url string) error {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err := harness.Await(ctx, func() error {
 		resp, err := http.Get(url)
@@ -57,13 +57,13 @@ func (p *process) awaitServing(ctx context.Context, url string) error {
 		return errors.Join(err, resp.Body.Close())
 	})
 	if err != nil {
-		said, _ := os.ReadFile(p.log) // best effort: the failure to start is the error to report
-		return fmt.Errorf("%s did not start: %w\n%s", p.cmd.Args, err, said[max(0, len(said)-logShown):])
+		output, _ := os.ReadFile(p.logPath) // best effort: the failure to start is the error to report
+		return fmt.Errorf("%s did not start: %w\n%s", p.cmd.Args, err, output[max(0, len(output)-logTailBytes):])
 	}
 	return nil
 }
 
-const logShown = 2 << 10 // size of the log tail in an error message, in bytes
+const logTailBytes = 2 << 10 // size of the log tail in an error message, in bytes
 
 // cpuMillis returns the processor time that the process has used so far, in user and kernel mode.
 func (p *process) cpuMillis() (float64, error) {

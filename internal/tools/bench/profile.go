@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	profiled      = 5 * time.Second // how long each load lasts
-	profileWithin = 10 * time.Second
+	profileLoadDuration = 5 * time.Second // how long each load lasts
+	profileTimeout      = 10 * time.Second
 )
 
-// record makes three nodes write CPU profiles while they serve the same operations as in the 'cluster' benchmark. It
+// recordProfile makes three nodes write CPU profiles while they serve the same operations as in the 'cluster' benchmark. It
 // merges the profiles into one file for profile-guided optimization.
-func (b *bench) record(ctx context.Context) error {
-	s, stop, err := b.threeNodes(ctx, "profile", "-trace-sample=0.5") // optimize both traced and untraced requests
+func (b *bench) recordProfile(ctx context.Context) error {
+	s, stop, err := b.startWatchedCluster(ctx, "profile", "-trace-sample=0.5") // optimize both traced and untraced requests
 	if err != nil {
 		return err
 	}
@@ -30,12 +30,12 @@ func (b *bench) record(ctx context.Context) error {
 		return err
 	}
 	for _, op := range operations() {
-		for _, conns := range []int{bestConns / 4, bestConns} {
-			l := s.withTarget(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: profiled})
+		for _, conns := range []int{optimalConns / 4, optimalConns} {
+			l := s.withTarget(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.valueSize, Length: profileLoadDuration})
 			if op.method == http.MethodPost {
 				l.Length *= 2 // writes need more time: there are fewer per second, and they run more code
 			}
-			if _, err := b.load(ctx, l); err != nil {
+			if _, err := b.runLoad(ctx, l); err != nil {
 				return err
 			}
 		}
@@ -43,12 +43,12 @@ func (b *bench) record(ctx context.Context) error {
 	if err := s.signal(syscall.SIGUSR1); err != nil {
 		return err
 	}
-	merge := exec.CommandContext(ctx, "go", "tool", "pprof", "-proto", "-output="+b.profile)
+	merge := exec.CommandContext(ctx, "go", "tool", "pprof", "-proto", "-output="+b.profilePath)
 	for _, server := range s.servers {
 		path := filepath.Join(os.TempDir(), fmt.Sprintf("estorajed-%d.pprof", server.cmd.Process.Pid))
 		defer os.Remove(path)
-		waiting, cancel := context.WithTimeout(ctx, profileWithin)
-		err := harness.Await(waiting, func() error {
+		waitCtx, cancel := context.WithTimeout(ctx, profileTimeout)
+		err := harness.Await(waitCtx, func() error {
 			_, err := os.Stat(path)
 			return err
 		})

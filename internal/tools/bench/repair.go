@@ -12,26 +12,26 @@ import (
 )
 
 const (
-	awayKeys   = 100_000 // keys that exist before a node goes away
-	awayWrites = 10_000  // writes that the node misses
-	easyConns  = 8       // enough to keep the servers busy, but few enough that no request has to queue
-	awayWithin = 2 * time.Minute
+	catchUpKeys    = 100_000 // keys that exist before a node goes away
+	missedWrites   = 10_000  // writes that the node misses
+	lightConns     = 8       // enough to keep the servers busy, but few enough that no request has to queue
+	catchUpTimeout = 2 * time.Minute
 )
 
 // measureCatchUp measures how long a node needs to catch up after an absence, and how much the repair slows down client
 // requests.
 func (b *bench) measureCatchUp(ctx context.Context) error {
-	s, stop, err := b.threeNodes(ctx, "away")
+	s, stop, err := b.startWatchedCluster(ctx, "away")
 	if err != nil {
 		return err
 	}
 	defer stop()
-	fill := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: awayKeys, Value: b.value})
-	if _, err := b.load(ctx, fill); err != nil {
+	fill := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: catchUpKeys, Value: b.valueSize})
+	if _, err := b.runLoad(ctx, fill); err != nil {
 		return err
 	}
 	fmt.Printf("The cluster has %d keys. The third node is killed, %d keys are overwritten, and the node is restarted. %d connections send requests throughout. The p99 latency is measured for each period of %v. The table shows the median of these values. "+
-		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", awayKeys, awayWrites, easyConns, 2*b.length)
+		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", catchUpKeys, missedWrites, lightConns, 2*b.duration)
 	fmt.Println("| operation | p99 before, ms | p99 after a start with nothing missed, ms | p99 during repair, ms | ratio to before | target | ratio to a restart alone | copies equal after, s | target |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
@@ -43,49 +43,49 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 }
 
 // measureRejoin is the benchmark for one HTTP method, and prints one row of the table. In each round the third node
-// restarts twice: once without missing any writes, and once after missing awayWrites writes.
+// restarts twice: once without missing any writes, and once after missing missedWrites writes.
 func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error {
-	var before, started, meanwhile, ratios, own, took []float64
-	easy := s.withTarget(load{Method: method, Conns: easyConns, Keys: sharedKeys, Value: b.value, Length: 2 * b.length})
+	var baselineP99s, restartP99s, repairP99s, ratiosToBaseline, ratiosToRestart, took []float64
+	lightLoad := s.withTarget(load{Method: method, Conns: lightConns, Keys: sharedKeys, Value: b.valueSize, Length: 2 * b.duration})
 	for range b.rounds {
 		if err := s.awaitConverged(ctx); err != nil {
 			return err
 		}
-		calm, err := b.load(ctx, easy)
+		baseline, err := b.runLoad(ctx, lightLoad)
 		if err != nil {
 			return err
 		}
-		s.servers[nodes-1].stop()
-		if err := b.restartNode(ctx, s, nodes-1); err != nil {
+		s.servers[numNodes-1].stop()
+		if err := b.restartNode(ctx, s, numNodes-1); err != nil {
 			return err
 		}
-		start, err := b.load(ctx, easy)
+		afterRestart, err := b.runLoad(ctx, lightLoad)
 		if err != nil {
 			return err
 		}
 		if err := s.awaitConverged(ctx); err != nil {
 			return err
 		}
-		s.servers[nodes-1].stop()
-		missed := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: awayWrites, Value: b.value})
-		missed.Hosts = nodes - 1
-		if _, err := b.load(ctx, missed); err != nil {
+		s.servers[numNodes-1].stop()
+		missed := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: missedWrites, Value: b.valueSize})
+		missed.Hosts = numNodes - 1
+		if _, err := b.runLoad(ctx, missed); err != nil {
 			return err
 		}
-		if err := b.restartNode(ctx, s, nodes-1); err != nil {
+		if err := b.restartNode(ctx, s, numNodes-1); err != nil {
 			return err
 		}
 		began := time.Now()
-		busy, err := b.loadUntilConverged(ctx, s, easy)
+		repairP99, err := b.loadUntilConverged(ctx, s, lightLoad)
 		if err != nil {
 			return err
 		}
 		took = append(took, time.Since(began).Seconds())
-		before, started, meanwhile = append(before, millis(calm.P99)), append(started, millis(start.P99)), append(meanwhile, busy)
-		ratios, own = append(ratios, busy/millis(calm.P99)), append(own, busy/millis(start.P99))
+		baselineP99s, restartP99s, repairP99s = append(baselineP99s, millis(baseline.P99)), append(restartP99s, millis(afterRestart.P99)), append(repairP99s, repairP99)
+		ratiosToBaseline, ratiosToRestart = append(ratiosToBaseline, repairP99/millis(baseline.P99)), append(ratiosToRestart, repairP99/millis(afterRestart.P99))
 	}
 	fmt.Printf("| %s | %.1f | %.1f | %.1f | **%.2f** | 2 | **%.2f** | **%.1f** | %.0f |\n", method,
-		median(before), median(started), median(meanwhile), median(ratios), median(own), median(took), awayWithin.Seconds())
+		median(baselineP99s), median(restartP99s), median(repairP99s), median(ratiosToBaseline), median(ratiosToRestart), median(took), catchUpTimeout.Seconds())
 	return nil
 }
 
@@ -94,17 +94,17 @@ func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 // loadUntilConverged runs a load repeatedly, and stops once all copies are equal. It takes the p99 latency of each run,
 // and returns their median in ms.
 func (b *bench) loadUntilConverged(ctx context.Context, s *side, l load) (p99 float64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, awayWithin)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	var all []float64
+	var p99s []float64
 	for equal := false; !equal; equal = s.checkConverged() == nil {
-		r, err := b.load(ctx, l)
+		r, err := b.runLoad(ctx, l)
 		if err != nil {
 			return 0, err
 		}
-		all = append(all, millis(r.P99))
+		p99s = append(p99s, millis(r.P99))
 	}
-	return median(all), nil
+	return median(p99s), nil
 }
 
 // restartNode restarts the stopped node i and waits until it is ready.
@@ -115,12 +115,12 @@ func (b *bench) restartNode(ctx context.Context, s *side, i int) error {
 		return err
 	}
 	s.servers[i].process = p
-	return p.awaitServing(ctx, node(i, s.targetSettings.Port)+"/_ready")
+	return p.awaitServing(ctx, nodeURL(i, s.targetSettings.Port)+"/_ready")
 }
 
 // awaitConverged waits until all nodes show the same digest of their copies.
 func (s *side) awaitConverged(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, awayWithin)
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	return harness.Await(ctx, s.checkConverged)
 }
@@ -129,7 +129,7 @@ func (s *side) awaitConverged(ctx context.Context) error {
 func (s *side) checkConverged() error {
 	var first string
 	for i := range s.servers {
-		digest, err := digestAt(node(i, s.targetSettings.Port))
+		digest, err := fetchDigest(nodeURL(i, s.targetSettings.Port))
 		if err != nil {
 			return err
 		}
@@ -143,8 +143,8 @@ func (s *side) checkConverged() error {
 	return nil
 }
 
-// digestAt returns a node's digest of all its copies.
-func digestAt(url string) (string, error) {
+// fetchDigest returns a node's digest of all its copies.
+func fetchDigest(url string) (string, error) {
 	resp, err := http.Get(url + "/_cluster_status")
 	if err != nil {
 		return "", err

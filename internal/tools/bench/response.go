@@ -6,55 +6,55 @@ import (
 	"strconv"
 )
 
-// status is the offset of the status code in a response.
-const status = len("HTTP/1.1 ")
+// statusOffset is the offset of the status code in a response.
+const statusOffset = len("HTTP/1.1 ")
 
 // anyMethod can be passed to [complete] in place of an HTTP method. It disables the checks of status and value size.
 const anyMethod = ""
 
-// turnedAway reports whether buf holds the start of a response that refuses a request for overload: 429 or 503 with
-// Retry-After. While the header is incomplete, turnedAway assumes that Retry-After will come.
-func turnedAway(buf []byte) bool {
-	if len(buf) < status+3 || string(buf[status:status+3]) != "429" && string(buf[status:status+3]) != "503" {
+// isOverloadResponse reports whether buf holds the start of a response that refuses a request for overload: 429 or 503 with
+// Retry-After. While the header is incomplete, isOverloadResponse assumes that Retry-After will come.
+func isOverloadResponse(buf []byte) bool {
+	if len(buf) < statusOffset+3 || string(buf[statusOffset:statusOffset+3]) != "429" && string(buf[statusOffset:statusOffset+3]) != "503" {
 		return false
 	}
-	head, _, whole := bytes.Cut(buf, []byte("\r\n\r\n"))
-	return !whole || bytes.Contains(head, []byte("\r\nRetry-After: "))
+	header, _, headerComplete := bytes.Cut(buf, []byte("\r\n\r\n"))
+	return !headerComplete || bytes.Contains(header, []byte("\r\nRetry-After: "))
 }
 
-// complete reports whether buf is one whole HTTP/1.1 response with a Content-Length. The status must be 2xx, and a GET
+// responseComplete reports whether buf is one whole HTTP/1.1 response with a Content-Length. The status must be 2xx, and a GET
 // must return a value of valueSize bytes; anything else is an error. The function allocates nothing unless it returns
 // an error.
-func complete(buf []byte, method string, valueSize int) (bool, error) {
-	head := bytes.Index(buf, []byte("\r\n\r\n"))
-	if head < 0 {
-		if len(buf) > 0 && len(buf) == cap(buf) || len(buf) == responseMax {
+func responseComplete(buf []byte, method string, valueSize int) (bool, error) {
+	headerEnd := bytes.Index(buf, []byte("\r\n\r\n"))
+	if headerEnd < 0 {
+		if len(buf) > 0 && len(buf) == cap(buf) || len(buf) == maxResponseBytes {
 			return false, fmt.Errorf("no complete HTTP header in the first %d bytes", len(buf))
 		}
 		return false, nil
 	}
-	if head < status+3 || buf[status] != '2' && method != anyMethod {
+	if headerEnd < statusOffset+3 || buf[statusOffset] != '2' && method != anyMethod {
 		return false, fmt.Errorf("%s: %.500q", method, buf)
 	}
-	length, ok := contentLength(buf[:head+2])
+	length, ok := contentLength(buf[:headerEnd+2])
 	if !ok {
-		return false, fmt.Errorf("%s: no Content-Length in %q", method, buf[:head])
+		return false, fmt.Errorf("%s: no Content-Length in %q", method, buf[:headerEnd])
 	}
 	if method == "GET" && length != valueSize {
 		return false, fmt.Errorf("GET: got a value of %d bytes, want %d", length, valueSize)
 	}
-	all := head + len("\r\n\r\n") + length
-	if len(buf) > all {
-		return false, fmt.Errorf("%s: %d unexpected bytes after the response", method, len(buf)-all)
+	totalLen := headerEnd + len("\r\n\r\n") + length
+	if len(buf) > totalLen {
+		return false, fmt.Errorf("%s: %d unexpected bytes after the response", method, len(buf)-totalLen)
 	}
-	return len(buf) == all, nil
+	return len(buf) == totalLen, nil
 }
 
 // contentLength returns the Content-Length from header lines that all end in CRLF. A case-sensitive match is enough,
 // because both the daemon and the bare server use the canonical spelling.
-func contentLength(head []byte) (int, bool) {
+func contentLength(header []byte) (int, bool) {
 	const name = "\r\nContent-Length: "
-	_, after, ok := bytes.Cut(head, []byte(name))
+	_, after, ok := bytes.Cut(header, []byte(name))
 	if !ok {
 		return 0, false
 	}

@@ -8,14 +8,14 @@ import (
 	"strings"
 )
 
-// metric scrapes a server and returns the sum of all series that have the given name and label. The label is written as
+// scrapeMetric scrapes a server and returns the sum of all series that have the given name and label. The label is written as
 // in the Prometheus text format, such as result="ok". An empty label matches all series.
-func metric(url, name, label string) (float64, error) {
+func scrapeMetric(url, name, label string) (float64, error) {
 	text, err := scrape(url)
 	if err != nil {
 		return 0, err
 	}
-	v, found, err := total(text, name, label)
+	v, found, err := sumSeries(text, name, label)
 	if err == nil && !found {
 		err = fmt.Errorf("%s has no metric %s{%s}", url, name, label)
 	}
@@ -36,8 +36,8 @@ func scrape(url string) (string, error) {
 	return string(text), err
 }
 
-// total adds up all series of one metric that have the given label; found is false if there are none.
-func total(text, name, label string) (sum float64, found bool, err error) {
+// sumSeries adds up all series of one metric that have the given label; found is false if there are none.
+func sumSeries(text, name, label string) (sum float64, found bool, err error) {
 	for line := range strings.Lines(text) {
 		rest, ok := strings.CutPrefix(strings.TrimSpace(line), name)
 		if !ok || rest == "" || rest[0] != ' ' && rest[0] != '{' || !strings.Contains(rest, label) {

@@ -10,22 +10,24 @@ import (
 	"strings"
 )
 
-// nodes is the number of servers in a cluster.
-const nodes = 3
+// numNodes is the number of servers in a cluster.
+const numNodes = 3
 
 func nodeName(i int) string { return fmt.Sprintf("node_%d", 1+i) }
 
-// host is the address of the i-th node, counting from 0.
-func host(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
+// nodeHost is the address of the i-th node, counting from 0.
+func nodeHost(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
 
-// node returns the URL of the i-th node, without a path.
-func node(i, port int) string { return "http://" + net.JoinHostPort(host(i), strconv.Itoa(port)) }
+// nodeURL returns the URL of the i-th node, without a path.
+func nodeURL(i, port int) string {
+	return "http://" + net.JoinHostPort(nodeHost(i), strconv.Itoa(port))
+}
 
 // initialCluster names all nodes and their etcd peer URLs, in the syntax that etcd and the daemon share.
 func initialCluster(port int) string {
 	var members []string
-	for i := range nodes {
-		members = append(members, nodeName(i)+"="+node(i, port))
+	for i := range numNodes {
+		members = append(members, nodeName(i)+"="+nodeURL(i, port))
 	}
 	return strings.Join(members, ",")
 }
@@ -35,7 +37,7 @@ func initialCluster(port int) string {
 type side struct {
 	name           string
 	targetSettings load // only the connection settings are set; side.withTarget copies them into other loads
-	metrics        [kindsOfCost][]series
+	costSeries     [numCostKinds][]series
 	servers        []server
 	command        func(i int, name, dir string) []string // returns the command that starts the i-th server
 }
@@ -43,7 +45,7 @@ type side struct {
 // A server is one process of a side.
 type server struct {
 	*process
-	metrics string // URL of the server's metrics
+	metricsURL string // URL of the server's metrics
 }
 
 // A series selects a metric by name and label. Each cost is the sum of one or more series.
@@ -53,41 +55,41 @@ type series struct{ name, label string }
 const (
 	cpuMillis = iota
 	allocations
-	bytesBetween // bytes sent from node to node
-	syncs        // syncs of journals
-	roundTrips   // round trips between nodes, to reach a quorum or to forward a request
-	kindsOfCost
+	peerBytes  // bytes sent from node to node
+	syncs      // syncs of journals
+	roundTrips // round trips between nodes, to reach a quorum or to forward a request
+	numCostKinds
 )
 
 // etcdMetrics returns the series that report etcd's costs. There is none for round trips: operations() derives their
 // number from etcd's design.
-func etcdMetrics() [kindsOfCost][]series {
-	return [kindsOfCost][]series{
-		allocations:  {{mallocsMetric, ""}},
-		bytesBetween: {{"etcd_network_peer_sent_bytes_total", ""}},
-		syncs:        {{"etcd_disk_wal_fsync_duration_seconds_count", ""}},
+func etcdMetrics() [numCostKinds][]series {
+	return [numCostKinds][]series{
+		allocations: {{mallocsMetric, ""}},
+		peerBytes:   {{"etcd_network_peer_sent_bytes_total", ""}},
+		syncs:       {{"etcd_disk_wal_fsync_duration_seconds_count", ""}},
 	}
 }
 
-func clusterMetrics() [kindsOfCost][]series {
-	return [kindsOfCost][]series{
-		allocations:  {{mallocsMetric, ""}},
-		bytesBetween: {{"estorajed_peer_bytes_total", `direction="out"`}},
-		syncs:        {{"estorajed_journal_syncs_total", `result="ok"`}},
-		roundTrips:   {{"estorajed_coordinator_quorum_duration_seconds_count", ""}, {"estorajed_coordinator_forwards_total", ""}},
+func clusterMetrics() [numCostKinds][]series {
+	return [numCostKinds][]series{
+		allocations: {{mallocsMetric, ""}},
+		peerBytes:   {{"estorajed_peer_bytes_total", `direction="out"`}},
+		syncs:       {{"estorajed_journal_syncs_total", `result="ok"`}},
+		roundTrips:  {{"estorajed_coordinator_quorum_duration_seconds_count", ""}, {"estorajed_coordinator_forwards_total", ""}},
 	}
 }
 
-func bareMetrics() [kindsOfCost][]series {
-	return [kindsOfCost][]series{allocations: {{mallocsMetric, ""}}}
+func bareMetrics() [numCostKinds][]series {
+	return [numCostKinds][]series{allocations: {{mallocsMetric, ""}}}
 }
 
 // launch starts all nodes of a side, waits until each serves, and writes the given number of keys. The callback returns
 // the command line of the i-th node.
-func (b *bench) launch(ctx context.Context, s *side, ready string, keys int, command func(i int, name, dir string) []string) error {
+func (b *bench) launch(ctx context.Context, s *side, readyPath string, keys int, command func(i int, name, dir string) []string) error {
 	s.command = command
-	for i := range nodes {
-		dir, err := b.folder(fmt.Sprintf("%s-%d", s.name, 1+i))
+	for i := range numNodes {
+		dir, err := b.makeFolder(fmt.Sprintf("%s-%d", s.name, 1+i))
 		if err != nil {
 			return err
 		}
@@ -95,14 +97,14 @@ func (b *bench) launch(ctx context.Context, s *side, ready string, keys int, com
 		if err != nil {
 			return err
 		}
-		s.servers = append(s.servers, server{p, node(i, s.targetSettings.Port) + "/metrics"})
+		s.servers = append(s.servers, server{p, nodeURL(i, s.targetSettings.Port) + "/metrics"})
 	}
 	for i, server := range s.servers {
-		if err := server.awaitServing(ctx, node(i, s.targetSettings.Port)+ready); err != nil {
+		if err := server.awaitServing(ctx, nodeURL(i, s.targetSettings.Port)+readyPath); err != nil {
 			return err
 		}
 	}
-	if _, err := b.load(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.value})); err != nil {
+	if _, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.valueSize})); err != nil {
 		return fmt.Errorf("write the initial keys to %s: %w", s.name, err)
 	}
 	return nil
@@ -123,7 +125,7 @@ func (s *side) withTarget(l load) load {
 }
 
 // costs holds the resource use of one or more servers, indexed by kind of cost. NaN stands for an unknown cost.
-type costs [kindsOfCost]float64
+type costs [numCostKinds]float64
 
 // minus returns the difference between c and an earlier reading, prev.
 func (c costs) minus(prev costs) costs {
@@ -143,32 +145,32 @@ func (c costs) plus(other costs) costs {
 
 // totalCosts returns the total costs of the side's servers since they started.
 func (s *side) totalCosts() (costs, error) {
-	var all costs
+	var sum costs
 	for _, server := range s.servers {
-		text, err := scrape(server.metrics)
+		text, err := scrape(server.metricsURL)
 		if err != nil {
 			return costs{}, err
 		}
-		one, err := s.parseCosts(text)
+		serverCosts, err := s.parseCosts(text)
 		if err != nil {
 			return costs{}, err
 		}
-		if one[cpuMillis], err = server.cpuMillis(); err != nil {
+		if serverCosts[cpuMillis], err = server.cpuMillis(); err != nil {
 			return costs{}, err
 		}
-		all = all.plus(one)
+		sum = sum.plus(serverCosts)
 	}
-	return all, nil
+	return sum, nil
 }
 
 // parseCosts reads a server's costs from its metrics. A cost is NaN if any of its series is missing.
 func (s *side) parseCosts(text string) (c costs, err error) {
-	for kind, parts := range s.metrics {
+	for kind, parts := range s.costSeries {
 		if len(parts) == 0 {
 			c[kind] = math.NaN()
 		}
 		for _, part := range parts {
-			v, found, err := total(text, part.name, part.label)
+			v, found, err := sumSeries(text, part.name, part.label)
 			switch {
 			case err != nil:
 				return costs{}, err

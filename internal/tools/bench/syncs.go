@@ -23,79 +23,79 @@ const (
 	syncTarget  = 0.1                  // upper limit for syncs per acknowledged write, with syncDelay added
 )
 
-// syncs counts the daemon's sync system calls with strace. It runs once at the disk's real speed, and once with
+// measureSyncs counts the daemon's sync system calls with strace. It runs once at the disk's real speed, and once with
 // syncDelay added to each sync.
-func (b *bench) syncs(ctx context.Context) error {
+func (b *bench) measureSyncs(ctx context.Context) error {
 	if _, err := exec.LookPath("strace"); err != nil {
 		fmt.Println("Not measured: strace is not installed.")
 		return nil
 	}
 	fmt.Printf("| %d connections | req/s | p50 | p99 | system calls per acknowledged write | journal syncs per acknowledged write |\n", syncWriters)
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: |")
-	plain, err := b.countSyncs(ctx, "no added delay, under strace", load{Count: syncWrites})
+	plainRow, err := b.countSyncs(ctx, "no added delay, under strace", load{Count: syncWrites})
 	if err != nil {
 		return err
 	}
-	fmt.Println(plain)
+	fmt.Println(plainRow)
 	inject := fmt.Sprintf("inject=fdatasync,fsync,syncfs:delay_exit=%d", syncDelay.Microseconds())
-	slow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Length: 2 * b.length}, "-e", inject)
+	delayedRow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Length: 2 * b.duration}, "-e", inject)
 	if err != nil {
 		return err
 	}
-	fmt.Println(slow)
+	fmt.Println(delayedRow)
 	return nil
 }
 
 // countSyncs runs a write load against a daemon under strace and returns one row of the results table. The daemon and
 // strace may use all cores, because on a single core strace would take CPU time from the daemon. Syncs during startup
 // and shutdown are counted too, but they are few.
-func (b *bench) countSyncs(ctx context.Context, what string, l load, options ...string) (string, error) {
-	dir, err := b.folder("strace")
+func (b *bench) countSyncs(ctx context.Context, label string, l load, straceArgs ...string) (string, error) {
+	dir, err := b.makeFolder("strace")
 	if err != nil {
 		return "", err
 	}
-	counts := filepath.Join(dir, "counts")
+	summaryPath := filepath.Join(dir, "counts")
 	d, err := b.newDaemon("syncs")
 	if err != nil {
 		return "", err
 	}
 	// With -D, the daemon remains a direct child of this process. With --seccomp-bpf, strace interrupts the daemon only
 	// at the traced calls. With -c, strace prints only a summary table at the end.
-	d.Wrap = append([]string{"strace", "-D", "-f", "--seccomp-bpf", "-c", "-e", "trace=" + syncCalls, "-o", counts}, options...)
-	defer remove(d)
+	d.Wrap = append([]string{"strace", "-D", "-f", "--seccomp-bpf", "-c", "-e", "trace=" + syncCalls, "-o", summaryPath}, straceArgs...)
+	defer removeDaemonDir(d)
 	defer d.Kill()
-	if _, err := start(ctx, d); err != nil {
+	if _, err := timedStart(ctx, d); err != nil {
 		return "", err
 	}
-	before, err := metric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
+	before, err := scrapeMetric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
 	if err != nil {
 		return "", err
 	}
-	l.Port, l.Method, l.Conns, l.Value = d.Ports.API, http.MethodPost, syncWriters, b.value
-	r, err := b.load(ctx, l)
+	l.Port, l.Method, l.Conns, l.Value = d.Ports.API, http.MethodPost, syncWriters, b.valueSize
+	r, err := b.runLoad(ctx, l)
 	if err != nil {
 		return "", err
 	}
-	after, err := metric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
+	after, err := scrapeMetric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)
 	if err != nil {
 		return "", err
 	}
-	if _, err := stop(ctx, d); err != nil {
+	if _, err := timedStop(ctx, d); err != nil {
 		return "", err
 	}
-	calls, err := callCount(ctx, counts)
+	calls, err := callCount(ctx, summaryPath)
 	if err != nil {
 		return "", err
 	}
 	writes := float64(r.Requests)
 	return fmt.Sprintf("| %s | %.0f | %d µs | %d µs | **%.3f** | %.3f |",
-		what, r.rate(), r.P50.Microseconds(), r.P99.Microseconds(), calls/writes, (after-before)/writes), nil
+		label, r.rate(), r.P50.Microseconds(), r.P99.Microseconds(), calls/writes, (after-before)/writes), nil
 }
 
 // callCount reads the number of calls from the summary table of strace -c. It polls, because strace writes the table
 // shortly after the daemon has exited.
 func callCount(ctx context.Context, file string) (calls float64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, startWithin)
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err = harness.Await(ctx, func() error {
 		table, err := os.ReadFile(file)

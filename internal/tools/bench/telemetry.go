@@ -10,18 +10,18 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// telemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn. The first
+// measureTelemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn. The first
 // is built without telemetry, the second samples no traces, and the third samples all traces.
 //
 // Two clusters of the same build can differ by a few percent for as long as they run. So the measurement is repeated
 // with new clusters, and the rounds of all repetitions are pooled.
-func (b *bench) telemetry(ctx context.Context) error {
-	dir, err := b.folder("unobserved")
+func (b *bench) measureTelemetry(ctx context.Context) error {
+	dir, err := b.makeFolder("unobserved")
 	if err != nil {
 		return err
 	}
-	without := *b
-	if without.binary, err = harness.Build(dir, "-tags=unobserved"); err != nil {
+	noTelemetry := *b
+	if noTelemetry.binary, err = harness.Build(dir, "-tags=unobserved"); err != nil {
 		return err
 	}
 	collector, err := b.startWatch(ctx)
@@ -43,7 +43,7 @@ func (b *bench) telemetry(ctx context.Context) error {
 		for _, variant := range []struct {
 			name, flag string
 			build      *bench
-		}{{"without", "-trace-sample=0", &without}, {"unsampled", "-trace-sample=0", b}, {"sampled", "-trace-sample=1", b}} {
+		}{{"without", "-trace-sample=0", &noTelemetry}, {"unsampled", "-trace-sample=0", b}, {"sampled", "-trace-sample=1", b}} {
 			ports, err := harness.FreePorts()
 			if err != nil {
 				return err
@@ -62,10 +62,10 @@ func (b *bench) telemetry(ctx context.Context) error {
 	fmt.Println("| --- | ---: | ---: | ---: | ---: |")
 	for i, op := range operations() {
 		c := results[i]
-		fmt.Printf("| %s | %d | %.3f | %s | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.ratio(1), c.ratio(2))
+		fmt.Printf("| %s | %d | %.3f | %s | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.formatRatio(1), c.formatRatio(2))
 	}
 	fmt.Println("\n| scrape | time, ms | bytes |\n| --- | ---: | ---: |")
-	return b.scrapes(ctx, sides[1])
+	return b.measureScrapes(ctx, sides[1])
 }
 
 // The number of rounds in each repetition.
@@ -81,11 +81,11 @@ func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results []c
 		return err
 	}
 	for i, op := range operations() {
-		rounds, length := readRounds, b.length/8
+		rounds, duration := readRounds, b.duration/8
 		if op.method == http.MethodPost {
-			rounds, length = writeRounds, b.length/2 // writes are slower, so they need longer rounds to amortize connection setup
+			rounds, duration = writeRounds, b.duration/2 // writes are slower, so they need longer rounds to amortize connection setup
 		}
-		c, err := b.compareCPU(ctx, op, sides, idle, rounds, length)
+		c, err := b.compareCPU(ctx, op, sides, idle, rounds, duration)
 		if err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (s *side) checkSpans() error {
 	spans := map[string]float64{}
 	for _, server := range s.servers {
 		for _, result := range []string{"exported", "dropped", "failed"} {
-			n, err := metric(server.metrics, "estorajed_telemetry_spans_total", `result="`+result+`"`)
+			n, err := scrapeMetric(server.metricsURL, "estorajed_telemetry_spans_total", `result="`+result+`"`)
 			if err != nil {
 				return err
 			}
@@ -112,17 +112,17 @@ func (s *side) checkSpans() error {
 	return nil
 }
 
-const scrapesTimed = 20
+const scrapeSamples = 20
 
-// scrapes prints the duration and response size of a metrics scrape, both for an idle node and for a node under load.
-func (b *bench) scrapes(ctx context.Context, s *side) error {
+// measureScrapes prints the duration and response size of a metrics scrape, both for an idle node and for a node under load.
+func (b *bench) measureScrapes(ctx context.Context, s *side) error {
 	for _, format := range []struct{ name, accept string }{{"text", "text/plain"}, {"OpenMetrics", "application/openmetrics-text; version=1.0.0"}} {
 		for _, loaded := range []bool{false, true} {
 			name, done := "idle", make(chan error, 1)
 			if loaded {
 				name = "under load"
 				go func() {
-					_, err := b.load(ctx, s.withTarget(load{Method: http.MethodPost, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}))
+					_, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: optimalConns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration}))
 					done <- err
 				}()
 			} else {
@@ -130,10 +130,10 @@ func (b *bench) scrapes(ctx context.Context, s *side) error {
 			}
 			var times []float64
 			size := int64(0)
-			for range scrapesTimed {
+			for range scrapeSamples {
 				began := time.Now()
 				var err error
-				if size, err = read(ctx, s.servers[0].metrics, format.accept); err != nil {
+				if size, err = scrapeSize(ctx, s.servers[0].metricsURL, format.accept); err != nil {
 					return err
 				}
 				times = append(times, float64(time.Since(began).Microseconds())/1000)
@@ -147,8 +147,8 @@ func (b *bench) scrapes(ctx context.Context, s *side) error {
 	return nil
 }
 
-// read reads metrics in the given format, uncompressed, and returns their size.
-func read(ctx context.Context, url, format string) (size int64, err error) {
+// scrapeSize reads metrics in the given format, uncompressed, and returns their size.
+func scrapeSize(ctx context.Context, url, format string) (size int64, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return 0, err

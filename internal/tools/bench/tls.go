@@ -16,40 +16,40 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// tls measures what TLS costs, between nodes and with clients. It runs two clusters, one with TLS on every port and one
+// measureTLS measures what TLS costs, between nodes and with clients. It runs two clusters, one with TLS on every port and one
 // without TLS. The same HTTP client puts them under load in turn.
-func (b *bench) tls(ctx context.Context) error {
+func (b *bench) measureTLS(ctx context.Context) error {
 	collector, err := b.startWatch(ctx)
 	if err != nil {
 		return err
 	}
 	defer collector.stop()
-	certs, err := b.folder("certs")
+	certDir, err := b.makeFolder("certs")
 	if err != nil {
 		return err
 	}
 	var holders []security.Holder
-	for i := range nodes {
-		holders = append(holders, security.Holder{Name: nodeName(i), Hosts: []string{host(i)}})
+	for i := range numNodes {
+		holders = append(holders, security.Holder{Name: nodeName(i), Hosts: []string{nodeHost(i)}})
 	}
-	if _, err := security.Issue(certs, holders); err != nil {
+	if _, err := security.Issue(certDir, holders); err != nil {
 		return err
 	}
 	sides := []*side{{name: "plain"}, {name: "secured"}}
 	for i, s := range sides {
 		defer s.stop()
-		ports, err := harness.FreePorts(harness.Hosts(nodes)...)
+		ports, err := harness.FreePorts(harness.Hosts(numNodes)...)
 		if err != nil {
 			return err
 		}
-		s.targetSettings = load{Port: ports.API, Hosts: nodes, Plain: i == 0}
+		s.targetSettings = load{Port: ports.API, Hosts: numNodes, Plain: i == 0}
 		command := b.defaultCommand(ports, collector.url)
 		if i == 1 {
-			s.targetSettings.CA = filepath.Join(certs, "ca.crt")
-			plain := command
+			s.targetSettings.CA = filepath.Join(certDir, "ca.crt")
+			plainCommand := command
 			command = func(i int, name, dir string) []string {
 				// Use -tls=optional, because this tool reads the nodes' state over plain HTTP.
-				return append(plain(i, name, dir), "-tls=optional", "-certs="+filepath.Join(certs, name),
+				return append(plainCommand(i, name, dir), "-tls=optional", "-certs="+filepath.Join(certDir, name),
 					"-initialCluster="+strings.ReplaceAll(initialCluster(ports.EtcdPeer), "http://", "https://"))
 			}
 		}
@@ -64,25 +64,25 @@ func (b *bench) tls(ctx context.Context) error {
 	fmt.Println("| processor time per request | rounds | without TLS, ms | with TLS on every port |")
 	fmt.Println("| --- | ---: | ---: | ---: |")
 	for _, op := range operations() {
-		c, err := b.compareCPU(ctx, op, sides, idle, 2*b.rounds, b.length) // long rounds, so that handshakes matter little
+		c, err := b.compareCPU(ctx, op, sides, idle, 2*b.rounds, b.duration) // long rounds, so that handshakes matter little
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %d | %.3f | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.ratio(1))
+		fmt.Printf("| %s | %d | %.3f | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.formatRatio(1))
 	}
 	return nil
 }
 
 // runHTTP runs the load with Go's HTTP client, which can speak TLS. Each concurrent worker has its own connection.
 func (l load) runHTTP() (result, error) {
-	scheme, trusted := "http", (*tls.Config)(nil)
+	scheme, tlsConfig := "http", (*tls.Config)(nil)
 	if l.CA != "" {
 		pem, err := os.ReadFile(l.CA)
 		if err != nil {
 			return result{}, err
 		}
-		scheme, trusted = "https", &tls.Config{RootCAs: x509.NewCertPool()}
-		if !trusted.RootCAs.AppendCertsFromPEM(pem) {
+		scheme, tlsConfig = "https", &tls.Config{RootCAs: x509.NewCertPool()}
+		if !tlsConfig.RootCAs.AppendCertsFromPEM(pem) {
 			return result{}, fmt.Errorf("%s has no certificate", l.CA)
 		}
 	}
@@ -92,14 +92,14 @@ func (l load) runHTTP() (result, error) {
 	}
 	value := strings.Repeat("v", l.Value)
 	return l.runCallers(context.Background(), func(i int) func(context.Context, string) error {
-		client := http.Client{Transport: &http.Transport{TLSClientConfig: trusted.Clone()}, Timeout: answerWithin}
-		at := strings.Replace(node(i%max(l.Hosts, 1), l.Port), "http", scheme, 1)
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: tlsConfig.Clone()}, Timeout: responseTimeout}
+		baseURL := strings.Replace(nodeURL(i%max(l.Hosts, 1), l.Port), "http", scheme, 1)
 		return func(ctx context.Context, key string) error {
 			var body io.Reader
 			if l.Method == http.MethodPost {
 				body = strings.NewReader(value)
 			}
-			r, err := http.NewRequestWithContext(ctx, l.Method, at+"/"+key+query, body)
+			r, err := http.NewRequestWithContext(ctx, l.Method, baseURL+"/"+key+query, body)
 			if err != nil {
 				return err
 			}
@@ -107,9 +107,9 @@ func (l load) runHTTP() (result, error) {
 			if err != nil {
 				return err
 			}
-			got, err := io.Copy(io.Discard, resp.Body)
-			if resp.StatusCode >= http.StatusBadRequest || l.Method == http.MethodGet && got != int64(l.Value) {
-				err = errors.Join(err, fmt.Errorf("%s %s: %s, %d bytes", l.Method, r.URL, resp.Status, got))
+			n, err := io.Copy(io.Discard, resp.Body)
+			if resp.StatusCode >= http.StatusBadRequest || l.Method == http.MethodGet && n != int64(l.Value) {
+				err = errors.Join(err, fmt.Errorf("%s %s: %s, %d bytes", l.Method, r.URL, resp.Status, n))
 			}
 			return errors.Join(err, resp.Body.Close())
 		}

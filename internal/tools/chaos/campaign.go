@@ -24,31 +24,31 @@ import (
 // recovery) uses new hot keys. The remaining clients, called ledger clients, each own many keys that they rarely write.
 // A ledger client checks each answer against its own writes.
 const (
-	eraKeys        = 8 // hot keys per step
-	direct         = 1 // hot-key clients connected directly to each node
-	balanced       = 5 // hot-key clients connected to the balancer
-	ledgerClients  = 3
-	ledgerKeys     = 5000 // limit per ledger client, because the final check reads every key from every node
-	clientPause    = 50 * time.Millisecond
-	clientRest     = time.Second
-	ledgerPause    = 100 * time.Millisecond
-	clientPatience = 10 * time.Second
-	// quiet is the pause between two steps. It lets the nodes write their journaled records to key files. An idle node
+	hotKeysPerStep  = 8 // hot keys per step
+	directClients   = 1 // hot-key clients connected directly to each node
+	balancerClients = 5 // hot-key clients connected to the balancer
+	ledgerClients   = 3
+	ledgerKeys      = 5000 // limit per ledger client, because the final check reads every key from every node
+	clientPause     = 50 * time.Millisecond
+	clientBackoff   = time.Second
+	ledgerPause     = 100 * time.Millisecond
+	clientTimeout   = 10 * time.Second
+	// stepPause is the pause between two steps. It lets the nodes write their journaled records to key files. An idle node
 	// does this within a second.
-	quiet = 1200 * time.Millisecond
+	stepPause = 1200 * time.Millisecond
 )
 
 // Time limits that the product must meet.
 const (
-	formWithin   = 2 * time.Minute  // from the launch of all nodes until the cluster is healthy
-	settleWithin = time.Minute      // from the end of a fault until every node reports a healthy cluster
-	pauseMost    = 20 * time.Second // how long a key may be unavailable during a fault that must be tolerated
-	readWithin   = time.Minute      // to read the keys of one step at one node
-	repairWithin = 5 * time.Minute  // from the end of the last fault until all damage is found by a scrub and repaired
-	auditWithin  = 10 * time.Minute // to read all keys at one node
-	// A campaign with a requested duration of at least fullCampaignMin must inject all required faults (see
+	bootstrapTimeout = 2 * time.Minute  // from the launch of all nodes until the cluster is healthy
+	recoveryTimeout  = time.Minute      // from the end of a fault until every node reports a healthy cluster
+	maxOutage        = 20 * time.Second // how long a key may be unavailable during a fault that must be tolerated
+	readTimeout      = time.Minute      // to read the keys of one step at one node
+	repairTimeout    = 5 * time.Minute  // from the end of the last fault until all damage is found by a scrub and repaired
+	auditTimeout     = 10 * time.Minute // to read all keys at one node
+	// A campaign with a requested duration of at least minFullCampaign must inject all required faults (see
 	// schedule.incomplete). It runs longer than requested if necessary.
-	fullCampaignMin = 2 * time.Minute
+	minFullCampaign = 2 * time.Minute
 )
 
 // A campaign is one run of this command: a series of steps, each of which injects faults under client load.
@@ -60,40 +60,40 @@ type campaign struct {
 	began   time.Time
 	ledgers []*harness.LedgerClient
 
-	clients uint64 // number of random generators handed out to clients
+	rngCount uint64 // number of random generators handed out to clients
 
-	judging   errgroup.Group
-	eras      []era
-	lastWrite time.Time // when the clients last stopped writing
+	historyChecks errgroup.Group
+	histories     []stepHistory
+	lastWrite     time.Time // when the clients last stopped writing
 
-	mu     sync.Mutex // guards the fields below
-	report *report
-	seen   []clientRequest // requests for the hot keys of the current step
+	mu       sync.Mutex // guards the fields below
+	report   *report
+	requests []clientRequest // requests for the hot keys of the current step
 }
 
 // run runs steps until the time is up, and then makes the final checks. It returns an error only if this tool fails.
 // Violations of the product's guarantees go into the report.
-func (c *campaign) run(ctx context.Context, steps *schedule, lasts time.Duration) error {
+func (c *campaign) run(ctx context.Context, steps *schedule, duration time.Duration) error {
 	if err := c.start(ctx); err != nil {
 		return err
 	}
-	c.judging.SetLimit(1)
+	c.historyChecks.SetLimit(1)
 	var err error
-	for n := 0; (time.Since(c.began) < lasts || lasts >= fullCampaignMin && steps.incomplete()) && err == nil && !c.broken(); n++ {
-		err = c.reportViolation(c.runStep(ctx, n, c.keepDamageAtOneNode(ctx, steps.next())))
+	for n := 0; (time.Since(c.began) < duration || duration >= minFullCampaign && steps.incomplete()) && err == nil && !c.hasViolations(); n++ {
+		err = c.filterViolation(c.runStep(ctx, n, c.keepDamageAtOneNode(ctx, steps.next())))
 	}
-	_ = c.judging.Wait() // always nil: campaign.judge adds its findings to the report
-	c.report.lasted = time.Since(c.began)
+	_ = c.historyChecks.Wait() // always nil: campaign.checkLinearizable adds its findings to the report
+	c.report.duration = time.Since(c.began)
 	if err != nil {
 		return err
 	}
-	return c.reportViolation(c.finish(ctx))
+	return c.filterViolation(c.runFinalChecks(ctx))
 }
 
 // start starts the nodes and the balancer, and waits until the cluster is healthy.
 func (c *campaign) start(ctx context.Context) error {
 	c.began = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, formWithin)
+	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
 	for _, m := range c.members {
 		if err := m.Launch(); err != nil {
@@ -117,82 +117,82 @@ func (c *campaign) start(ctx context.Context) error {
 			return err
 		}
 	}
-	c.print("the nodes and Caddy are serving")
+	c.printf("the nodes and Caddy are serving")
 	c.began = time.Now()
 	return nil
 }
 
-// reportViolation adds a [violation] to the report and returns nil. It returns any other error unchanged.
-func (c *campaign) reportViolation(err error) error {
+// filterViolation adds a [violation] to the report and returns nil. It returns any other error unchanged.
+func (c *campaign) filterViolation(err error) error {
 	if v := (violation{}); errors.As(err, &v) {
-		c.reportBroken(err)
+		c.recordViolation(err)
 		return nil
 	}
 	return err
 }
 
-// reportBroken records err as a violated guarantee. It does nothing if err is nil.
-func (c *campaign) reportBroken(err error) {
+// recordViolation records err as a violated guarantee. It does nothing if err is nil.
+func (c *campaign) recordViolation(err error) {
 	if err == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.report.broken = append(c.report.broken, err)
-	c.print("BROKEN: %v", err)
+	c.report.violations = append(c.report.violations, err)
+	c.printf("BROKEN: %v", err)
 }
 
-func (c *campaign) broken() bool {
+func (c *campaign) hasViolations() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return len(c.report.broken) > 0
+	return len(c.report.violations) > 0
 }
 
-func (c *campaign) print(format string, args ...any) {
+func (c *campaign) printf(format string, args ...any) {
 	fmt.Fprintf(c.out, "%7.1f s  %s\n", time.Since(c.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
 // requestRecorder returns a callback that counts a client's requests in the report. If the client uses the hot keys,
-// the callback also appends the requests to c.seen.
+// the callback also appends the requests to c.requests.
 func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 	return func(r harness.Request) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.report.count(r)
+		c.report.addRequest(r)
 		if hot {
-			c.seen = append(c.seen, clientRequest{r, unaffected})
+			c.requests = append(c.requests, clientRequest{r, unaffected})
 		}
 	}
 }
 
-// An era is the record of what the clients of one step did. Each era has its own keys.
-type era struct {
-	number  int
-	history *harness.Recorder
-	seen    []clientRequest
+// A stepHistory is the record of what the clients of one step did. Each era has its own keys.
+type stepHistory struct {
+	number   int
+	history  *harness.Recorder
+	requests []clientRequest
 }
 
 // runStep runs step number n under client load and checks the results.
 func (c *campaign) runStep(ctx context.Context, n int, s step) error {
-	c.print("step %d: %v", n, s)
-	c.seen = nil
-	history := harness.NewRecorder(strconv.Itoa(n), eraKeys, clientPatience)
-	working, stop := context.WithCancel(ctx)
+	c.printf("step %d: %v", n, s)
+	c.requests = nil
+	history := harness.NewRecorder(strconv.Itoa(n), hotKeysPerStep, clientTimeout)
+	clientCtx, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	addClients := func(server harness.Server, count int, unaffected bool) {
 		for range count {
-			w := history.HistoryClient(server, c.rng(n, 1), c.requestRecorder(true, unaffected))
-			clients.Go(func() { w.Run(working, clientPause, clientRest) })
+			client := history.HistoryClient(server, c.newRNG(n, 1), c.requestRecorder(true, unaffected))
+			clients.Go(func() { client.Run(clientCtx, clientPause, clientBackoff) })
 		}
 	}
-	addClients(c.balancer, balanced, s.balanced())
+	addClients(c.balancer, balancerClients, s.balancerStaysUp())
 	for i, m := range c.members {
-		addClients(m, direct, s.unaffected(i))
+		addClients(m, directClients, s.unaffected(i))
 	}
-	for _, k := range c.ledgers {
-		clients.Go(func() { c.reportBroken(k.Run(working, ledgerPause, clientRest)) })
+	for _, ledger := range c.ledgers {
+		clients.Go(func() { c.recordViolation(ledger.Run(clientCtx, ledgerPause, clientBackoff)) })
 	}
-	struck, healed, recovered, err := c.runFaults(ctx, s)
+	injected, healed, recovered, err := c.runFaults(ctx, s)
 	stop()
 	clients.Wait()
 	if err != nil {
@@ -200,43 +200,43 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	}
 	ended := time.Now()
 	c.lastWrite = ended
-	during, after := longestPause(c.seen, struck, healed), longestPause(c.seen, healed, ended)
+	during, after := longestOutage(c.requests, injected, healed), longestOutage(c.requests, healed, ended)
 	c.report.addStep(s, during, after, recovered.Sub(healed))
-	c.print("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
-		seconds(healed.Sub(struck)), seconds(recovered.Sub(healed)), seconds(during), seconds(after), len(c.seen))
-	if worst := max(during, after); !s.safetyOnly && worst > pauseMost {
-		return violationf("%s: at least one key went %s without a successful request", s, seconds(worst))
+	c.printf("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
+		formatSeconds(healed.Sub(injected)), formatSeconds(recovered.Sub(healed)), formatSeconds(during), formatSeconds(after), len(c.requests))
+	if worst := max(during, after); !s.safetyOnly && worst > maxOutage {
+		return violationf("%s: at least one key went %s without a successful request", s, formatSeconds(worst))
 	}
-	over := era{n, history, c.seen}
-	c.eras = append(c.eras, era{n, history, nil}) // omit c.seen: a long campaign has too many requests to keep
-	if err := c.readEra(ctx, over); err != nil {
+	finished := stepHistory{n, history, c.requests}
+	c.histories = append(c.histories, stepHistory{n, history, nil}) // omit c.requests: a long campaign has too many requests to keep
+	if err := c.readHotKeys(ctx, finished); err != nil {
 		return err
 	}
-	if err := wait(ctx, quiet); err != nil {
+	if err := sleep(ctx, stepPause); err != nil {
 		return err
 	}
-	c.judging.Go(func() error { c.judge(over); return nil })
+	c.historyChecks.Go(func() error { c.checkLinearizable(finished); return nil })
 	return nil
 }
 
-// judge checks that an era's history, including later reads of its keys, is linearizable.
-func (c *campaign) judge(e era) {
-	if err := e.history.CheckLinearizable(c.dir); err != nil {
-		c.reportBroken(fmt.Errorf("step %d: %w; list of requests: %s", e.number, err, c.list(e.number, e.seen)))
+// checkLinearizable checks that an era's history, including later reads of its keys, is linearizable.
+func (c *campaign) checkLinearizable(h stepHistory) {
+	if err := h.history.CheckLinearizable(c.dir); err != nil {
+		c.recordViolation(fmt.Errorf("step %d: %w; list of requests: %s", h.number, err, c.dumpRequests(h.number, h.requests)))
 	}
 }
 
-// list writes all requests of an era to a file, including failed ones. It returns the file's name, or the reason why no
+// dumpRequests writes all requests of an era to a file, including failed ones. It returns the file's name, or the reason why no
 // file was written.
-func (c *campaign) list(n int, seen []clientRequest) string {
-	if len(seen) == 0 {
+func (c *campaign) dumpRequests(n int, requests []clientRequest) string {
+	if len(requests) == 0 {
 		return "no longer available"
 	}
-	slices.SortFunc(seen, func(a, b clientRequest) int { return cmp.Or(cmp.Compare(a.Key, b.Key), a.Began.Compare(b.Began)) })
+	slices.SortFunc(requests, func(a, b clientRequest) int { return cmp.Or(cmp.Compare(a.Key, b.Key), a.Began.Compare(b.Began)) })
 	var b strings.Builder
-	for _, s := range seen {
+	for _, req := range requests {
 		fmt.Fprintf(&b, "%s %9.4f %9.4f %-16s %-9s %s %s\n",
-			s.Key, s.Began.Sub(c.began).Seconds(), s.Ended.Sub(c.began).Seconds(), s.Server, s.Result, s.What, s.Cause)
+			req.Key, req.Began.Sub(c.began).Seconds(), req.Ended.Sub(c.began).Seconds(), req.Server, req.Result, req.What, req.Cause)
 	}
 	name := filepath.Join(c.dir, fmt.Sprintf("step-%d.txt", n))
 	if err := os.WriteFile(name, []byte(b.String()), 0o600); err != nil {
@@ -245,11 +245,11 @@ func (c *campaign) list(n int, seen []clientRequest) string {
 	return name
 }
 
-// readEra reads the era's keys from each node. The reads become part of the era's history.
-func (c *campaign) readEra(ctx context.Context, e era) error {
+// readHotKeys reads the era's keys from each node. The reads become part of the era's history.
+func (c *campaign) readHotKeys(ctx context.Context, h stepHistory) error {
 	for _, m := range c.members {
-		within, cancel := context.WithTimeout(ctx, readWithin)
-		err := e.history.HistoryClient(m, c.rng(e.number, 2), c.requestRecorder(false, true)).ReadAll(within)
+		readCtx, cancel := context.WithTimeout(ctx, readTimeout)
+		err := h.history.HistoryClient(m, c.newRNG(h.number, 2), c.requestRecorder(false, true)).ReadAll(readCtx)
 		cancel()
 		if err != nil {
 			return violationf("could not read the hot keys after the cluster had recovered: %w", err)
@@ -260,41 +260,41 @@ func (c *campaign) readEra(ctx context.Context, e era) error {
 
 // runFaults injects the faults of a step, heals them, and waits until the cluster is healthy again. The error is a
 // violation if the product broke one of its guarantees.
-func (c *campaign) runFaults(ctx context.Context, s step) (struck, healed, recovered time.Time, err error) {
-	if err = wait(ctx, s.lead); err != nil {
-		return struck, healed, recovered, err
+func (c *campaign) runFaults(ctx context.Context, s step) (injected, healed, recovered time.Time, err error) {
+	if err = sleep(ctx, s.warmup); err != nil {
+		return injected, healed, recovered, err
 	}
 	if err = c.checkLogs(false, "before injecting "+s.String()); err != nil {
-		return struck, healed, recovered, err
+		return injected, healed, recovered, err
 	}
-	struck = time.Now()
+	injected = time.Now()
 	for _, f := range s.faults {
 		if err = c.inject(ctx, f); err != nil {
-			return struck, healed, recovered, err
+			return injected, healed, recovered, err
 		}
 	}
-	if err = wait(ctx, s.length); err != nil {
-		return struck, healed, recovered, err
+	if err = sleep(ctx, s.duration); err != nil {
+		return injected, healed, recovered, err
 	}
 	for _, f := range s.faults {
-		if err = c.hasEffect(ctx, f); err != nil {
-			return struck, healed, recovered, fmt.Errorf("%s had no effect: %w", f, err)
+		if err = c.checkEffect(ctx, f); err != nil {
+			return injected, healed, recovered, fmt.Errorf("%s had no effect: %w", f, err)
 		}
 	}
 	for _, f := range s.faults {
 		if err = c.heal(ctx, f); err != nil {
-			return struck, healed, recovered, err
+			return injected, healed, recovered, err
 		}
 	}
 	healed = time.Now()
-	if err = c.settle(ctx); err != nil {
-		return struck, healed, recovered, err
+	if err = c.awaitRecovery(ctx); err != nil {
+		return injected, healed, recovered, err
 	}
 	recovered = time.Now()
 	if err = c.checkLogs(true, s.String()); err != nil {
-		return struck, healed, recovered, err
+		return injected, healed, recovered, err
 	}
-	return struck, healed, recovered, wait(ctx, s.rest)
+	return injected, healed, recovered, sleep(ctx, s.cooldown)
 }
 
 // checkLogs checks what the nodes have logged since the previous check.
@@ -305,19 +305,19 @@ func (c *campaign) checkLogs(errorsAllowed bool, when string) error {
 		if err != nil {
 			return err
 		}
-		for _, line := range suspicious(log, errorsAllowed, c.damage.of(m.number)) {
+		for _, line := range unexpectedLines(log, errorsAllowed, c.damage.damagedOn(m.index)) {
 			errs = append(errs, violationf("unexpected line in the log of %s (%s): %s", m, when, line))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (c *campaign) note(format string, args ...any) {
+func (c *campaign) addNote(format string, args ...any) {
 	c.report.notes = append(c.report.notes, fmt.Sprintf(format, args...))
 }
 
-// rng returns a random generator for a client.
-func (c *campaign) rng(n int, of uint64) *rand.Rand {
-	c.clients++
-	return rand.New(rand.NewPCG(c.seed+of, uint64(n)<<32+c.clients))
+// newRNG returns a random generator for a client.
+func (c *campaign) newRNG(n int, seedOffset uint64) *rand.Rand {
+	c.rngCount++
+	return rand.New(rand.NewPCG(c.seed+seedOffset, uint64(n)<<32+c.rngCount))
 }

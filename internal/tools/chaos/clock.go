@@ -20,19 +20,19 @@ import (
 const clockEnv = "CHAOS_CLOCK"
 
 const (
-	soundNow  = "\tsec, nsec, mono := runtimeNow()\n"
-	skewedNow = soundNow + "\tsec += Skew.Load()\n"
+	originalNow = "\tsec, nsec, mono := runtimeNow()\n"
+	skewedNow   = originalNow + "\tsec += Skew.Load()\n"
 
-	soundImports  = "\t\"math/bits\"\n"
-	skewedImports = soundImports + "\t\"sync/atomic\"\n"
+	originalImports = "\t\"math/bits\"\n"
+	skewedImports   = originalImports + "\t\"sync/atomic\"\n"
 
 	skewVariable = "\n// Skew is the offset of the wall clock, in seconds.\nvar Skew atomic.Int64\n"
 )
 
-// follower is the source file that the overlay adds to the daemon. Its code keeps the clock's offset up to date.
+// skewPollerSource is the source file that the overlay adds to the daemon. Its code keeps the clock's offset up to date.
 //
 //go:embed testdata/follow.go
-var follower []byte
+var skewPollerSource []byte
 
 // buildSkewable builds a daemon whose clock can be skewed. It writes the binary to dir and returns its path. It must be
 // called from within the module.
@@ -41,34 +41,34 @@ func buildSkewable(ctx context.Context, dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	room, err := commandOutput(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/estorajed/estorajed/cmd/estorajed")
+	mainDir, err := commandOutput(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/estorajed/estorajed/cmd/estorajed")
 	if err != nil {
 		return "", err
 	}
-	original := filepath.Join(goroot, "src", "time", "time.go")
-	source, err := os.ReadFile(original)
+	originalPath := filepath.Join(goroot, "src", "time", "time.go")
+	source, err := os.ReadFile(originalPath)
 	if err != nil {
 		return "", err
 	}
 	text := string(source)
-	for _, c := range []struct{ sound, skewed string }{{soundNow, skewedNow}, {soundImports, skewedImports}} {
-		if n := strings.Count(text, c.sound); n != 1 {
-			return "", fmt.Errorf("%s contains %q %d times, want once: adapt the clock patch to this Go version", original, c.sound, n)
+	for _, patch := range []struct{ unpatched, patched string }{{originalNow, skewedNow}, {originalImports, skewedImports}} {
+		if n := strings.Count(text, patch.unpatched); n != 1 {
+			return "", fmt.Errorf("%s contains %q %d times, want once: adapt the clock patch to this Go version", originalPath, patch.unpatched, n)
 		}
-		text = strings.Replace(text, c.sound, c.skewed, 1)
+		text = strings.Replace(text, patch.unpatched, patch.patched, 1)
 	}
-	changed, added := filepath.Join(dir, "time.go"), filepath.Join(dir, "follow.go")
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {original: changed, filepath.Join(room, "follow.go"): added}})
+	patchedPath, pollerPath := filepath.Join(dir, "time.go"), filepath.Join(dir, "follow.go")
+	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {originalPath: patchedPath, filepath.Join(mainDir, "follow.go"): pollerPath}})
 	if err != nil {
 		return "", err
 	}
-	list, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "estorajed")
-	for name, content := range map[string][]byte{changed: []byte(text + skewVariable), added: follower, list: overlay} {
+	overlayPath, binary := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "estorajed")
+	for name, content := range map[string][]byte{patchedPath: []byte(text + skewVariable), pollerPath: skewPollerSource, overlayPath: overlay} {
 		if err := os.WriteFile(name, content, 0o600); err != nil {
 			return "", err
 		}
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-gcflags=all=-dwarf=false -c=1", "-overlay", list, "-o", binary, "github.com/estorajed/estorajed/cmd/estorajed")
+	build := exec.CommandContext(ctx, "go", "build", "-gcflags=all=-dwarf=false -c=1", "-overlay", overlayPath, "-o", binary, "github.com/estorajed/estorajed/cmd/estorajed")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the daemon with a clock that can be skewed: %w\n%s", err, out)

@@ -18,8 +18,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disk"
 )
 
-// damagedAtOnce limits how many files one step damages.
-const damagedAtOnce = 12
+// maxDamagedPerStep limits how many files one step damages.
+const maxDamagedPerStep = 12
 
 // A keyFile is an intact key file.
 type keyFile struct {
@@ -32,9 +32,9 @@ type keyFile struct {
 // any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable,
 // even if it hits different keys. One missing file makes a node distrust its copies of all keys in the same digest
 // leaf. If two of three replicas distrust a key, that key cannot be served.
-func (s *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
+func (t *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
-		if last := s.damage.last; (f.kind == damaged || f.kind == diskLost) && last != nobody && f.nodes[0] != last && s.unrepaired(ctx) != nil {
+		if last := t.damage.lastNode; (f.kind == filesDamaged || f.kind == diskLost) && last != noNode && f.nodes[0] != last && t.checkAllRepaired(ctx) != nil {
 			st.faults[i].nodes = []int{last}
 		}
 	}
@@ -43,44 +43,44 @@ func (s *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 
 // damageFiles damages some files of a node. It picks a file only if two other nodes hold the same record, so that a
 // majority keeps every acknowledged write. Half of the time, it kills the node first.
-func (s *targets) damageFiles(m *member, rng *rand.Rand) error {
+func (t *targets) damageFiles(m *member, rng *rand.Rand) error {
 	if rng.IntN(2) == 0 {
 		m.Kill()
 	}
-	found, _, err := examineAll(m.DataPath)
+	intact, _, err := examineAll(m.DataPath)
 	if err != nil {
 		return err
 	}
-	rng.Shuffle(len(found), func(i, j int) { found[i], found[j] = found[j], found[i] })
-	done := 0
-	for _, f := range found {
-		if done == damagedAtOnce {
+	rng.Shuffle(len(intact), func(i, j int) { intact[i], intact[j] = intact[j], intact[i] })
+	count := 0
+	for _, f := range intact {
+		if count == maxDamagedPerStep {
 			break
 		}
-		if s.damage.doubtfulElsewhere(m.number, f.name) || s.copies(m, f) < 2 {
+		if t.damage.undetectedElsewhere(m.index, f.name) || t.countOtherCopies(m, f) < 2 {
 			continue
 		}
-		what, err := damageFile(filepath.Join(m.DataPath, f.name), rng)
+		desc, err := damageFile(filepath.Join(m.DataPath, f.name), rng)
 		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, io.EOF) { // the node has replaced the file meanwhile
 			continue
 		}
 		if err != nil {
 			return err
 		}
-		s.damage.add(m.number, f, what, time.Now())
-		done++
+		t.damage.add(m.index, f, desc, time.Now())
+		count++
 	}
-	s.log("        %d files of %s were damaged", done, m)
+	t.logf("        %d files of %s were damaged", count, m)
 	return nil
 }
 
-// copies returns how many nodes other than m hold a record of f.key with ballot f.ballot.
-func (s *targets) copies(m *member, f keyFile) (n int) {
-	for _, other := range s.members {
+// countOtherCopies returns how many nodes other than m hold a record of f.key with ballot f.ballot.
+func (t *targets) countOtherCopies(m *member, f keyFile) (n int) {
+	for _, other := range t.members {
 		if other == m {
 			continue
 		}
-		names, err := filesOf(other.DataPath, f.name)
+		names, err := filesOfKey(other.DataPath, f.name)
 		if err != nil {
 			continue
 		}
@@ -93,9 +93,9 @@ func (s *targets) copies(m *member, f keyFile) (n int) {
 	return n
 }
 
-// filesOf returns all value and tombstone files of one key in a data directory. The key is identified by fileName,
+// filesOfKey returns all value and tombstone files of one key in a data directory. The key is identified by fileName,
 // which may name any of the key's files on any node.
-func filesOf(dataPath, fileName string) (names []string, err error) {
+func filesOfKey(dataPath, fileName string) (names []string, err error) {
 	// The name of a partition's folder ends in ".g" and a generation number. Match any generation, because the numbers
 	// differ between nodes.
 	for _, folder := range []string{partitionOf(fileName) + ".g*", partitionOf(fileName) + ".g*/deleted"} {
@@ -104,11 +104,11 @@ func filesOf(dataPath, fileName string) (names []string, err error) {
 			return nil, err
 		}
 		for _, path := range paths {
-			below, err := filepath.Rel(dataPath, path)
+			rel, err := filepath.Rel(dataPath, path)
 			if err != nil {
 				return nil, err
 			}
-			names = append(names, below)
+			names = append(names, rel)
 		}
 	}
 	return names, nil
@@ -121,48 +121,48 @@ func partitionOf(name string) string {
 }
 
 // damageFile damages a file in place, as a faulty disk would.
-func damageFile(path string, rng *rand.Rand) (what string, err error) {
+func damageFile(path string, rng *rand.Rand) (desc string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return "", err
 	}
-	at := rng.Int64N(info.Size())
+	offset := rng.Int64N(info.Size())
 	switch rng.IntN(4) {
 	case 0:
 		return "deleted", os.Remove(path)
 	case 1:
-		return fmt.Sprintf("cut to %d of %d bytes", at, info.Size()), os.Truncate(path, at)
+		return fmt.Sprintf("cut to %d of %d bytes", offset, info.Size()), os.Truncate(path, offset)
 	case 2:
 		return "emptied", os.Truncate(path, 0)
 	}
-	what, err = flip(path, at, rng)
-	return fmt.Sprintf("%s in a file of %d bytes", what, info.Size()), err
+	desc, err = flipBit(path, offset, rng)
+	return fmt.Sprintf("%s in a file of %d bytes", desc, info.Size()), err
 }
 
-// flip flips one bit of a file.
-func flip(path string, at int64, rng *rand.Rand) (what string, err error) {
+// flipBit flips one bit of a file.
+func flipBit(path string, offset int64, rng *rand.Rand) (desc string, err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
 	var b [1]byte
-	if _, err := f.ReadAt(b[:], at); err != nil {
+	if _, err := f.ReadAt(b[:], offset); err != nil {
 		return "", err
 	}
 	b[0] ^= 1 << rng.IntN(8)
-	_, err = f.WriteAt(b[:], at)
-	return fmt.Sprintf("a bit of byte %d flipped", at), err
+	_, err = f.WriteAt(b[:], offset)
+	return fmt.Sprintf("a bit of byte %d flipped", offset), err
 }
 
 // examineAll examines all key files of a data directory. It skips files that are deleted during the scan.
-func examineAll(dataPath string) (found []keyFile, bad map[string]error, err error) {
+func examineAll(dataPath string) (intact []keyFile, bad map[string]error, err error) {
 	bad = map[string]error{}
-	files, err := disk.Open(dataPath)
+	fsys, err := disk.Open(dataPath)
 	if err != nil {
 		return nil, nil, err
 	}
-	defer files.Close()
+	defer fsys.Close()
 	err = filepath.WalkDir(filepath.Join(dataPath, "keys"), func(path string, e fs.DirEntry, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -174,25 +174,25 @@ func examineAll(dataPath string) (found []keyFile, bad map[string]error, err err
 		if err != nil {
 			return err
 		}
-		k, rec, err := store.VerifyKeyFile(files, name)
+		k, rec, err := store.VerifyKeyFile(fsys, name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
 			bad[name] = err
 		default:
-			found = append(found, keyFile{name, k, rec.Ballot})
+			intact = append(intact, keyFile{name, k, rec.Ballot})
 		}
 		return nil
 	})
-	return found, bad, err
+	return intact, bad, err
 }
 
 func examine(dataPath, name string) (keyFile, error) {
-	files, err := disk.Open(dataPath)
+	fsys, err := disk.Open(dataPath)
 	if err != nil {
 		return keyFile{}, err
 	}
-	defer files.Close()
-	k, rec, err := store.VerifyKeyFile(files, name)
+	defer fsys.Close()
+	k, rec, err := store.VerifyKeyFile(fsys, name)
 	return keyFile{name, k, rec.Ballot}, err
 }

@@ -17,12 +17,12 @@ import (
 
 // A damageLog records which key files this tool has damaged so far.
 type damageLog struct {
-	last  int // the node whose files were damaged last
-	files map[fileLocation]*fileDamage
+	lastNode int // the node whose files were damaged last
+	files    map[fileLocation]*fileDamage
 }
 
-// nobody is the node number that means 'no node'.
-const nobody = -1
+// noNode is the node number that means 'no node'.
+const noNode = -1
 
 // A fileLocation identifies a file on a node.
 type fileLocation struct {
@@ -32,27 +32,27 @@ type fileLocation struct {
 
 // A fileDamage is the latest damage to a file.
 type fileDamage struct {
-	what     string
-	ballot   register.Stamp // the ballot of the record that the file held
-	at       time.Time
-	repaired bool
+	desc      string
+	ballot    register.Stamp // the ballot of the record that the file held
+	damagedAt time.Time
+	repaired  bool
 }
 
 func newDamageLog() *damageLog {
-	return &damageLog{last: nobody, files: map[fileLocation]*fileDamage{}}
+	return &damageLog{lastNode: noNode, files: map[fileLocation]*fileDamage{}}
 }
 
-func (h *damageLog) add(node int, f keyFile, what string, at time.Time) {
-	h.last = node
-	h.files[fileLocation{node, f.name}] = &fileDamage{what: what, ballot: f.ballot, at: at}
+func (l *damageLog) add(node int, f keyFile, desc string, damagedAt time.Time) {
+	l.lastNode = node
+	l.files[fileLocation{node, f.name}] = &fileDamage{desc: desc, ballot: f.ballot, damagedAt: damagedAt}
 }
 
-// of returns a predicate that reports whether a file of the given node was damaged. Given a partition's folder instead
+// damagedOn returns a predicate that reports whether a file of the given node was damaged. Given a partition's folder instead
 // of a file, the predicate reports whether any file in the folder was damaged.
-func (h *damageLog) of(node int) func(name string) bool {
+func (l *damageLog) damagedOn(node int) func(name string) bool {
 	return func(name string) bool {
-		for at := range h.files {
-			if at.node == node && (at.name == name || strings.HasPrefix(at.name, name+"/")) {
+		for loc := range l.files {
+			if loc.node == node && (loc.name == name || strings.HasPrefix(loc.name, name+"/")) {
 				return true
 			}
 		}
@@ -61,70 +61,70 @@ func (h *damageLog) of(node int) func(name string) bool {
 }
 
 // nodes returns the nodes whose files were damaged, sorted.
-func (h *damageLog) nodes() []int {
-	all := map[int]bool{}
-	for at := range h.files {
-		all[at.node] = true
+func (l *damageLog) nodes() []int {
+	set := map[int]bool{}
+	for loc := range l.files {
+		set[loc.node] = true
 	}
-	return slices.Sorted(maps.Keys(all))
+	return slices.Sorted(maps.Keys(set))
 }
 
-// scrubbedWithin is how long a scrub may take to read everything.
-const scrubbedWithin = 3 * time.Minute
+// maxScrubDuration is how long a scrub may take to read everything.
+const maxScrubDuration = 3 * time.Minute
 
-// doubtfulElsewhere reports whether another node may still have undetected damage in the named file's partition. After
+// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition. After
 // a key file is deleted, the digest leaf that covers the key no longer matches the files on disk. Writing the key again
 // does not fix the mismatch, and only a scrub detects it. Damage is therefore treated as undetected until
-// scrubbedWithin has passed.
-func (h *damageLog) doubtfulElsewhere(node int, name string) bool {
-	for at, w := range h.files {
-		if at.node != node && partitionOf(at.name) == partitionOf(name) && time.Since(w.at) < scrubbedWithin {
+// maxScrubDuration has passed.
+func (l *damageLog) undetectedElsewhere(node int, name string) bool {
+	for loc, d := range l.files {
+		if loc.node != node && partitionOf(loc.name) == partitionOf(name) && time.Since(d.damagedAt) < maxScrubDuration {
 			return true
 		}
 	}
 	return false
 }
 
-// unrepaired returns an error that lists the damage that is not repaired yet, or nil if there is none.
-func (s *targets) unrepaired(ctx context.Context) error {
+// checkAllRepaired returns an error that lists the damage that is not repaired yet, or nil if there is none.
+func (t *targets) checkAllRepaired(ctx context.Context) error {
 	var errs []error
-	inOrder := slices.SortedFunc(maps.Keys(s.damage.files), func(a, b fileLocation) int { return cmp.Or(a.node-b.node, cmp.Compare(a.name, b.name)) })
-	for _, at := range inOrder {
-		w := s.damage.files[at]
-		if w.repaired {
+	sorted := slices.SortedFunc(maps.Keys(t.damage.files), func(a, b fileLocation) int { return cmp.Or(a.node-b.node, cmp.Compare(a.name, b.name)) })
+	for _, loc := range sorted {
+		d := t.damage.files[loc]
+		if d.repaired {
 			continue
 		}
-		if err := s.checkRepaired(at, w); err != nil {
-			errs = append(errs, fmt.Errorf("%s of %s is not repaired (%s): %w", at.name, s.members[at.node], w.what, err))
+		if err := t.checkRepaired(loc, d); err != nil {
+			errs = append(errs, fmt.Errorf("%s of %s is not repaired (%s): %w", loc.name, t.members[loc.node], d.desc, err))
 			continue
 		}
-		w.repaired = true
+		d.repaired = true
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	for _, i := range s.damage.nodes() {
+	for _, i := range t.damage.nodes() {
 		for _, metric := range []string{"estorajed_store_damaged_files", "estorajed_store_suspect_leaves"} {
-			errs = append(errs, s.members[i].checkResponse(ctx, "metrics", http.StatusOK, "\n"+metric+" 0\n"))
+			errs = append(errs, t.members[i].checkResponse(ctx, "metrics", http.StatusOK, "\n"+metric+" 0\n"))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-const copiesOfKey = 3
+const replicationFactor = 3
 
-var errVanished = errors.New("the node's copy is missing or is older than the record that it held before the damage, although the key still exists in the cluster")
+var errCopyMissing = errors.New("the node's copy is missing or is older than the record that it held before the damage, although the key still exists in the cluster")
 
 // checkRepaired returns nil if a damaged file is considered repaired. One of these conditions must hold:
 //   - The node has an intact copy of the key that is at least as new as the damaged one.
 //   - No node has a file for the key any more.
 //   - The partition has moved, and other nodes hold all copies.
-func (s *targets) checkRepaired(at fileLocation, w *fileDamage) error {
-	path := s.members[at.node].DataPath
-	names, err := filesOf(path, at.name)
+func (t *targets) checkRepaired(loc fileLocation, d *fileDamage) error {
+	path := t.members[loc.node].DataPath
+	names, err := filesOfKey(path, loc.name)
 	if err != nil {
 		return err
 	}
-	sound := false
+	intact := false
 	for _, name := range names {
 		got, err := examine(path, name)
 		switch {
@@ -132,15 +132,15 @@ func (s *targets) checkRepaired(at fileLocation, w *fileDamage) error {
 		case err != nil:
 			return err
 		default:
-			sound = sound || !got.ballot.Less(w.ballot)
+			intact = intact || !got.ballot.Less(d.ballot)
 		}
 	}
-	if sound {
+	if intact {
 		return nil
 	}
 	holders := 0
-	for _, m := range s.members {
-		names, err := filesOf(m.DataPath, at.name)
+	for _, m := range t.members {
+		names, err := filesOfKey(m.DataPath, loc.name)
 		if err != nil {
 			return err
 		}
@@ -148,8 +148,8 @@ func (s *targets) checkRepaired(at fileLocation, w *fileDamage) error {
 			holders++
 		}
 	}
-	if holders > 0 && holders < copiesOfKey {
-		return errVanished
+	if holders > 0 && holders < replicationFactor {
+		return errCopyMissing
 	}
 	return nil
 }

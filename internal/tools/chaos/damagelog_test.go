@@ -19,36 +19,36 @@ import (
 )
 
 // The type filed describes the record in a test node's key file.
-type filed struct {
+type testRecord struct {
 	ballot    int // 0 if there is no record
 	tombstone bool
 }
 
 const damagedKey = key.Key("cold/0")
 
-// holding returns a node that stores the record f for damagedKey. The node's metrics report *suspects as the number of
+// newMemberWithRecord returns a node that stores the record f for damagedKey. The node's metrics report *suspects as the number of
 // suspect leaves.
-func holding(t *testing.T, number int, f filed, suspects *int) *member {
+func newMemberWithRecord(t *testing.T, number int, f testRecord, suspects *int) *member {
 	t.Helper()
 	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = w.Write([]byte("# of a test\nestorajed_store_damaged_files 0\nestorajed_store_suspect_leaves " + strconv.Itoa(*suspects) + "\n")) // if this fails, the test notices
 	}))
 	t.Cleanup(metrics.Close)
-	at := metrics.Listener.Addr().(*net.TCPAddr)
-	m := &member{number: number, Daemon: &harness.Daemon{DataPath: t.TempDir(), Host: at.IP.String(), Ports: harness.Ports{API: at.Port}}}
-	m.writes(t, f)
+	addr := metrics.Listener.Addr().(*net.TCPAddr)
+	m := &member{index: number, Daemon: &harness.Daemon{DataPath: t.TempDir(), Host: addr.IP.String(), Ports: harness.Ports{API: addr.Port}}}
+	m.writeRecord(t, f)
 	return m
 }
 
-// writes runs a store in the node's data directory to write f to the key file of damagedKey.
-func (m *member) writes(t *testing.T, f filed) {
+// writeRecord runs a store in the node's data directory to write f to the key file of damagedKey.
+func (m *member) writeRecord(t *testing.T, f testRecord) {
 	t.Helper()
-	files, err := disk.Open(m.DataPath)
+	fsys, err := disk.Open(m.DataPath)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer files.Close()
-	s, err := store.Open(store.Config{FS: files, Partitions: 1, Locate: func(key.Key) (uint64, int) { return 7, 0 }})
+	defer fsys.Close()
+	s, err := store.Open(store.Config{FS: fsys, Partitions: 1, Locate: func(key.Key) (uint64, int) { return 7, 0 }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,51 +79,51 @@ func TestCheckRepaired(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name        string
-		other       filed // what the other node has
+		other       testRecord // what the other node has
 		damageFiles func(t *testing.T, path string)
-		anew        filed // what the node writes afterwards
+		rewritten   testRecord // what the node writes afterwards
 		suspects    int
 		want        bool
 	}{
-		{"a file that is missing", filed{ballot: 5}, remove, filed{}, 0, false},
-		{"a file that is missing everywhere", filed{}, remove, filed{}, 0, true},
-		{"a truncated file", filed{ballot: 5}, func(t *testing.T, path string) {
+		{"a file that is missing", testRecord{ballot: 5}, remove, testRecord{}, 0, false},
+		{"a file that is missing everywhere", testRecord{}, remove, testRecord{}, 0, true},
+		{"a truncated file", testRecord{ballot: 5}, func(t *testing.T, path string) {
 			if err := os.Truncate(path, 3); err != nil {
 				t.Fatal(err)
 			}
-		}, filed{}, 0, false},
-		{"a file that was restored", filed{ballot: 5}, remove, filed{ballot: 6}, 0, true},
-		{"a key that was deleted meanwhile", filed{ballot: 6, tombstone: true}, remove, filed{ballot: 6, tombstone: true}, 0, true},
-		{"a record older than the one that was damaged", filed{ballot: 5}, remove, filed{ballot: 4}, 0, false},
-		{"a leaf that is still suspect", filed{ballot: 5}, remove, filed{ballot: 6}, 1, false},
+		}, testRecord{}, 0, false},
+		{"a file that was restored", testRecord{ballot: 5}, remove, testRecord{ballot: 6}, 0, true},
+		{"a key that was deleted meanwhile", testRecord{ballot: 6, tombstone: true}, remove, testRecord{ballot: 6, tombstone: true}, 0, true},
+		{"a record older than the one that was damaged", testRecord{ballot: 5}, remove, testRecord{ballot: 4}, 0, false},
+		{"a leaf that is still suspect", testRecord{ballot: 5}, remove, testRecord{ballot: 6}, 1, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			none := 0
-			m, other := holding(t, 0, filed{ballot: 5}, &tc.suspects), holding(t, 1, tc.other, &none)
+			noSuspects := 0
+			m, other := newMemberWithRecord(t, 0, testRecord{ballot: 5}, &tc.suspects), newMemberWithRecord(t, 1, tc.other, &noSuspects)
 			found, bad, err := examineAll(m.DataPath)
 			if err != nil || len(found) != 1 || len(bad) > 0 {
 				t.Fatalf("found %v, bad %v, %v; want exactly one intact key file", found, bad, err)
 			}
 			tc.damageFiles(t, filepath.Join(m.DataPath, found[0].name))
-			m.writes(t, tc.anew)
-			s := &targets{members: []*member{m, other}, damage: newDamageLog()}
-			s.damage.add(0, found[0], "damaged", time.Now())
+			m.writeRecord(t, tc.rewritten)
+			tg := &targets{members: []*member{m, other}, damage: newDamageLog()}
+			tg.damage.add(0, found[0], "damaged", time.Now())
 
-			if err := s.unrepaired(t.Context()); (err == nil) != tc.want {
+			if err := tg.checkAllRepaired(t.Context()); (err == nil) != tc.want {
 				t.Errorf("repaired: %v, want %v (%v)", err == nil, tc.want, err)
 			}
-			aimed := s.keepDamageAtOneNode(t.Context(), step{faults: []fault{{kind: damaged, nodes: []int{1}}}})
-			if another := aimed.faults[0].nodes[0] == 1; another != tc.want {
-				t.Errorf("another node may be damaged: %v, want %v", another, tc.want)
+			redirected := tg.keepDamageAtOneNode(t.Context(), step{faults: []fault{{kind: filesDamaged, nodes: []int{1}}}})
+			if otherAllowed := redirected.faults[0].nodes[0] == 1; otherAllowed != tc.want {
+				t.Errorf("another node may be damaged: %v, want %v", otherAllowed, tc.want)
 			}
 		})
 	}
 }
 
 func TestPartitionIsDamagedAtOneNodeAtATime(t *testing.T) {
-	h := newDamageLog()
-	h.add(0, keyFile{name: "keys/p0311.g1/k-a"}, "deleted", time.Now())
-	h.add(0, keyFile{name: "keys/p0007.g1/k-a"}, "deleted", time.Now().Add(-scrubbedWithin))
+	l := newDamageLog()
+	l.add(0, keyFile{name: "keys/p0311.g1/k-a"}, "deleted", time.Now())
+	l.add(0, keyFile{name: "keys/p0007.g1/k-a"}, "deleted", time.Now().Add(-maxScrubDuration))
 	for _, tc := range []struct {
 		node int
 		name string
@@ -134,11 +134,11 @@ func TestPartitionIsDamagedAtOneNodeAtATime(t *testing.T) {
 		{1, "keys/p0312.g1/k-a", false},
 		{1, "keys/p0007.g1/k-b", false},
 	} {
-		if got := h.doubtfulElsewhere(tc.node, tc.name); got != tc.want {
+		if got := l.undetectedElsewhere(tc.node, tc.name); got != tc.want {
 			t.Errorf("%s at node %d: %v, want %v", tc.name, tc.node, got, tc.want)
 		}
 	}
-	if of := h.of(1); of("keys/p0311.g1/k-a") || !h.of(0)("keys/p0311.g1/k-a") {
+	if wasDamaged := l.damagedOn(1); wasDamaged("keys/p0311.g1/k-a") || !l.damagedOn(0)("keys/p0311.g1/k-a") {
 		t.Error("a file damaged at node 0 is attributed wrongly; want it reported for node 0 only")
 	}
 }

@@ -19,19 +19,19 @@ import (
 // effect. If there is no effect, the bug is in this tool, not in the product.
 
 const (
-	proofWithin = 5 * time.Second // how long to wait for a fault's effect
-	clockWithin = time.Minute     // how far a node's clock may be from the expected time
+	effectTimeout  = 5 * time.Second // how long to wait for a fault's effect
+	clockTolerance = time.Minute     // how far a node's clock may be from the expected time
 )
 
-// hasEffect returns an error if a fault has no visible effect.
-func (s *targets) hasEffect(ctx context.Context, f fault) error {
-	ctx, cancel := context.WithTimeout(ctx, proofWithin)
+// checkEffect returns an error if a fault has no visible effect.
+func (t *targets) checkEffect(ctx context.Context, f fault) error {
+	ctx, cancel := context.WithTimeout(ctx, effectTimeout)
 	defer cancel()
-	first := s.first(f)
+	first := t.firstNode(f)
 	switch f.kind {
-	case isolated, deaf, mute, linkCut, oneWay, split, allCutOff:
-		for _, c := range cuts(f, len(s.members)) {
-			if err := harness.Await(ctx, func() error { return checkDropped(c[0], c[1]) }); err != nil {
+	case isolated, inboundCut, outboundCut, linkCut, oneWayCut, split, allIsolated:
+		for _, link := range linksToCut(f, len(t.members)) {
+			if err := harness.Await(ctx, func() error { return checkDropped(link[0], link[1]) }); err != nil {
 				return err
 			}
 		}
@@ -39,31 +39,31 @@ func (s *targets) hasEffect(ctx context.Context, f fault) error {
 		return harness.Await(ctx, func() error { return first.checkResponse(ctx, "metrics", http.StatusOK, "\nestorajed_disk_full 1\n") })
 	case syncFailed:
 		return harness.Await(ctx, func() error { return first.checkResponse(ctx, "_ready", http.StatusServiceUnavailable, "sync") })
-	case skewed, backWithWrongClock:
-		return harness.Await(ctx, func() error { return first.clockShows(ctx, time.Now().Add(f.skew)) })
+	case skewed, restartedWithSkew:
+		return harness.Await(ctx, func() error { return first.checkClock(ctx, time.Now().Add(f.skew)) })
 	case balancerKilled:
-		if s.balancer.Running() {
+		if t.balancer.Running() {
 			return errors.New("the balancer is still running")
 		}
 	}
 	return nil
 }
 
-// refusedPackets matches the count of dropped packets in the output of nft.
-var refusedPackets = regexp.MustCompile(`counter packets ([0-9]+)`)
+// droppedPacketsRE matches the count of dropped packets in the output of nft.
+var droppedPacketsRE = regexp.MustCompile(`counter packets ([0-9]+)`)
 
 // checkDropped returns nil if packets from one node to another were dropped since their link was cut.
 func checkDropped(from, to int) error {
-	out, err := exec.Command("nsenter", append(within(to)[1:], "nft", "list", "set", "ip", "chaos", "deaf")...).CombinedOutput()
+	out, err := exec.Command("nsenter", append(nsenterPrefix(to)[1:], "nft", "list", "set", "ip", "chaos", "deaf")...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("nft: %w: %s", err, out)
 	}
-	_, rest, found := strings.Cut(string(out), address(from)+" counter")
-	count := refusedPackets.FindStringSubmatch("counter" + rest)
-	if !found || len(count) < 2 {
+	_, rest, found := strings.Cut(string(out), nodeIP(from)+" counter")
+	match := droppedPacketsRE.FindStringSubmatch("counter" + rest)
+	if !found || len(match) < 2 {
 		return fmt.Errorf("node %d has no rule to drop packets from node %d: %s", to+1, from+1, out)
 	}
-	if n, err := strconv.Atoi(count[1]); err != nil || n == 0 {
+	if n, err := strconv.Atoi(match[1]); err != nil || n == 0 {
 		return fmt.Errorf("node %d has dropped no packet from node %d since the link was cut", to+1, from+1)
 	}
 	return nil
@@ -93,18 +93,18 @@ func (m *member) checkResponse(ctx context.Context, path string, status int, sub
 	return err
 }
 
-// clockShows returns nil if a node's clock is close to wantTime.
-func (m *member) clockShows(ctx context.Context, wantTime time.Time) error {
+// checkClock returns nil if a node's clock is close to wantTime.
+func (m *member) checkClock(ctx context.Context, wantTime time.Time) error {
 	_, header, _, err := m.get(ctx, "_health")
 	if err != nil {
 		return err
 	}
-	shown, err := http.ParseTime(header.Get("Date"))
+	nodeTime, err := http.ParseTime(header.Get("Date"))
 	if err != nil {
 		return errors.New(m.String() + " sent no valid Date header")
 	}
-	if off := shown.Sub(wantTime); off.Abs() > clockWithin {
-		return fmt.Errorf("the clock of %s shows %v, want %v", m, shown, wantTime.UTC())
+	if off := nodeTime.Sub(wantTime); off.Abs() > clockTolerance {
+		return fmt.Errorf("the clock of %s shows %v, want %v", m, nodeTime, wantTime.UTC())
 	}
 	return nil
 }

@@ -15,12 +15,12 @@ import (
 
 // Time limits for injecting and healing faults.
 const (
-	stopWithin   = 30 * time.Second // from SIGTERM to the exit
-	refuseWithin = 30 * time.Second // for a node to refuse a data directory that was tampered with
-	startWithin  = 30 * time.Second // from Caddy's start until it answers
-	freezeWithin = 10 * time.Second
-	removeWithin = time.Minute     // for a removed node to hand over its partitions and exit
-	agedFor      = 2 * time.Second // how long a node runs between the backup and the rollback of its directory
+	stopTimeout          = 30 * time.Second // from SIGTERM to the exit
+	refuseTimeout        = 30 * time.Second // for a node to refuse a data directory that was tampered with
+	balancerStartTimeout = 30 * time.Second // from Caddy's start until it answers
+	freezeTimeout        = 10 * time.Second
+	removeTimeout        = time.Minute     // for a removed node to hand over its partitions and exit
+	rollbackAge          = 2 * time.Second // how long a node runs between the backup and the rollback of its directory
 )
 
 // targets holds everything that faults act on.
@@ -30,48 +30,48 @@ type targets struct {
 	tracers  map[int]*harness.SyscallInjector // the strace processes that make syncs fail, by node index
 	damage   *damageLog
 	journal  journalDamage
-	log      func(format string, args ...any) // reports a fault's random details and its outcome
+	logf     func(format string, args ...any) // reports a fault's random details and its outcome
 }
 
-// first returns the first node that a fault affects, or nil if it affects no node.
-func (s *targets) first(f fault) *member {
+// firstNode returns the first node that a fault affects, or nil if it affects no node.
+func (t *targets) firstNode(f fault) *member {
 	if len(f.nodes) == 0 {
 		return nil
 	}
-	return s.members[f.nodes[0]]
+	return t.members[f.nodes[0]]
 }
 
 // inject starts a fault.
-func (s *targets) inject(ctx context.Context, f fault) error {
-	first := s.first(f)
+func (t *targets) inject(ctx context.Context, f fault) error {
+	first := t.firstNode(f)
 	rng := rand.New(rand.NewPCG(f.seed, 0))
 	switch f.kind {
-	case killed, manyKilled:
-		return s.each(f, func(m *member) error { m.Kill(); return nil })
+	case killed, majorityKilled:
+		return t.forEachNode(f, func(m *member) error { m.Kill(); return nil })
 	case restarted:
-		ctx, cancel := context.WithTimeout(ctx, stopWithin)
+		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()
 		return first.Stop(ctx)
-	case paused, manyPaused:
-		return s.each(f, func(m *member) error { return m.Signal(syscall.SIGSTOP) })
-	case isolated, deaf, mute, linkCut, oneWay, split, allCutOff:
-		return cutAll(cuts(f, len(s.members)))
+	case paused, majorityPaused:
+		return t.forEachNode(f, func(m *member) error { return m.Signal(syscall.SIGSTOP) })
+	case isolated, inboundCut, outboundCut, linkCut, oneWayCut, split, allIsolated:
+		return cutAll(linksToCut(f, len(t.members)))
 	case diskFull:
-		if err := first.fill(); err != nil || rng.IntN(2) == 0 {
+		if err := first.fillDisk(); err != nil || rng.IntN(2) == 0 {
 			return err
 		}
 		first.Kill() // a node must also be able to start with a full disk
 		return first.Launch()
 	case syncFailed:
 		tracer, err := harness.FailSyncs(first.PID(), "fsync,fdatasync,syncfs")
-		s.tracers[first.number] = tracer
+		t.tracers[first.index] = tracer
 		return err
-	case powerCut, powerCutOfAll:
-		ctx, cancel := context.WithTimeout(ctx, freezeWithin)
+	case powerCut, clusterPowerCut:
+		ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 		defer cancel()
-		return s.each(f, func(m *member) error { return m.cutPower(ctx) })
-	case damaged:
-		return s.damageFiles(first, rng)
+		return t.forEachNode(f, func(m *member) error { return m.cutPower(ctx) })
+	case filesDamaged:
+		return t.damageFiles(first, rng)
 	case wiped:
 		first.Kill()
 		return os.Rename(first.DataPath, first.siblingPath("kept"))
@@ -79,151 +79,151 @@ func (s *targets) inject(ctx context.Context, f fault) error {
 		first.Kill()
 		return os.RemoveAll(first.DataPath)
 	case drained:
-		return first.command(ctx, "drain")
+		return first.runSubcommand(ctx, "drain")
 	case removed:
-		return s.remove(ctx, first)
+		return t.remove(ctx, first)
 	case rolledBack:
-		return s.returnOlderCopy(ctx, first)
+		return t.rollBackDataDir(ctx, first)
 	case journalFlipped:
-		return s.damageJournal(ctx, first, rng)
+		return t.damageJournal(ctx, first, rng)
 	case skewed:
-		return first.skew(f.skew)
-	case backWithWrongClock:
+		return first.setSkew(f.skew)
+	case restartedWithSkew:
 		first.Kill()
-		return errors.Join(first.skew(f.skew), first.Launch())
+		return errors.Join(first.setSkew(f.skew), first.Launch())
 	case balancerKilled:
-		s.balancer.Kill()
+		t.balancer.Kill()
 		return nil
 	}
 	return fmt.Errorf("cannot inject unknown fault %q", f.kind)
 }
 
 // heal ends a fault. It does not wait for the nodes to notice.
-func (s *targets) heal(ctx context.Context, f fault) error {
-	first := s.first(f)
+func (t *targets) heal(ctx context.Context, f fault) error {
+	first := t.firstNode(f)
 	switch f.kind {
-	case killed, manyKilled, restarted:
-		return s.each(f, func(m *member) error { return m.Launch() })
-	case paused, manyPaused:
-		return s.each(f, func(m *member) error { return m.Signal(syscall.SIGCONT) })
-	case isolated, deaf, mute, linkCut, oneWay, split, allCutOff:
-		for _, c := range cuts(f, len(s.members)) {
-			if err := join(c[1]); err != nil {
+	case killed, majorityKilled, restarted:
+		return t.forEachNode(f, func(m *member) error { return m.Launch() })
+	case paused, majorityPaused:
+		return t.forEachNode(f, func(m *member) error { return m.Signal(syscall.SIGCONT) })
+	case isolated, inboundCut, outboundCut, linkCut, oneWayCut, split, allIsolated:
+		for _, link := range linksToCut(f, len(t.members)) {
+			if err := restoreLinks(link[1]); err != nil {
 				return err
 			}
 		}
 		return nil
 	case diskFull:
-		return errors.Join(first.freeSpace(), s.restartIfAsked(ctx, first))
+		return errors.Join(first.freeSpace(), t.restartIfAsked(ctx, first))
 	case syncFailed: // after a failed sync, the node refuses writes until it is restarted
-		s.tracers[first.number].Detach()
+		t.tracers[first.index].Detach()
 		first.Kill()
 		return first.Launch()
-	case powerCut, powerCutOfAll:
-		return s.each(f, func(m *member) error { return errors.Join(m.disk.Mount(), m.Launch()) })
-	case damaged:
+	case powerCut, clusterPowerCut:
+		return t.forEachNode(f, func(m *member) error { return errors.Join(m.disk.Mount(), m.Launch()) })
+	case filesDamaged:
 		if !first.Running() {
 			return first.Launch()
 		}
 		return nil
 	case wiped:
-		return s.restore(ctx, first, "empty")
+		return t.checkRefusalAndRestore(ctx, first, "empty")
 	case diskLost, removed:
 		return first.join()
 	case drained:
-		return first.command(ctx, "undrain")
+		return first.runSubcommand(ctx, "undrain")
 	case rolledBack:
-		return s.restore(ctx, first, "an older copy")
+		return t.checkRefusalAndRestore(ctx, first, "an older copy")
 	case journalFlipped:
-		return s.startDamaged(ctx, first)
-	case skewed, backWithWrongClock:
-		return first.skew(0)
+		return t.startWithDamagedJournal(ctx, first)
+	case skewed, restartedWithSkew:
+		return first.setSkew(0)
 	case balancerKilled:
-		ctx, cancel := context.WithTimeout(ctx, startWithin)
+		ctx, cancel := context.WithTimeout(ctx, balancerStartTimeout)
 		defer cancel()
-		return s.balancer.Start(ctx)
+		return t.balancer.Start(ctx)
 	}
 	return fmt.Errorf("cannot heal unknown fault %q", f.kind)
 }
 
 // remove removes a node from the cluster, and deletes the node's data directory.
-func (s *targets) remove(ctx context.Context, m *member) error {
-	if err := m.command(ctx, "remove"); err != nil {
+func (t *targets) remove(ctx context.Context, m *member) error {
+	if err := m.runSubcommand(ctx, "remove"); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, removeWithin)
+	ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 	defer cancel()
-	if code, err := m.Wait(ctx); err != nil || code != expelled {
-		return violationf("%s should exit with code %d after its removal; got code %d and error %w\n%s", m, expelled, code, err, m.LogTail())
+	if code, err := m.Wait(ctx); err != nil || code != exitRemoved {
+		return violationf("%s should exit with code %d after its removal; got code %d and error %w\n%s", m, exitRemoved, code, err, m.LogTail())
 	}
 	return os.RemoveAll(m.DataPath)
 }
 
-func (s *targets) each(f fault, do func(*member) error) error {
+func (t *targets) forEachNode(f fault, fn func(*member) error) error {
 	var errs []error
 	for _, i := range f.nodes {
-		errs = append(errs, do(s.members[i]))
+		errs = append(errs, fn(t.members[i]))
 	}
 	return errors.Join(errs...)
 }
 
-// cuts returns the pairs {sender, receiver} whose packets the fault drops. f.nodes must not be empty.
-func cuts(f fault, nodes int) (list [][2]int) {
-	struck := map[int]bool{}
+// linksToCut returns the pairs {sender, receiver} whose packets the fault drops. f.nodes must not be empty.
+func linksToCut(f fault, nodes int) (links [][2]int) {
+	affected := map[int]bool{}
 	for _, i := range f.nodes {
-		struck[i] = true
+		affected[i] = true
 	}
 	a, b := f.nodes[0], f.nodes[min(1, len(f.nodes)-1)]
 	for from := range nodes {
 		for to := range nodes {
-			var is bool
+			var drop bool
 			switch f.kind {
 			case isolated, split:
-				is = struck[from] != struck[to]
-			case deaf:
-				is = to == a
-			case mute:
-				is = from == a
+				drop = affected[from] != affected[to]
+			case inboundCut:
+				drop = to == a
+			case outboundCut:
+				drop = from == a
 			case linkCut:
-				is = from == a && to == b || from == b && to == a
-			case oneWay:
-				is = from == a && to == b
-			case allCutOff:
-				is = true
+				drop = from == a && to == b || from == b && to == a
+			case oneWayCut:
+				drop = from == a && to == b
+			case allIsolated:
+				drop = true
 			}
-			if is && from != to {
-				list = append(list, [2]int{from, to})
+			if drop && from != to {
+				links = append(links, [2]int{from, to})
 			}
 		}
 	}
-	return list
+	return links
 }
 
-func cutAll(list [][2]int) error {
-	for _, c := range list {
-		if err := cut(c[0], c[1]); err != nil {
+func cutAll(links [][2]int) error {
+	for _, link := range links {
+		if err := cutLink(link[0], link[1]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// returnOlderCopy copies a node's directory, lets the node run for a while, and then rolls the directory back to the
+// rollBackDataDir copies a node's directory, lets the node run for a while, and then rolls the directory back to the
 // copy.
-func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
+func (t *targets) rollBackDataDir(ctx context.Context, m *member) error {
 	m.Kill()
-	if err := tool("cp", "-a", "--sparse=always", m.DataPath, m.siblingPath("older")); err != nil {
+	if err := runCommand("cp", "-a", "--sparse=always", m.DataPath, m.siblingPath("older")); err != nil {
 		return err
 	}
 	if err := m.Launch(); err != nil {
 		return err
 	}
-	ready, cancel := context.WithTimeout(ctx, settleWithin)
+	readyCtx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	if err := m.AwaitReady(ready); err != nil {
+	if err := m.AwaitReady(readyCtx); err != nil {
 		return violationf("%s is not ready after its restart: %w", m, err)
 	}
-	if err := wait(ctx, agedFor); err != nil {
+	if err := sleep(ctx, rollbackAge); err != nil {
 		return err
 	}
 	m.Kill()
@@ -233,38 +233,38 @@ func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 // restartIfAsked restarts a node if its /_cluster_status says "start the node again". That can happen when the node's
 // etcd ran out of space and did not shut down completely. The status may at first say only that etcd is not running. In
 // that case, restartIfAsked waits until either etcd recovers or the node asks for a restart.
-func (s *targets) restartIfAsked(ctx context.Context, m *member) error {
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+func (t *targets) restartIfAsked(ctx context.Context, m *member) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	asks := false
-	_ = harness.Await(ctx, func() error { // a timeout is ignored: campaign.settle checks the node's health later
-		asking, cancel := context.WithTimeout(ctx, statusPatience)
+	needsRestart := false
+	_ = harness.Await(ctx, func() error { // a timeout is ignored: campaign.awaitRecovery checks the node's health later
+		statusCtx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
-		_, _, body, err := m.get(asking, "_cluster_status")
-		asks = err == nil && strings.Contains(body, "start the node again")
-		if err == nil && !asks && strings.Contains(body, "etcd does not run") {
+		_, _, body, err := m.get(statusCtx, "_cluster_status")
+		needsRestart = err == nil && strings.Contains(body, "start the node again")
+		if err == nil && !needsRestart && strings.Contains(body, "etcd does not run") {
 			return errors.New(body)
 		}
 		return nil
 	})
-	if !asks {
+	if !needsRestart {
 		return nil
 	}
 	m.Kill()
 	return m.Launch()
 }
 
-// restore checks that a node refuses its wiped or rolled-back directory, and then restores the original directory.
-func (s *targets) restore(ctx context.Context, m *member, why string) error {
-	ctx, cancel := context.WithTimeout(ctx, refuseWithin)
+// checkRefusalAndRestore checks that a node refuses its wiped or rolled-back directory, and then restores the original directory.
+func (t *targets) checkRefusalAndRestore(ctx context.Context, m *member, dirState string) error {
+	ctx, cancel := context.WithTimeout(ctx, refuseTimeout)
 	defer cancel()
-	serves, err := m.startsWithDirectory(ctx, why)
+	serves, err := m.startWithTamperedDir(ctx, dirState)
 	if err != nil {
 		return err
 	}
 	if serves {
 		m.Kill()
-		return violationf("%s serves requests although its data directory is %s", m, why)
+		return violationf("%s serves requests although its data directory is %s", m, dirState)
 	}
 	return m.restoreDataDir()
 }
@@ -274,8 +274,8 @@ func (m *member) restoreDataDir() error {
 	return errors.Join(os.RemoveAll(m.DataPath), os.Rename(m.siblingPath("kept"), m.DataPath), m.Launch())
 }
 
-// wait returns after d, or when ctx ends.
-func wait(ctx context.Context, d time.Duration) error {
+// sleep returns after d, or when ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

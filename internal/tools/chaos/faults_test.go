@@ -14,22 +14,22 @@ import (
 
 func TestCuts(t *testing.T) {
 	for _, tc := range []struct {
-		kind  kind
+		kind  faultKind
 		nodes []int
 		want  string // the cut links among three nodes; a>b means that traffic from a to b is dropped
 	}{
 		{isolated, []int{0}, "[0>1 0>2 1>0 2>0]"},
-		{deaf, []int{0}, "[1>0 2>0]"},
-		{mute, []int{0}, "[0>1 0>2]"},
+		{inboundCut, []int{0}, "[1>0 2>0]"},
+		{outboundCut, []int{0}, "[0>1 0>2]"},
 		{linkCut, []int{0, 1}, "[0>1 1>0]"},
-		{oneWay, []int{0, 1}, "[0>1]"},
+		{oneWayCut, []int{0, 1}, "[0>1]"},
 		{split, []int{1, 2}, "[0>1 0>2 1>0 2>0]"},
-		{allCutOff, []int{0, 1, 2}, "[0>1 0>2 1>0 1>2 2>0 2>1]"},
+		{allIsolated, []int{0, 1, 2}, "[0>1 0>2 1>0 1>2 2>0 2>1]"},
 		{killed, []int{0}, "[]"},
 	} {
 		var got []string
-		for _, c := range cuts(fault{kind: tc.kind, nodes: tc.nodes}, 3) {
-			got = append(got, fmt.Sprintf("%d>%d", c[0], c[1]))
+		for _, link := range linksToCut(fault{kind: tc.kind, nodes: tc.nodes}, 3) {
+			got = append(got, fmt.Sprintf("%d>%d", link[0], link[1]))
 		}
 		slices.Sort(got)
 		if fmt.Sprint(got) != tc.want {
@@ -41,21 +41,21 @@ func TestCuts(t *testing.T) {
 func TestDamageFileChangesEveryFile(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 0))
 	path := filepath.Join(t.TempDir(), "file")
-	whole := bytes.Repeat([]byte("content "), 20)
+	original := bytes.Repeat([]byte("content "), 20)
 	for range 100 {
-		if err := os.WriteFile(path, whole, 0o600); err != nil {
+		if err := os.WriteFile(path, original, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		what, err := damageFile(path, rng)
+		desc, err := damageFile(path, rng)
 		if err != nil {
 			t.Fatal(err)
 		}
-		left, err := os.ReadFile(path)
+		got, err := os.ReadFile(path)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			t.Fatal(err)
 		}
-		if bytes.Equal(left, whole) {
-			t.Errorf("%s: the file is unchanged; want it damaged", what)
+		if bytes.Equal(got, original) {
+			t.Errorf("%s: the file is unchanged; want it damaged", desc)
 		}
 	}
 }

@@ -9,44 +9,44 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// finish makes the final checks: all damage is repaired, every key can be read through every node, and every key file
+// runFinalChecks makes the final checks: all damage is repaired, every key can be read through every node, and every key file
 // is intact.
-func (c *campaign) finish(ctx context.Context) error {
-	if err := c.settle(ctx); err != nil {
+func (c *campaign) runFinalChecks(ctx context.Context) error {
+	if err := c.awaitRecovery(ctx); err != nil {
 		return err
 	}
-	if err := c.reportViolation(c.awaitRepaired(ctx)); err != nil {
+	if err := c.filterViolation(c.awaitRepaired(ctx)); err != nil {
 		return err
 	}
 	began, keys := time.Now(), 0
-	for _, k := range c.ledgers {
-		keys += k.Keys()
+	for _, ledger := range c.ledgers {
+		keys += ledger.Keys()
 	}
 	for _, m := range c.members {
 		if err := c.audit(ctx, m); err != nil {
 			return err
 		}
 	}
-	for _, e := range c.eras { // check each step's keys again, because a later step may have damaged them
-		if err := c.readEra(ctx, e); err != nil {
+	for _, h := range c.histories { // check each step's keys again, because a later step may have damaged them
+		if err := c.readHotKeys(ctx, h); err != nil {
 			return err
 		}
-		c.judge(e)
+		c.checkLinearizable(h)
 	}
-	c.note("%d rarely written keys and the hot keys of %d steps were read from each of %d nodes and checked against the acknowledged writes; the check took %s",
-		keys, len(c.eras), len(c.members), seconds(time.Since(began)))
+	c.addNote("%d rarely written keys and the hot keys of %d steps were read from each of %d nodes and checked against the acknowledged writes; the check took %s",
+		keys, len(c.histories), len(c.members), formatSeconds(time.Since(began)))
 	if err := c.checkLogs(false, "at the end"); err != nil {
 		return err
 	}
-	stopping, cancel := context.WithTimeout(ctx, stopWithin)
+	stopCtx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
-	if err := c.balancer.Stop(stopping); err != nil {
+	if err := c.balancer.Stop(stopCtx); err != nil {
 		return err
 	}
 	var stops errgroup.Group
 	for _, m := range c.members {
 		stops.Go(func() error {
-			if err := m.Stop(stopping); err != nil {
+			if err := m.Stop(stopCtx); err != nil {
 				return violation{err}
 			}
 			return nil
@@ -55,23 +55,23 @@ func (c *campaign) finish(ctx context.Context) error {
 	if err := stops.Wait(); err != nil {
 		return err
 	}
-	left, err := leftProcesses()
+	leaked, err := leakedProcesses()
 	if err != nil {
 		return err
 	}
-	if len(left) > 0 {
-		return violationf("processes are still running: %q", left)
+	if len(leaked) > 0 {
+		return violationf("processes are still running: %q", leaked)
 	}
-	return c.inspect()
+	return c.verifyKeyFiles()
 }
 
 func (c *campaign) audit(ctx context.Context, m *member) error {
-	ctx, cancel := context.WithTimeout(ctx, auditWithin)
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	var audits errgroup.Group
-	for _, k := range c.ledgers {
+	for _, ledger := range c.ledgers {
 		audits.Go(func() error {
-			if err := k.Audit(ctx, m); err != nil {
+			if err := ledger.Audit(ctx, m); err != nil {
 				return violation{err}
 			}
 			return nil
@@ -80,54 +80,54 @@ func (c *campaign) audit(ctx context.Context, m *member) error {
 	return audits.Wait()
 }
 
-// repairPause is the interval at which awaitRepaired polls.
-const repairPause = 500 * time.Millisecond
+// repairPollInterval is the interval at which awaitRepaired polls.
+const repairPollInterval = 500 * time.Millisecond
 
 // awaitRepaired waits until all damage is repaired and all copies are equal.
 func (c *campaign) awaitRepaired(ctx context.Context) error {
 	began := time.Now()
-	within, cancel := context.WithTimeout(ctx, repairWithin)
+	repairCtx, cancel := context.WithTimeout(ctx, repairTimeout)
 	defer cancel()
-	var left error
+	var lastErr error
 	for {
-		err := errors.Join(c.unrepaired(within), c.unequalCopies(within))
+		err := errors.Join(c.checkAllRepaired(repairCtx), c.checkCopiesEqual(repairCtx))
 		if err == nil {
 			break
 		}
-		if within.Err() == nil {
-			left = err
+		if repairCtx.Err() == nil {
+			lastErr = err
 		}
-		if wait(within, repairPause) != nil {
+		if sleep(repairCtx, repairPollInterval) != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			return violationf("repair is still incomplete %v after the last fault: %w", repairWithin, left)
+			return violationf("repair is still incomplete %v after the last fault: %w", repairTimeout, lastErr)
 		}
 	}
-	c.note("%d files were damaged at %d nodes; all were repaired within %s of the last fault", len(c.damage.files), len(c.damage.nodes()), seconds(time.Since(began)))
+	c.addNote("%d files were damaged at %d nodes; all were repaired within %s of the last fault", len(c.damage.files), len(c.damage.nodes()), formatSeconds(time.Since(began)))
 	return nil
 }
 
-// inspect verifies every key file, and returns an error if any is damaged.
-func (c *campaign) inspect() error {
+// verifyKeyFiles verifies every key file, and returns an error if any is damaged.
+func (c *campaign) verifyKeyFiles() error {
 	total := 0
 	var errs []error
 	for _, m := range c.members {
-		found, bad, err := examineAll(m.DataPath)
+		intact, bad, err := examineAll(m.DataPath)
 		if err != nil {
 			return err
 		}
-		total += len(found)
+		total += len(intact)
 		for name, err := range bad {
-			if w := c.damage.files[fileLocation{m.number, name}]; w != nil {
-				err = fmt.Errorf("%w; this tool had damaged the file on purpose: %s", err, w.what)
+			if d := c.damage.files[fileLocation{m.index, name}]; d != nil {
+				err = fmt.Errorf("%w; this tool had damaged the file on purpose: %s", err, d.desc)
 			}
 			errs = append(errs, violationf("%s: %w", m, err))
 		}
 	}
-	c.note("%d key files were examined, %d are damaged", total+len(errs), len(errs))
-	if all := c.journal.refused + c.journal.served; all > 0 {
-		c.note("a node was started %d times with a bit flipped in its journal; it refused to serve in %d cases and served in %d", all, c.journal.refused, c.journal.served)
+	c.addNote("%d key files were examined, %d are damaged", total+len(errs), len(errs))
+	if starts := c.journal.refused + c.journal.served; starts > 0 {
+		c.addNote("a node was started %d times with a bit flipped in its journal; it refused to serve in %d cases and served in %d", starts, c.journal.refused, c.journal.served)
 	}
 	return errors.Join(errs...)
 }

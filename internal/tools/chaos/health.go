@@ -11,17 +11,17 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// settle waits until the cluster is healthy. It returns a violation (a product failure) if that takes longer than
-// settleWithin.
-func (c *campaign) settle(ctx context.Context) error {
-	within, cancel := context.WithTimeout(ctx, settleWithin)
+// awaitRecovery waits until the cluster is healthy. It returns a violation (a product failure) if that takes longer than
+// recoveryTimeout.
+func (c *campaign) awaitRecovery(ctx context.Context) error {
+	recoveryCtx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	err := c.awaitHealthy(within)
+	err := c.awaitHealthy(recoveryCtx)
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return violationf("the cluster is still unhealthy %v after the fault: %w", settleWithin, err)
+		return violationf("the cluster is still unhealthy %v after the fault: %w", recoveryTimeout, err)
 	}
 	return nil
 }
@@ -35,7 +35,7 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 			}
 		}
 		for _, m := range c.members {
-			if err := m.reportsHealthy(ctx, len(c.members)); err != nil {
+			if err := m.checkHealthy(ctx, len(c.members)); err != nil {
 				return fmt.Errorf("%s: %w", m, err)
 			}
 		}
@@ -43,13 +43,13 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 	})
 }
 
-// statusPatience limits the wait for a node's status.
-const statusPatience = 2 * time.Second
+// statusTimeout limits the wait for a node's status.
+const statusTimeout = 2 * time.Second
 
-// reportsHealthy returns nil if the node's status shows a healthy cluster. The cluster must have the given number of
+// checkHealthy returns nil if the node's status shows a healthy cluster. The cluster must have the given number of
 // members, and all must be ready. No partition may be left to move, and etcd must be healthy.
-func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+func (m *member) checkHealthy(ctx context.Context, nodes int) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var s struct {
 		Members []struct {
@@ -101,10 +101,10 @@ func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 	return nil
 }
 
-// unequalCopies checks that, since the last write, every pair of nodes has compared its copies and found them equal.
+// checkCopiesEqual checks that, since the last write, every pair of nodes has compared its copies and found them equal.
 // It returns an error that lists the pairs that fail this check.
-func (c *campaign) unequalCopies(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, statusPatience)
+func (c *campaign) checkCopiesEqual(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	var errs []error
 	for _, m := range c.members {

@@ -20,7 +20,7 @@ import (
 
 // journalDamage records the damage to journals.
 type journalDamage struct {
-	what            string // describes the most recent damage
+	desc            string // describes the most recent damage
 	refused, served int    // how often a node with a damaged journal refused to start, and how often it served
 }
 
@@ -28,53 +28,53 @@ type journalDamage struct {
 // first backs up the whole data directory, because restarting the node can also change files outside the journal. For
 // example, a node that has lost its last batch deletes the staged values that the batch referred to. It does so before
 // it learns from the other nodes that it must not serve requests.
-func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
-	ctx, cancel := context.WithTimeout(ctx, settleWithin)
+func (t *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
+	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	if err := harness.Await(ctx, func() error { _, err := segments(m.DataPath); return err }); err != nil {
+	if err := harness.Await(ctx, func() error { _, err := writtenSegments(m.DataPath); return err }); err != nil {
 		return err
 	}
 	m.Kill()
-	if err := tool("cp", "-a", "--sparse=always", m.DataPath, m.siblingPath("kept")); err != nil {
+	if err := runCommand("cp", "-a", "--sparse=always", m.DataPath, m.siblingPath("kept")); err != nil {
 		return err
 	}
-	list, err := segments(m.DataPath)
+	segs, err := writtenSegments(m.DataPath)
 	if err != nil {
 		return err
 	}
-	at, from := list[rng.IntN(len(list))], int64(0)
+	seg, minOffset := segs[rng.IntN(len(segs))], int64(0)
 	if rng.IntN(2) == 0 {
-		at = list[len(list)-1]
-		from = (at.written - 1) / sector * sector
+		seg = segs[len(segs)-1]
+		minOffset = (seg.written - 1) / sectorSize * sectorSize
 	}
-	what, err := flip(filepath.Join(m.DataPath, at.name), from+rng.Int64N(at.written-from), rng)
+	desc, err := flipBit(filepath.Join(m.DataPath, seg.name), minOffset+rng.Int64N(seg.written-minOffset), rng)
 	if err != nil {
 		return err
 	}
-	s.journal.what = fmt.Sprintf("%s (within the %d bytes written to %s)", what, at.written, at.name)
+	t.journal.desc = fmt.Sprintf("%s (within the %d bytes written to %s)", desc, seg.written, seg.name)
 	return nil
 }
 
-// sector is the sector size in bytes. Batches are padded to whole sectors, so the last written sector belongs to the
+// sectorSize is the sector size in bytes. Batches are padded to whole sectors, so the last written sector belongs to the
 // last batch.
-const sector = 512
+const sectorSize = 512
 
-// startDamaged starts a node whose journal is damaged. If the node refuses to serve, it is restarted from the backup of
+// startWithDamagedJournal starts a node whose journal is damaged. If the node refuses to serve, it is restarted from the backup of
 // its directory.
-func (s *targets) startDamaged(ctx context.Context, m *member) error {
-	ctx, cancel := context.WithTimeout(ctx, refuseWithin)
+func (t *targets) startWithDamagedJournal(ctx context.Context, m *member) error {
+	ctx, cancel := context.WithTimeout(ctx, refuseTimeout)
 	defer cancel()
-	serves, err := m.startsWithDirectory(ctx, "damaged: "+s.journal.what)
+	serves, err := m.startWithTamperedDir(ctx, "damaged: "+t.journal.desc)
 	if err != nil {
 		return err
 	}
 	if serves {
-		s.journal.served++
-		s.log("        %s serves requests despite the journal damage: %s", m, s.journal.what)
+		t.journal.served++
+		t.logf("        %s serves requests despite the journal damage: %s", m, t.journal.desc)
 		return os.RemoveAll(m.siblingPath("kept"))
 	}
-	s.journal.refused++
-	s.log("        %s refuses to start after the journal damage: %s", m, s.journal.what)
+	t.journal.refused++
+	t.logf("        %s refuses to start after the journal damage: %s", m, t.journal.desc)
 	return m.restoreDataDir()
 }
 
@@ -84,10 +84,10 @@ type segment struct {
 	written int64  // length in bytes, without the trailing zeros
 }
 
-var errUnwritten = errors.New("no journal segment contains data")
+var errEmptyJournal = errors.New("no journal segment contains data")
 
-// segments returns the journal segments that contain data, in order. It returns errUnwritten if there are none.
-func segments(dataPath string) (list []segment, err error) {
+// writtenSegments returns the journal segments that contain data, in order. It returns errEmptyJournal if there are none.
+func writtenSegments(dataPath string) (segs []segment, err error) {
 	files, err := os.ReadDir(filepath.Join(dataPath, "journal"))
 	if err != nil {
 		return nil, err
@@ -102,11 +102,11 @@ func segments(dataPath string) (list []segment, err error) {
 			return nil, err
 		}
 		if written := len(bytes.TrimRight(b, "\x00")); written > 0 {
-			list = append(list, segment{name, int64(written)})
+			segs = append(segs, segment{name, int64(written)})
 		}
 	}
-	if len(list) == 0 {
-		return nil, errUnwritten
+	if len(segs) == 0 {
+		return nil, errEmptyJournal
 	}
-	return list, nil
+	return segs, nil
 }

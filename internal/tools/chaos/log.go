@@ -18,16 +18,16 @@ func (m *member) newLogLines() (string, error) {
 		return "", err
 	}
 	defer f.Close()
-	b, err := io.ReadAll(io.NewSectionReader(f, m.read, 1<<40))
+	b, err := io.ReadAll(io.NewSectionReader(f, m.logOffset, 1<<40))
 	b = b[:strings.LastIndexByte(string(b), '\n')+1]
-	m.read += int64(len(b))
+	m.logOffset += int64(len(b))
 	return string(b), err
 }
 
-// suspicious returns the unexpected lines of a log. A line with a forbidden word is always unexpected. If errorsAllowed
+// unexpectedLines returns the unexpected lines of a log. A line with a forbidden word is always unexpected. If errorsAllowed
 // is false, lines at level "error" are unexpected too. The exception is an error about a file or folder that this tool
 // damaged on purpose.
-func suspicious(log string, errorsAllowed bool, wasDamaged func(name string) bool) (lines []string) {
+func unexpectedLines(log string, errorsAllowed bool, wasDamaged func(name string) bool) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimSpace(line)
 		var entry struct {
@@ -36,8 +36,8 @@ func suspicious(log string, errorsAllowed bool, wasDamaged func(name string) boo
 			Folder string `json:"folder"`
 		}
 		_ = json.Unmarshal([]byte(line), &entry) // a line that is not JSON has no level
-		alarming := slices.ContainsFunc(forbiddenWords, func(alarm string) bool { return strings.Contains(line, alarm) })
-		if alarming || entry.Level == "error" && !errorsAllowed && !wasDamaged(entry.File) && !wasDamaged(entry.Folder) {
+		forbidden := slices.ContainsFunc(forbiddenWords, func(word string) bool { return strings.Contains(line, word) })
+		if forbidden || entry.Level == "error" && !errorsAllowed && !wasDamaged(entry.File) && !wasDamaged(entry.Folder) {
 			lines = append(lines, line)
 		}
 	}

@@ -12,7 +12,7 @@
 // 'beyond' inject worse faults. During such a step the cluster may refuse requests, but must not give wrong answers.
 //
 // The campaign needs root, because each node runs in a network namespace and keeps its data on a mounted ext4 image.
-// The campaign itself also runs in private namespaces; see runInside.
+// The campaign itself also runs in private namespaces; see runInNamespaces.
 package main
 
 import (
@@ -36,7 +36,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rotation"
 )
 
-const nodesMin = 5 // the smallest cluster in which all scheduled faults are possible
+const minNodes = 5 // the smallest cluster in which all scheduled faults are possible
 
 func main() {
 	runtime.LockOSThread() // child processes are killed when this thread ends, for whatever reason
@@ -60,12 +60,12 @@ type options struct {
 	daemon, caddy, caddyfilePath string
 }
 
-func parse(args []string) (o options, err error) {
+func parseFlags(args []string) (o options, err error) {
 	flags := flag.NewFlagSet("chaos", flag.ContinueOnError)
 	flags.IntVar(&o.seconds, "seconds", 60, "keep starting new steps for this many seconds")
 	flags.Uint64Var(&o.seed, "seed", 0, "random seed that determines the steps; 0 picks a seed at random")
 	flags.Var(&o.part, "part", "run only a subset of the steps; for example, 2/3 runs every third step, starting with the second")
-	flags.IntVar(&o.nodes, "nodes", nodesMin, "number of nodes")
+	flags.IntVar(&o.nodes, "nodes", minNodes, "number of nodes")
 	flags.BoolVar(&o.keep, "keep", false, "keep the logs and disk images even if the campaign passes")
 	flags.StringVar(&o.dir, "dir", "", "where to create the campaign's directory (default: the system's temporary directory)")
 	flags.StringVar(&o.only, "only", "", "run only the steps whose name, as shown in the report, contains this text")
@@ -75,12 +75,12 @@ func parse(args []string) (o options, err error) {
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
-	if o.nodes < nodesMin {
-		return o, fmt.Errorf("-nodes is %d, but must be at least %d", o.nodes, nodesMin)
+	if o.nodes < minNodes {
+		return o, fmt.Errorf("-nodes is %d, but must be at least %d", o.nodes, minNodes)
 	}
-	all := append(single(), safetyOnlyKinds()...)
-	if !slices.ContainsFunc(all, func(k kind) bool { return strings.Contains(string(k), o.only) }) {
-		return o, fmt.Errorf("-only %q matches no kind of fault; the kinds are %q", o.only, all)
+	kinds := append(toleratedKinds(), safetyOnlyKinds()...)
+	if !slices.ContainsFunc(kinds, func(k faultKind) bool { return strings.Contains(string(k), o.only) }) {
+		return o, fmt.Errorf("-only %q matches no kind of fault; the kinds are %q", o.only, kinds)
 	}
 	return o, nil
 }
@@ -88,18 +88,18 @@ func parse(args []string) (o options, err error) {
 // run is the whole program. It runs twice: first outside the campaign's namespaces, then in a child process inside
 // them.
 func run(ctx context.Context, args []string, out io.Writer) (code int, err error) {
-	o, err := parse(args[1:])
+	o, err := parseFlags(args[1:])
 	if err != nil {
 		return 0, err
 	}
-	if args[0] == insideName {
-		return 0, o.inside(ctx, out)
+	if args[0] == childArg0 {
+		return 0, o.runChild(ctx, out)
 	}
-	return o.outside(ctx, out)
+	return o.runParent(ctx, out)
 }
 
-// outside builds the daemon if necessary, runs the campaign in namespaces of its own, and cleans up.
-func (o options) outside(ctx context.Context, out io.Writer) (int, error) {
+// runParent builds the daemon if necessary, runs the campaign in namespaces of its own, and cleans up.
+func (o options) runParent(ctx context.Context, out io.Writer) (int, error) {
 	if err := checkPrerequisites(ctx); err != nil {
 		return 0, err
 	}
@@ -116,7 +116,7 @@ func (o options) outside(ctx context.Context, out io.Writer) (int, error) {
 		o.daemon, err = buildSkewable(ctx, dir)
 	}
 	if err == nil {
-		code, err = runInside([]string{
+		code, err = runInNamespaces([]string{
 			fmt.Sprint("-seconds=", o.seconds), fmt.Sprint("-seed=", o.seed), fmt.Sprint("-nodes=", o.nodes), "-dir=" + dir, "-only=" + o.only,
 			"-part=" + o.part.String(), "-daemon=" + o.daemon, "-caddy=" + o.caddy, "-caddyfile=" + o.caddyfilePath,
 		})
@@ -128,8 +128,8 @@ func (o options) outside(ctx context.Context, out io.Writer) (int, error) {
 	return code, errors.Join(err, os.RemoveAll(dir))
 }
 
-// inside runs the campaign itself, inside the namespaces.
-func (o options) inside(ctx context.Context, out io.Writer) error {
+// runChild runs the campaign itself, inside the namespaces.
+func (o options) runChild(ctx context.Context, out io.Writer) error {
 	if err := makeNetwork(o.nodes); err != nil {
 		return err
 	}
@@ -152,10 +152,10 @@ func (o options) inside(ctx context.Context, out io.Writer) error {
 		targets: targets{members: members, balancer: balancer, tracers: map[int]*harness.SyscallInjector{}, damage: newDamageLog()},
 		dir:     o.dir, out: out, seed: o.seed, report: newReport(o.seed, o.nodes),
 	}
-	c.log = c.print
+	c.logf = c.printf
 	for i := range ledgerClients {
-		at := append([]harness.Server{balancer}, servers...)
-		c.ledgers = append(c.ledgers, harness.NewLedgerClient(at, fmt.Sprintf("cold/%d/", i), ledgerKeys, clientPatience, c.rng(i, 3), c.requestRecorder(false, true)))
+		endpoints := append([]harness.Server{balancer}, servers...)
+		c.ledgers = append(c.ledgers, harness.NewLedgerClient(endpoints, fmt.Sprintf("cold/%d/", i), ledgerKeys, clientTimeout, c.newRNG(i, 3), c.requestRecorder(false, true)))
 	}
 	err = c.run(ctx, steps, time.Duration(o.seconds)*time.Second)
 	if ctx.Err() != nil {
@@ -166,7 +166,7 @@ func (o options) inside(ctx context.Context, out io.Writer) error {
 	switch {
 	case err != nil:
 		return err
-	case c.broken():
+	case c.hasViolations():
 		return errors.New("the product violated a guarantee; see BROKEN in the report")
 	}
 	return nil

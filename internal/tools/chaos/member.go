@@ -23,17 +23,17 @@ const imageBytes = 2 << 30
 // A member is a node with its disk, its network and its clock.
 type member struct {
 	*harness.Daemon
-	disk   harness.Image
-	number int    // zero-based index
-	clock  string // path of the file that holds the node's clock skew, in seconds
-	read   int64  // how many bytes of its log were checked
+	disk      harness.Image
+	index     int    // zero-based index
+	skewPath  string // path of the file that holds the node's clock skew, in seconds
+	logOffset int64  // how many bytes of its log were checked
 }
 
 // newMembers configures n nodes and creates their disks under dir. It does not start the nodes.
 func newMembers(binary, dir string, n int) ([]*member, error) {
 	var hosts []string
 	for i := range n {
-		hosts = append(hosts, host(i))
+		hosts = append(hosts, hostName(i))
 	}
 	ports := harness.Ports{API: 8000, Peer: 9000, EtcdClient: 2379, EtcdPeer: 2380}
 	// The scrub period is only one minute, so that scrubbing and repair are active during every fault.
@@ -42,47 +42,47 @@ func newMembers(binary, dir string, n int) ([]*member, error) {
 	for i, d := range cluster.Nodes {
 		name := harness.NodeName(i)
 		m := &member{
-			Daemon: d, number: i, clock: filepath.Join(dir, name+".clock"),
+			Daemon: d, index: i, skewPath: filepath.Join(dir, name+".clock"),
 			disk: harness.Image{File: filepath.Join(dir, name+".ext4"), Dir: filepath.Join(dir, name)},
 		}
-		if err := errors.Join(m.disk.Create(imageBytes), m.disk.Mount(), m.skew(0)); err != nil {
+		if err := errors.Join(m.disk.Create(imageBytes), m.disk.Mount(), m.setSkew(0)); err != nil {
 			return nil, err
 		}
 		d.DataPath = filepath.Join(m.disk.Dir, "data")
-		d.Wrap = within(i)
-		d.Env = []string{clockEnv + "=" + m.clock}
+		d.Wrap = nsenterPrefix(i)
+		d.Env = []string{clockEnv + "=" + m.skewPath}
 		members = append(members, m)
 	}
 	return members, nil
 }
 
-func (m *member) String() string { return harness.NodeName(m.number) }
+func (m *member) String() string { return harness.NodeName(m.index) }
 
-// skew sets the offset of the node's clock from real time. It also works while the node runs.
-func (m *member) skew(by time.Duration) error {
-	temp := m.clock + ".new"
-	if err := os.WriteFile(temp, []byte(strconv.Itoa(int(by/time.Second))), 0o600); err != nil {
+// setSkew sets the offset of the node's clock from real time. It also works while the node runs.
+func (m *member) setSkew(offset time.Duration) error {
+	temp := m.skewPath + ".new"
+	if err := os.WriteFile(temp, []byte(strconv.Itoa(int(offset/time.Second))), 0o600); err != nil {
 		return err
 	}
-	return os.Rename(temp, m.clock)
+	return os.Rename(temp, m.skewPath)
 }
 
 // siblingPath returns the path of a file or folder next to the node's data directory.
 func (m *member) siblingPath(name string) string { return filepath.Join(m.disk.Dir, name) }
 
-// fill uses up all free space on the node's disk.
-func (m *member) fill() error {
+// fillDisk uses up all free space on the node's disk.
+func (m *member) fillDisk() error {
 	f, err := os.OpenFile(m.siblingPath("ballast"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
-	at := int64(0)
+	offset := int64(0)
 	for size := int64(imageBytes); size >= 4<<10; {
-		err := unix.Fallocate(int(f.Fd()), 0, at, size)
+		err := unix.Fallocate(int(f.Fd()), 0, offset, size)
 		switch {
 		case err == nil:
-			at += size
+			offset += size
 		case errors.Is(err, unix.ENOSPC):
 			size /= 2
 		default:
@@ -92,7 +92,7 @@ func (m *member) fill() error {
 	return nil
 }
 
-// freeSpace frees the space that member.fill took.
+// freeSpace frees the space that member.fillDisk took.
 func (m *member) freeSpace() error { return os.Remove(m.siblingPath("ballast")) }
 
 // cutPower cuts the node's power. Unsynced data is lost, and nothing that the node was about to send gets out.
@@ -110,12 +110,12 @@ func (m *member) cutPower(ctx context.Context) error {
 // Exit codes of a daemon.
 const (
 	exitBadDataDir = 2 // the node refuses to use its data directory
-	expelled       = 3 // the node was removed from its cluster
+	exitRemoved    = 3 // the node was removed from its cluster
 )
 
-// command runs "estorajed <subcommand> <node name>", for example to drain or remove the node.
-func (m *member) command(ctx context.Context, subcommand string) error {
-	args := append(within(m.number), m.Binary, subcommand, m.String())
+// runSubcommand runs "estorajed <subcommand> <node name>", for example to drain or remove the node.
+func (m *member) runSubcommand(ctx context.Context, subcommand string) error {
+	args := append(nsenterPrefix(m.index), m.Binary, subcommand, m.String())
 	if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
 		return violationf("%s %s: %w: %s", subcommand, m, err, out)
 	}
@@ -131,21 +131,21 @@ func (m *member) join() error {
 	return m.Launch()
 }
 
-// startsWithDirectory starts the node with a data directory that was tampered with, and reports whether the node
+// startWithTamperedDir starts the node with a data directory that was tampered with, and reports whether the node
 // serves. A node that does not serve must exit with a one-line reason. dirState describes the tampering, for error
 // messages.
-func (m *member) startsWithDirectory(ctx context.Context, dirState string) (serves bool, err error) {
-	before := len(m.Log())
+func (m *member) startWithTamperedDir(ctx context.Context, dirState string) (serves bool, err error) {
+	logStart := len(m.Log())
 	if err := m.Launch(); err != nil {
 		return false, err
 	}
-	serving, cancel := context.WithCancel(ctx)
+	readyCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	served := make(chan bool, 1)
-	go func() { served <- m.Ready(serving) == nil }()
+	ready := make(chan bool, 1)
+	go func() { ready <- m.Ready(readyCtx) == nil }()
 	select {
 	case <-m.Ended():
-	case serves = <-served:
+	case serves = <-ready:
 		if serves {
 			return true, nil
 		}
@@ -156,10 +156,10 @@ func (m *member) startsWithDirectory(ctx context.Context, dirState string) (serv
 	if err != nil {
 		return false, err
 	}
-	said := m.Log()[before:]
-	lines := slices.Collect(strings.Lines(said))
+	output := m.Log()[logStart:]
+	lines := slices.Collect(strings.Lines(output))
 	if n := len(lines); code != exitBadDataDir || n == 0 || !strings.HasPrefix(lines[n-1], "estorajed: ") {
-		return false, violationf("the data directory of %s is %s; the node exited with code %d, want code %d and a one-line reason:\n%s", m, dirState, code, exitBadDataDir, said)
+		return false, violationf("the data directory of %s is %s; the node exited with code %d, want code %d and a one-line reason:\n%s", m, dirState, code, exitBadDataDir, output)
 	}
 	return false, nil
 }

@@ -18,72 +18,72 @@ import (
 // process of a new PID namespace, with its own network and mounts. When that process exits for any reason, the kernel
 // removes all interfaces, firewall rules, mounts and processes in the namespaces.
 
-// insideName is passed to the child process as os.Args[0], to tell it that it is inside the namespaces.
-const insideName = "chaos-inside"
+// childArg0 is passed to the child process as os.Args[0], to tell it that it is inside the namespaces.
+const childArg0 = "chaos-inside"
 
-// runInside runs this program in namespaces of its own, with the given arguments, and returns its exit code.
-func runInside(args []string) (int, error) {
-	inside := exec.Command("/proc/self/exe")
-	inside.Args = append([]string{insideName}, args...)
-	inside.Stdout, inside.Stderr = os.Stdout, os.Stderr
-	inside.SysProcAttr = &syscall.SysProcAttr{
+// runInNamespaces runs this program in namespaces of its own, with the given arguments, and returns its exit code.
+func runInNamespaces(args []string) (int, error) {
+	child := exec.Command("/proc/self/exe")
+	child.Args = append([]string{childArg0}, args...)
+	child.Stdout, child.Stderr = os.Stdout, os.Stderr
+	child.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID,
 		Pdeathsig:  syscall.SIGKILL,
-		Setpgid:    true, // runInside forwards signals to the child
+		Setpgid:    true, // runInNamespaces forwards signals to the child
 	}
-	asked := make(chan os.Signal, 1)
-	signal.Notify(asked, os.Interrupt, syscall.SIGTERM)
-	defer signal.Stop(asked)
-	if err := inside.Start(); err != nil {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	if err := child.Start(); err != nil {
 		return 0, fmt.Errorf("create the campaign's namespaces (this needs root): %w", err)
 	}
-	ended := make(chan struct{})
+	exited := make(chan struct{})
 	go func() {
 		select {
-		case <-asked:
-			_ = inside.Process.Signal(syscall.SIGTERM) // the child may have exited already
-		case <-ended:
+		case <-signals:
+			_ = child.Process.Signal(syscall.SIGTERM) // the child may have exited already
+		case <-exited:
 			return
 		}
 		select {
-		case <-asked: // the second signal kills at once
-			_ = inside.Process.Kill()
-		case <-ended:
+		case <-signals: // the second signal kills at once
+			_ = child.Process.Kill()
+		case <-exited:
 		}
 	}()
-	err := inside.Wait()
-	close(ended)
+	err := child.Wait()
+	close(exited)
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		return 0, err
 	}
-	return inside.ProcessState.ExitCode(), nil
+	return child.ProcessState.ExitCode(), nil
 }
 
-// address returns the IP address of node i, counting from 0. The balancer and the clients are outside of the nodes'
+// nodeIP returns the IP address of node i, counting from 0. The balancer and the clients are outside of the nodes'
 // namespaces.
-func address(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
+func nodeIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
-// host returns the host name of node i.
-func host(i int) string { return fmt.Sprintf("h%d", i+1) }
+// hostName returns the host name of node i.
+func hostName(i int) string { return fmt.Sprintf("h%d", i+1) }
 
-// nameHosts makes the nodes' host names resolvable, in the campaign's namespaces only.
-func nameHosts(nodes int) error {
+// mountHostsFile makes the nodes' host names resolvable, in the campaign's namespaces only.
+func mountHostsFile(nodes int) error {
 	var lines strings.Builder
 	lines.WriteString("127.0.0.1 localhost\n")
 	for i := range nodes {
-		lines.WriteString(address(i) + " " + host(i) + "\n")
+		lines.WriteString(nodeIP(i) + " " + hostName(i) + "\n")
 	}
-	const names = "/run/hosts"
-	if err := os.WriteFile(names, []byte(lines.String()), 0o644); err != nil {
+	const hostsPath = "/run/hosts"
+	if err := os.WriteFile(hostsPath, []byte(lines.String()), 0o644); err != nil {
 		return err
 	}
-	if err := unix.Mount(names, "/etc/hosts", "", unix.MS_BIND, ""); err != nil {
+	if err := unix.Mount(hostsPath, "/etc/hosts", "", unix.MS_BIND, ""); err != nil {
 		return fmt.Errorf("mount /etc/hosts: %w", err)
 	}
 	return nil
 }
 
-const outside = "10.0.0.254/24"
+const bridgeAddr = "10.0.0.254/24"
 
 // networkNamespace returns the name of a node's network namespace.
 func networkNamespace(i int) string { return fmt.Sprintf("n%d", i+1) }
@@ -100,34 +100,34 @@ func makeNetwork(nodes int) error {
 	if err := unix.Mount("tmpfs", "/run", "tmpfs", 0, ""); err != nil {
 		return fmt.Errorf("mount /run: %w", err)
 	}
-	if err := nameHosts(nodes); err != nil {
+	if err := mountHostsFile(nodes); err != nil {
 		return err
 	}
 	lines := []string{
 		"ip link set lo up",
 		"ip link add nodes type bridge",
-		"ip address add " + outside + " dev nodes",
+		"ip address add " + bridgeAddr + " dev nodes",
 		"ip link set nodes up",
 	}
 	for i := range nodes {
-		n := networkNamespace(i)
+		ns := networkNamespace(i)
 		lines = append(
 			lines,
-			"ip netns add "+n,
-			"ip link add "+n+" type veth peer name eth0 netns "+n,
-			"ip link set "+n+" master nodes up",
-			"ip -n "+n+" address add "+address(i)+"/24 dev eth0",
-			"ip -n "+n+" link set eth0 up",
-			"ip -n "+n+" link set lo up",
+			"ip netns add "+ns,
+			"ip link add "+ns+" type veth peer name eth0 netns "+ns,
+			"ip link set "+ns+" master nodes up",
+			"ip -n "+ns+" address add "+nodeIP(i)+"/24 dev eth0",
+			"ip -n "+ns+" link set eth0 up",
+			"ip -n "+ns+" link set lo up",
 		)
 	}
 	for _, line := range lines {
-		if err := tool(strings.Fields(line)...); err != nil {
+		if err := runCommand(strings.Fields(line)...); err != nil {
 			return err
 		}
 	}
 	for i := range nodes {
-		err := rules(i, `table ip chaos {
+		err := runNft(i, `table ip chaos {
 	set deaf { type ipv4_addr; counter; }
 	chain heard { type filter hook input priority 0; ip saddr @deaf drop; }
 }`)
@@ -138,20 +138,24 @@ func makeNetwork(nodes int) error {
 	return nil
 }
 
-// within returns the command prefix that runs a program in the network namespace of node i.
-func within(i int) []string { return []string{"nsenter", "--net=/run/netns/" + networkNamespace(i)} }
+// nsenterPrefix returns the command prefix that runs a program in the network namespace of node i.
+func nsenterPrefix(i int) []string {
+	return []string{"nsenter", "--net=/run/netns/" + networkNamespace(i)}
+}
 
-// rules passes a command to nft in the network namespace of node i.
-func rules(i int, what string) error { return tool(append(within(i), "nft", what)...) }
+// runNft passes a command to nft in the network namespace of node i.
+func runNft(i int, command string) error {
+	return runCommand(append(nsenterPrefix(i), "nft", command)...)
+}
 
-// cut drops the packets that node 'from' sends to node 'to'. Packets in the other direction still arrive.
-func cut(from, to int) error { return rules(to, "add element ip chaos deaf { "+address(from)+" }") }
+// cutLink drops the packets that node 'from' sends to node 'to'. Packets in the other direction still arrive.
+func cutLink(from, to int) error { return runNft(to, "add element ip chaos deaf { "+nodeIP(from)+" }") }
 
-// join reverses the effect of cut(): node i receives packets from all nodes again.
-func join(i int) error { return rules(i, "flush set ip chaos deaf") }
+// restoreLinks reverses the effect of cut(): node i receives packets from all nodes again.
+func restoreLinks(i int) error { return runNft(i, "flush set ip chaos deaf") }
 
-// tool runs an external command. If the command fails, the error includes its output.
-func tool(args ...string) error {
+// runCommand runs an external command. If the command fails, the error includes its output.
+func runCommand(args ...string) error {
 	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, out)
 	}
@@ -171,8 +175,8 @@ func checkPrerequisites(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// leftProcesses lists the other processes in this PID namespace, except zombies.
-func leftProcesses() (list []string, err error) {
+// leakedProcesses lists the other processes in this PID namespace, except zombies.
+func leakedProcesses() (list []string, err error) {
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return nil, err

@@ -18,15 +18,15 @@ type clientRequest struct {
 	unaffected bool // sent to a server (a node or the balancer) that the fault did not affect
 }
 
-// longestPause returns the longest time within [from, to] that any one key went without a successful request. Only
+// longestOutage returns the longest time within [from, to] that any one key went without a successful request. Only
 // requests to unaffected servers count. The clients request all keys continuously, so a long gap means that the key was
 // unavailable.
-func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
-	last := map[string]time.Time{} // time of each key's last success, indexed by path.Dir(key); see below
+func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
+	lastSuccess := map[string]time.Time{} // time of each key's last success, indexed by path.Dir(key); see below
 	var longest time.Duration
-	pause := func(place string, until time.Time) {
+	recordGap := func(keyDir string, until time.Time) {
 		began := from
-		if t := last[place]; t.After(from) {
+		if t := lastSuccess[keyDir]; t.After(from) {
 			began = t
 		}
 		if until.After(to) {
@@ -34,98 +34,98 @@ func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
 		}
 		longest = max(longest, until.Sub(began))
 	}
-	inOrder := slices.SortedFunc(slices.Values(seen), func(a, b clientRequest) int { return a.Ended.Compare(b.Ended) })
-	for _, s := range inOrder {
+	sorted := slices.SortedFunc(slices.Values(requests), func(a, b clientRequest) int { return a.Ended.Compare(b.Ended) })
+	for _, req := range sorted {
 		// When too many writes to a key have an unknown outcome, the clients switch to a new key. The two keys differ
 		// only after the last slash, and count as one key here.
-		place := path.Dir(s.Key)
-		if _, known := last[place]; !known {
-			last[place] = time.Time{}
+		keyDir := path.Dir(req.Key)
+		if _, known := lastSuccess[keyDir]; !known {
+			lastSuccess[keyDir] = time.Time{}
 		}
-		if !s.unaffected || s.Result != harness.OK && s.Result != harness.Refused || s.Ended.Before(from) {
+		if !req.unaffected || req.Result != harness.OK && req.Result != harness.Refused || req.Ended.Before(from) {
 			continue
 		}
-		pause(place, s.Ended)
-		last[place] = s.Ended
+		recordGap(keyDir, req.Ended)
+		lastSuccess[keyDir] = req.Ended
 	}
-	for place := range last {
-		pause(place, to)
+	for keyDir := range lastSuccess {
+		recordGap(keyDir, to)
 	}
 	return longest
 }
 
-// A tally summarizes all steps that injected the same kinds of fault.
-type tally struct {
-	count      int
-	safetyOnly bool
-	during     time.Duration // the longest time without success during the fault
-	after      time.Duration // the longest time without success from the end of the fault to the end of the step
-	recovery   time.Duration // the longest time from the end of the fault until every node reported a healthy cluster
+// A faultStats summarizes all steps that injected the same kinds of fault.
+type faultStats struct {
+	count        int
+	safetyOnly   bool
+	outageDuring time.Duration // the longest time without success during the fault
+	outageAfter  time.Duration // the longest time without success from the end of the fault to the end of the step
+	recovery     time.Duration // the longest time from the end of the fault until every node reported a healthy cluster
 }
 
 // A report is what a campaign has found so far.
 type report struct {
-	seed     uint64
-	nodes    int
-	lasted   time.Duration
-	requests map[string]*[harness.NumResults]int // by kind
-	causes   map[string]int                      // failed requests by cause
-	faults   map[string]*tally                   // by name of the fault
-	notes    []string                            // results of the final checks
-	broken   []error                             // guarantees that the product violated
+	seed       uint64
+	nodes      int
+	duration   time.Duration
+	requests   map[string]*[harness.NumResults]int // by kind
+	causes     map[string]int                      // failed requests by cause
+	faults     map[string]*faultStats              // by name of the fault
+	notes      []string                            // results of the final checks
+	violations []error                             // guarantees that the product violated
 }
 
 func newReport(seed uint64, nodes int) *report {
-	return &report{seed: seed, nodes: nodes, requests: map[string]*[harness.NumResults]int{}, causes: map[string]int{}, faults: map[string]*tally{}}
+	return &report{seed: seed, nodes: nodes, requests: map[string]*[harness.NumResults]int{}, causes: map[string]int{}, faults: map[string]*faultStats{}}
 }
 
-// count adds a request.
-func (r *report) count(q harness.Request) {
-	row := r.requests[q.Kind]
+// addRequest adds a request.
+func (r *report) addRequest(req harness.Request) {
+	row := r.requests[req.Kind]
 	if row == nil {
 		row = &[harness.NumResults]int{}
-		r.requests[q.Kind] = row
+		r.requests[req.Kind] = row
 	}
-	row[q.Result]++
-	if q.Cause != "" {
-		r.causes[q.Cause]++
+	row[req.Result]++
+	if req.Cause != "" {
+		r.causes[req.Cause]++
 	}
 }
 
 // addStep adds a finished step.
-func (r *report) addStep(s step, during, after, recovery time.Duration) {
-	t := r.faults[s.name()]
-	if t == nil {
-		t = &tally{safetyOnly: s.safetyOnly}
-		r.faults[s.name()] = t
+func (r *report) addStep(s step, outageDuring, outageAfter, recovery time.Duration) {
+	stats := r.faults[s.name()]
+	if stats == nil {
+		stats = &faultStats{safetyOnly: s.safetyOnly}
+		r.faults[s.name()] = stats
 	}
-	t.count++
-	t.during, t.after, t.recovery = max(t.during, during), max(t.after, after), max(t.recovery, recovery)
+	stats.count++
+	stats.outageDuring, stats.outageAfter, stats.recovery = max(stats.outageDuring, outageDuring), max(stats.outageAfter, outageAfter), max(stats.recovery, recovery)
 }
 
-func (r *report) total() (all [harness.NumResults]int, requests int) {
+func (r *report) total() (byResult [harness.NumResults]int, requests int) {
 	for _, row := range r.requests {
 		for i, n := range row {
-			all[i] += n
+			byResult[i] += n
 			requests += n
 		}
 	}
-	return all, requests
+	return byResult, requests
 }
 
 // write prints the report as Markdown.
 func (r *report) write(w io.Writer) {
-	all, requests := r.total()
-	fmt.Fprintf(w, "## Chaos: %d nodes, seed %d, %v\n\n", r.nodes, r.seed, r.lasted.Round(time.Second))
+	byResult, requests := r.total()
+	fmt.Fprintf(w, "## Chaos: %d nodes, seed %d, %v\n\n", r.nodes, r.seed, r.duration.Round(time.Second))
 	fmt.Fprint(w, "| operation | succeeded | precondition failed | failed without effect | outcome unknown |\n| --- | ---: | ---: | ---: | ---: |\n")
-	row := func(name string, n [harness.NumResults]int) {
+	printRow := func(name string, n [harness.NumResults]int) {
 		fmt.Fprintf(w, "| %s | %d | %d | %d | %d |\n", name, n[harness.OK], n[harness.Refused], n[harness.Failed], n[harness.Unknown])
 	}
 	for _, kind := range slices.Sorted(maps.Keys(r.requests)) {
-		row(kind, *r.requests[kind])
+		printRow(kind, *r.requests[kind])
 	}
-	row("**all**", all)
-	fmt.Fprintf(w, "\n%.2f %% of all outcomes are unknown.\n\n", 100*float64(all[harness.Unknown])/float64(max(requests, 1)))
+	printRow("**all**", byResult)
+	fmt.Fprintf(w, "\n%.2f %% of all outcomes are unknown.\n\n", 100*float64(byResult[harness.Unknown])/float64(max(requests, 1)))
 
 	fmt.Fprint(w, "| fault | times | longest time without success, during the fault | after the fault | longest recovery |\n| --- | ---: | ---: | ---: | ---: |\n")
 	names := slices.SortedFunc(maps.Keys(r.faults), func(a, b string) int {
@@ -138,11 +138,11 @@ func (r *report) write(w io.Writer) {
 		return cmp.Compare(a, b)
 	})
 	for _, name := range names {
-		t := r.faults[name]
-		if t.safetyOnly {
+		stats := r.faults[name]
+		if stats.safetyOnly {
 			name += " (beyond)"
 		}
-		fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", name, t.count, seconds(t.during), seconds(t.after), seconds(t.recovery))
+		fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", name, stats.count, formatSeconds(stats.outageDuring), formatSeconds(stats.outageAfter), formatSeconds(stats.recovery))
 	}
 	fmt.Fprint(w, "\nWithout success: the longest time that any one key went without a successful request, counting only servers that the fault did not affect. "+
 		"Recovery: from the end of the fault until every node reports a healthy cluster. Beyond: the fault exceeds what the cluster must tolerate; the cluster may refuse requests, but must not give wrong answers.\n")
@@ -157,12 +157,12 @@ func (r *report) write(w io.Writer) {
 	for _, note := range r.notes {
 		fmt.Fprintf(w, "- %s\n", note)
 	}
-	if len(r.broken) == 0 {
+	if len(r.violations) == 0 {
 		fmt.Fprintln(w, "- **no guarantee was violated**")
 	}
-	for _, err := range r.broken {
+	for _, err := range r.violations {
 		fmt.Fprintf(w, "- **BROKEN**: %v\n", err)
 	}
 }
 
-func seconds(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.1f s", d.Seconds()) }

@@ -9,13 +9,15 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-var dawn = time.Unix(1_000_000, 0)
+var baseTime = time.Unix(1_000_000, 0)
 
-func at(seconds float64) time.Time { return dawn.Add(time.Duration(seconds * float64(time.Second))) }
+func timeAt(seconds float64) time.Time {
+	return baseTime.Add(time.Duration(seconds * float64(time.Second)))
+}
 
 func TestLongestPause(t *testing.T) {
 	type seen struct {
-		at         float64
+		ended      float64
 		key        string
 		result     harness.Result
 		unaffected bool
@@ -40,9 +42,9 @@ func TestLongestPause(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			var list []clientRequest
 			for _, s := range tc.seen {
-				list = append(list, clientRequest{harness.Request{Key: s.key, Ended: at(s.at), Result: s.result}, s.unaffected})
+				list = append(list, clientRequest{harness.Request{Key: s.key, Ended: timeAt(s.ended), Result: s.result}, s.unaffected})
 			}
-			if got := longestPause(list, at(from), at(to)); got != time.Duration(tc.want*float64(time.Second)) {
+			if got := longestOutage(list, timeAt(from), timeAt(to)); got != time.Duration(tc.want*float64(time.Second)) {
 				t.Errorf("longestPause = %v, want %v s", got, tc.want)
 			}
 		})
@@ -51,15 +53,15 @@ func TestLongestPause(t *testing.T) {
 
 func TestReport(t *testing.T) {
 	r := newReport(42, 5)
-	r.lasted = 180 * time.Second
+	r.duration = 180 * time.Second
 	for result := range harness.NumResults {
-		r.count(harness.Request{Kind: "put", Result: result})
+		r.addRequest(harness.Request{Kind: "put", Result: result})
 	}
-	r.count(harness.Request{Kind: "get", Result: harness.Failed, Cause: "connection refused"})
-	one := step{faults: []fault{{kind: killed, nodes: []int{1}}}}
-	r.addStep(one, time.Second, 2*time.Second, 3*time.Second)
-	r.addStep(one, 3*time.Second, time.Second, time.Second)
-	r.addStep(step{faults: []fault{{kind: powerCutOfAll}}, safetyOnly: true}, 7*time.Second, 0, 0)
+	r.addRequest(harness.Request{Kind: "get", Result: harness.Failed, Cause: "connection refused"})
+	killStep := step{faults: []fault{{kind: killed, nodes: []int{1}}}}
+	r.addStep(killStep, time.Second, 2*time.Second, 3*time.Second)
+	r.addStep(killStep, 3*time.Second, time.Second, time.Second)
+	r.addStep(step{faults: []fault{{kind: clusterPowerCut}}, safetyOnly: true}, 7*time.Second, 0, 0)
 	r.notes = []string{"10 keys"}
 	var b strings.Builder
 	r.write(&b)
@@ -75,7 +77,7 @@ func TestReport(t *testing.T) {
 			t.Errorf("the report lacks %q:\n%s", want, b.String())
 		}
 	}
-	r.broken = []error{errors.New("key k is lost")}
+	r.violations = []error{errors.New("key k is lost")}
 	b.Reset()
 	r.write(&b)
 	if !strings.Contains(b.String(), "- **BROKEN**: key k is lost\n") || strings.Contains(b.String(), "no guarantee was violated") {

@@ -10,68 +10,70 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rotation"
 )
 
-// A kind is a type of fault.
-type kind string
+// A faultKind is a type of fault.
+type faultKind string
 
 // Kinds of fault that the product must tolerate. The cluster can still answer every request, because each key loses at
 // most one of its replicas.
 const (
-	killed             kind = "kill -9"
-	restarted          kind = "restart"
-	paused             kind = "SIGSTOP"
-	isolated           kind = "cut off"          // packets to and from all other nodes are dropped
-	deaf               kind = "deaf"             // packets from all other nodes are dropped
-	mute               kind = "mute"             // packets to all other nodes are dropped
-	linkCut            kind = "link cut"         // packets between two nodes are dropped in both directions
-	oneWay             kind = "link cut one way" // packets from the first node to the second are dropped
-	diskFull           kind = "disk full"
-	syncFailed         kind = "sync error"
-	powerCut           kind = "power cut" // unsynced data is lost
-	damaged            kind = "files damaged"
-	wiped              kind = "directory wiped"
-	rolledBack         kind = "directory rolled back"
-	journalFlipped     kind = "bit flipped in the journal"
-	skewed             kind = "clock skew"
-	backWithWrongClock kind = "kill -9, back with a wrong clock"
-	diskLost           kind = "disk lost"    // afterwards, a new node replaces the lost one
-	drained            kind = "drained"      // afterwards, the node takes its partitions back
-	removed            kind = "removed"      // afterwards, the node joins again as a new member
-	balancerKilled     kind = "Caddy killed" // affects no node
+	killed            faultKind = "kill -9"
+	restarted         faultKind = "restart"
+	paused            faultKind = "SIGSTOP"
+	isolated          faultKind = "cut off"          // packets to and from all other nodes are dropped
+	inboundCut        faultKind = "deaf"             // packets from all other nodes are dropped
+	outboundCut       faultKind = "mute"             // packets to all other nodes are dropped
+	linkCut           faultKind = "link cut"         // packets between two nodes are dropped in both directions
+	oneWayCut         faultKind = "link cut one way" // packets from the first node to the second are dropped
+	diskFull          faultKind = "disk full"
+	syncFailed        faultKind = "sync error"
+	powerCut          faultKind = "power cut" // unsynced data is lost
+	filesDamaged      faultKind = "files damaged"
+	wiped             faultKind = "directory wiped"
+	rolledBack        faultKind = "directory rolled back"
+	journalFlipped    faultKind = "bit flipped in the journal"
+	skewed            faultKind = "clock skew"
+	restartedWithSkew faultKind = "kill -9, back with a wrong clock"
+	diskLost          faultKind = "disk lost"    // afterwards, a new node replaces the lost one
+	drained           faultKind = "drained"      // afterwards, the node takes its partitions back
+	removed           faultKind = "removed"      // afterwards, the node joins again as a new member
+	balancerKilled    faultKind = "Caddy killed" // affects no node
 )
 
 // Kinds that exceed the product's promise of availability. The product may refuse requests, but must not give wrong
 // answers.
 const (
-	manyKilled    kind = "majority killed"
-	manyPaused    kind = "majority stopped"
-	split         kind = "split in two"
-	allCutOff     kind = "all cut off from all"
-	powerCutOfAll kind = "power cut on all nodes"
+	majorityKilled  faultKind = "majority killed"
+	majorityPaused  faultKind = "majority stopped"
+	split           faultKind = "split in two"
+	allIsolated     faultKind = "all cut off from all"
+	clusterPowerCut faultKind = "power cut on all nodes"
 )
 
-// single returns the kinds that affect one or two nodes, or the balancer.
-func single() []kind {
-	return append(common(), restarted, mute, linkCut, oneWay, powerCut, rolledBack, journalFlipped, backWithWrongClock, diskLost, drained, removed, balancerKilled)
+// toleratedKinds returns the kinds that affect one or two nodes, or the balancer.
+func toleratedKinds() []faultKind {
+	return append(commonKinds(), restarted, outboundCut, linkCut, oneWayCut, powerCut, rolledBack, journalFlipped, restartedWithSkew, diskLost, drained, removed, balancerKilled)
 }
 
-// common returns the subset of single() that even a three-minute campaign must include.
-func common() []kind {
-	return []kind{killed, paused, isolated, deaf, diskFull, syncFailed, damaged, wiped, skewed}
+// commonKinds returns the subset of single() that even a three-minute campaign must include.
+func commonKinds() []faultKind {
+	return []faultKind{killed, paused, isolated, inboundCut, diskFull, syncFailed, filesDamaged, wiped, skewed}
 }
 
 // safetyOnlyKinds returns the kinds that exceed the promise of availability. For these, only safety (no wrong answers) is
 // checked.
-func safetyOnlyKinds() []kind { return []kind{manyKilled, manyPaused, split, allCutOff, powerCutOfAll} }
+func safetyOnlyKinds() []faultKind {
+	return []faultKind{majorityKilled, majorityPaused, split, allIsolated, clusterPowerCut}
+}
 
 // combinableKinds returns the kinds that can be combined with a second fault at another node. If the second fault is clock
 // skew, the cluster must stay available. If both faults are from this list, only safety is checked.
-func combinableKinds() []kind {
-	return []kind{killed, paused, isolated, deaf, mute, linkCut, diskFull, powerCut}
+func combinableKinds() []faultKind {
+	return []faultKind{killed, paused, isolated, inboundCut, outboundCut, linkCut, diskFull, powerCut}
 }
 
 // A fault is one thing that goes wrong.
 type fault struct {
-	kind  kind
+	kind  faultKind
 	nodes []int         // zero-based indexes of the affected nodes; empty for a fault of the balancer
 	skew  time.Duration // clock offset, for the kinds that skew a clock
 	seed  uint64        // seeds the random choices made while injecting the fault
@@ -82,22 +84,22 @@ func (f fault) String() string {
 	for _, i := range f.nodes {
 		names = append(names, fmt.Sprint(i+1))
 	}
-	said := string(f.kind)
+	text := string(f.kind)
 	if len(names) > 0 {
-		said += ": node " + strings.Join(names, ", ")
+		text += ": node " + strings.Join(names, ", ")
 	}
 	if f.skew != 0 {
-		said += fmt.Sprintf(" by %v", f.skew)
+		text += fmt.Sprintf(" by %v", f.skew)
 	}
-	return said
+	return text
 }
 
 // A step is one or more faults at the same time, with load before, during and after them.
 type step struct {
 	faults     []fault
-	lead       time.Duration // how long the load runs before the faults
-	length     time.Duration // how long the faults last
-	rest       time.Duration // how long the load continues after recovery
+	warmup     time.Duration // how long the load runs before the faults
+	duration   time.Duration // how long the faults last
+	cooldown   time.Duration // how long the load continues after recovery
 	safetyOnly bool          // the cluster may refuse requests; only safety is checked
 }
 
@@ -114,21 +116,21 @@ func (s step) name() string {
 }
 
 func (s step) String() string {
-	var all []string
+	var parts []string
 	for _, f := range s.faults {
-		all = append(all, f.String())
+		parts = append(parts, f.String())
 	}
-	said := fmt.Sprintf("%s, for %v", strings.Join(all, "; "), s.length.Round(100*time.Millisecond))
+	text := fmt.Sprintf("%s, for %v", strings.Join(parts, "; "), s.duration.Round(100*time.Millisecond))
 	if s.safetyOnly {
-		said += "; only safety is checked"
+		text += "; only safety is checked"
 	}
-	return said
+	return text
 }
 
 // affectedNodes returns the nodes whose directly connected clients may see failures during the step.
 func (s step) affectedNodes() (list []int) {
 	for _, f := range s.faults {
-		if f.kind != skewed && f.kind != damaged && f.kind != drained && f.kind != oneWay && f.kind != linkCut {
+		if f.kind != skewed && f.kind != filesDamaged && f.kind != drained && f.kind != oneWayCut && f.kind != linkCut {
 			list = append(list, f.nodes...)
 		}
 	}
@@ -137,13 +139,13 @@ func (s step) affectedNodes() (list []int) {
 
 // Bounds for the random durations and clock skew of a step.
 const (
-	leadMost   = time.Second
-	lengthMin  = 2 * time.Second
-	lengthMost = 5 * time.Second
-	restMost   = time.Second
-	// skewMost is the largest clock skew, forwards or backwards. Any two clocks must stay less than a day apart, or the
+	maxWarmup        = time.Second
+	minFaultDuration = 2 * time.Second
+	maxFaultDuration = 5 * time.Second
+	maxCooldown      = time.Second
+	// maxSkew is the largest clock skew, forwards or backwards. Any two clocks must stay less than a day apart, or the
 	// nodes would refuse each other's messages.
-	skewMost = 10 * time.Hour
+	maxSkew = 10 * time.Hour
 )
 
 // A schedule generates the steps of a campaign from a random seed. It deals the kinds of fault like cards from a
@@ -172,25 +174,25 @@ func (s *schedule) next() step {
 		s.deck = s.deck[1:]
 	}
 	s.dealt++
-	st.lead, st.rest = s.upTo(leadMost), s.upTo(restMost)
-	st.length = lengthMin + s.upTo(lengthMost-lengthMin)
+	st.warmup, st.cooldown = s.randDuration(maxWarmup), s.randDuration(maxCooldown)
+	st.duration = minFaultDuration + s.randDuration(maxFaultDuration-minFaultDuration)
 	return st
 }
 
 // incomplete reports whether s.next has yet to return some required step. By default, the steps with the common kinds
 // are required. If s.part is set, all steps of that subset are required. If s.only is set, no step is required.
 func (s *schedule) incomplete() bool {
-	first, others := s.steps()
-	owed := len(first)
+	commonSteps, otherSteps := s.steps()
+	required := len(commonSteps)
 	if s.part.Of > 0 {
-		owed += len(others)
+		required += len(otherSteps)
 	}
-	return s.only == "" && s.dealt < owed
+	return s.only == "" && s.dealt < required
 }
 
 func (s *schedule) shuffle() {
-	first, others := s.steps()
-	for _, part := range [][]func() step{first, others} {
+	commonSteps, otherSteps := s.steps()
+	for _, part := range [][]func() step{commonSteps, otherSteps} {
 		s.rng.Shuffle(len(part), func(i, j int) { part[i], part[j] = part[j], part[i] })
 		s.deck = append(s.deck, part...)
 	}
@@ -198,45 +200,45 @@ func (s *schedule) shuffle() {
 
 // steps returns the steps of one deck, restricted to s.part. The first list has the common faults, and the second has
 // the rest.
-func (s *schedule) steps() (first, others []func() step) {
-	for _, k := range single() {
-		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(2))}} })
+func (s *schedule) steps() (commonSteps, otherSteps []func() step) {
+	for _, k := range toleratedKinds() {
+		otherSteps = append(otherSteps, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(2))}} })
 	}
-	n := len(common())
-	first, others = others[:n:n], others[n:]
+	n := len(commonKinds())
+	commonSteps, otherSteps = otherSteps[:n:n], otherSteps[n:]
 	for range 2 { // clock skew at one node, and a different fault at another
-		others = append(others, func() step {
+		otherSteps = append(otherSteps, func() step {
 			nodes, k := s.pickNodes(3), combinableKinds()[s.rng.IntN(len(combinableKinds()))]
 			return step{faults: []fault{s.fault(skewed, nodes[:1]), s.fault(k, nodes[1:])}}
 		})
 	}
 	for _, k := range safetyOnlyKinds() {
-		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(s.nodes))}, safetyOnly: true} })
+		otherSteps = append(otherSteps, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(s.nodes))}, safetyOnly: true} })
 	}
-	others = append(others, func() step { // faults at two nodes, so some keys lose a majority of their replicas
+	otherSteps = append(otherSteps, func() step { // faults at two nodes, so some keys lose a majority of their replicas
 		nodes := s.pickNodes(4)
 		a, b := combinableKinds()[s.rng.IntN(len(combinableKinds()))], combinableKinds()[s.rng.IntN(len(combinableKinds()))]
 		return step{faults: []fault{s.fault(a, nodes[:2]), s.fault(b, nodes[2:])}, safetyOnly: true}
 	})
-	return rotation.Select(s.part, first), rotation.Select(s.part, others)
+	return rotation.Select(s.part, commonSteps), rotation.Select(s.part, otherSteps)
 }
 
 // fault chooses the random details of a fault. It uses as many of the given nodes as the kind needs.
-func (s *schedule) fault(k kind, nodes []int) fault {
+func (s *schedule) fault(k faultKind, nodes []int) fault {
 	f := fault{kind: k, nodes: nodes[:1], seed: s.rng.Uint64()}
 	switch k {
-	case linkCut, oneWay:
+	case linkCut, oneWayCut:
 		f.nodes = nodes[:2]
 	case balancerKilled:
 		f.nodes = nil
-	case manyKilled, manyPaused:
+	case majorityKilled, majorityPaused:
 		f.nodes = nodes[:s.nodes/2+1]
 	case split:
 		f.nodes = nodes[:s.nodes/2]
-	case allCutOff, powerCutOfAll:
+	case allIsolated, clusterPowerCut:
 		f.nodes = nodes
-	case skewed, backWithWrongClock:
-		f.skew = (s.upTo(2*skewMost) - skewMost).Round(time.Second)
+	case skewed, restartedWithSkew:
+		f.skew = (s.randDuration(2*maxSkew) - maxSkew).Round(time.Second)
 	}
 	return f
 }
@@ -244,13 +246,15 @@ func (s *schedule) fault(k kind, nodes []int) fault {
 // pickNodes picks n distinct nodes at random.
 func (s *schedule) pickNodes(n int) []int { return s.rng.Perm(s.nodes)[:min(n, s.nodes)] }
 
-func (s *schedule) upTo(d time.Duration) time.Duration { return time.Duration(s.rng.Int64N(int64(d))) }
+func (s *schedule) randDuration(d time.Duration) time.Duration {
+	return time.Duration(s.rng.Int64N(int64(d)))
+}
 
 // unaffected reports whether the node's clients should see no failures during the step. Availability measurements
 // ignore requests sent directly to affected nodes.
 func (s step) unaffected(node int) bool { return !slices.Contains(s.affectedNodes(), node) }
 
-// balanced reports whether the balancer stays up during the step.
-func (s step) balanced() bool {
+// balancerStaysUp reports whether the balancer stays up during the step.
+func (s step) balancerStaysUp() bool {
 	return !slices.ContainsFunc(s.faults, func(f fault) bool { return f.kind == balancerKilled })
 }

@@ -28,20 +28,20 @@ func TestScheduleIsDeterministic(t *testing.T) {
 func TestScheduleUsesEachKindBeforeRepeating(t *testing.T) {
 	s := newSchedule(1, 5, "", rotation.Part{})
 	for round := range 3 {
-		seen := map[kind]bool{}
-		if owes := s.incomplete(); owes != (round == 0) {
-			t.Errorf("round %d: incomplete() = %v, want true in round 0 only", round, owes)
+		seen := map[faultKind]bool{}
+		if incomplete := s.incomplete(); incomplete != (round == 0) {
+			t.Errorf("round %d: incomplete() = %v, want true in round 0 only", round, incomplete)
 		}
 		s.shuffle()
 		for n := 1; len(s.deck) > 0; n++ {
 			for _, f := range s.next().faults {
 				seen[f.kind] = true
 			}
-			if n == len(common()) && len(seen) < n {
+			if n == len(commonKinds()) && len(seen) < n {
 				t.Errorf("round %d starts with only the kinds %v; want a different kind in each of its first steps", round, seen)
 			}
 		}
-		for _, k := range append(single(), safetyOnlyKinds()...) {
+		for _, k := range append(toleratedKinds(), safetyOnlyKinds()...) {
 			if !seen[k] {
 				t.Errorf("round %d has no %s", round, k)
 			}
@@ -50,7 +50,7 @@ func TestScheduleUsesEachKindBeforeRepeating(t *testing.T) {
 }
 
 func TestPartsCoverTheWholeSchedule(t *testing.T) {
-	seen := map[kind]bool{}
+	seen := map[faultKind]bool{}
 	for n := range 3 {
 		s := newSchedule(1, 5, "", rotation.Part{Number: n + 1, Of: 3})
 		for s.incomplete() {
@@ -62,7 +62,7 @@ func TestPartsCoverTheWholeSchedule(t *testing.T) {
 			t.Errorf("part %d required %d steps and has %d left; want at most 10 and 0", n+1, s.dealt, len(s.deck))
 		}
 	}
-	for _, k := range append(single(), safetyOnlyKinds()...) {
+	for _, k := range append(toleratedKinds(), safetyOnlyKinds()...) {
 		if !seen[k] {
 			t.Errorf("no part has %s", k)
 		}
@@ -76,42 +76,42 @@ func TestUnmarkedStepsKeepAQuorum(t *testing.T) {
 		s := newSchedule(seed, 5, "", rotation.Part{})
 		for range 40 {
 			st := s.next()
-			if missing := len(st.affectedNodes()); !st.safetyOnly && missing > 1 {
-				t.Errorf("seed %d: %d nodes are affected, want at most 1: %v", seed, missing, st)
+			if affected := len(st.affectedNodes()); !st.safetyOnly && affected > 1 {
+				t.Errorf("seed %d: %d nodes are affected, want at most 1: %v", seed, affected, st)
 			}
-			all := map[int]bool{}
+			hasFault := map[int]bool{}
 			for _, f := range st.faults {
 				for _, node := range f.nodes {
-					if all[node] || node < 0 || node >= 5 {
+					if hasFault[node] || node < 0 || node >= 5 {
 						t.Errorf("seed %d: node %d has two faults, or does not exist: %v", seed, node+1, st)
 					}
-					all[node] = true
+					hasFault[node] = true
 				}
-				if f.kind == balancerKilled && (len(f.nodes) > 0 || st.balanced()) || f.kind != balancerKilled && (len(f.nodes) == 0 || !st.balanced()) {
+				if f.kind == balancerKilled && (len(f.nodes) > 0 || st.balancerStaysUp()) || f.kind != balancerKilled && (len(f.nodes) == 0 || !st.balancerStaysUp()) {
 					t.Errorf("seed %d: a fault must affect either nodes or the balancer, but the step is: %v", seed, st)
 				}
-				if (f.kind == skewed || f.kind == backWithWrongClock) != (f.skew != 0) || f.skew.Abs() > skewMost {
+				if (f.kind == skewed || f.kind == restartedWithSkew) != (f.skew != 0) || f.skew.Abs() > maxSkew {
 					t.Errorf("seed %d: the clock skew is missing, unexpected or too large: %v", seed, st)
 				}
 			}
-			if st.length < lengthMin || st.length > lengthMost || st.lead > leadMost || st.rest > restMost {
-				t.Errorf("seed %d: %v has a duration out of range: lead %v, length %v, rest %v", seed, st, st.lead, st.length, st.rest)
+			if st.duration < minFaultDuration || st.duration > maxFaultDuration || st.warmup > maxWarmup || st.cooldown > maxCooldown {
+				t.Errorf("seed %d: %v has a duration out of range: lead %v, length %v, rest %v", seed, st, st.warmup, st.duration, st.cooldown)
 			}
 		}
 	}
 }
 
 func TestAnyNodeCanBeDamaged(t *testing.T) {
-	drawn := map[kind]map[int]bool{damaged: {}, wiped: {}, rolledBack: {}, journalFlipped: {}}
+	nodesByKind := map[faultKind]map[int]bool{filesDamaged: {}, wiped: {}, rolledBack: {}, journalFlipped: {}}
 	s := newSchedule(1, 5, "", rotation.Part{})
 	for range 1000 {
 		for _, f := range s.next().faults {
-			if seen, is := drawn[f.kind]; is {
+			if seen, ok := nodesByKind[f.kind]; ok {
 				seen[f.nodes[0]] = true
 			}
 		}
 	}
-	for k, seen := range drawn {
+	for k, seen := range nodesByKind {
 		if len(seen) != 5 {
 			t.Errorf("%s affected %d of 5 nodes, want all", k, len(seen))
 		}
@@ -134,9 +134,9 @@ func TestFaultNamesItsNodes(t *testing.T) {
 }
 
 func TestScheduleWithOnlyOneKind(t *testing.T) {
-	s := newSchedule(1, 5, string(deaf), rotation.Part{})
+	s := newSchedule(1, 5, string(inboundCut), rotation.Part{})
 	for range 20 {
-		if st := s.next(); st.faults[0].kind != deaf && st.faults[len(st.faults)-1].kind != deaf {
+		if st := s.next(); st.faults[0].kind != inboundCut && st.faults[len(st.faults)-1].kind != inboundCut {
 			t.Errorf("got the step %v, want one with a fault of the requested kind", st)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	prefix  = "estorajed-" // prefix of every dashboard's uid
-	columns = 24           // width of Grafana's grid
-	rowIDs  = 1000         // first ID for rows; panels have smaller IDs
+	uidPrefix   = "estorajed-" // prefix of every dashboard's uid
+	gridColumns = 24           // width of Grafana's grid
+	firstRowID  = 1000         // first ID for rows; panels have smaller IDs
 )
 
 // A board describes one dashboard. board.build converts it to Grafana's model.
@@ -37,7 +37,7 @@ type section struct {
 // build makes the dashboard and adds the settings that all dashboards share.
 func (b board) build() dashboard.Dashboard {
 	d := dashboard.NewDashboardBuilder("estorajed / "+b.title).
-		Uid(prefix+b.name).
+		Uid(uidPrefix+b.name).
 		Description(b.description).
 		Tags([]string{"estorajed"}).
 		Readonly().
@@ -45,39 +45,39 @@ func (b board) build() dashboard.Dashboard {
 		Time("now-1h", "now").
 		Refresh("10s").
 		Tooltip(dashboard.DashboardCursorSyncCrosshair).
-		Variables(append(variables(), b.variables...)).
+		Variables(append(sharedVariables(), b.variables...)).
 		Annotations(annotations()).
 		Link(dashboard.NewDashboardLinkBuilder("Dashboards").
 			Type(dashboard.DashboardLinkTypeDashboards).
 			Tags([]string{"estorajed"}).
 			IncludeVars(true).
 			KeepTime(true))
-	made := must(d.Build())
-	made.Links[0].Placement = nil // show the links beside the variables, not in a menu (the builder's default)
-	made.Panels = b.place()
-	return made
+	built := must(d.Build())
+	built.Links[0].Placement = nil // show the links beside the variables, not in a menu (the builder's default)
+	built.Panels = b.layoutPanels()
+	return built
 }
 
-// place lays the panels out from left to right, section by section. Panels that are side by side must have the same
+// layoutPanels lays the panels out from left to right, section by section. Panels that are side by side must have the same
 // height.
-func (b board) place() []dashboard.PanelOrRowPanel {
+func (b board) layoutPanels() []dashboard.PanelOrRowPanel {
 	var all []dashboard.PanelOrRowPanel
 	y := uint32(0)
 	for i, s := range b.sections {
 		if s.title != "" {
-			row := must(dashboard.NewRowBuilder(s.title).Id(rowIDs + uint32(i)).Collapsed(s.collapsed).
-				GridPos(dashboard.GridPos{Y: y, W: columns, H: 1}).Build())
+			row := must(dashboard.NewRowBuilder(s.title).Id(firstRowID + uint32(i)).Collapsed(s.collapsed).
+				GridPos(dashboard.GridPos{Y: y, W: gridColumns, H: 1}).Build())
 			all = append(all, dashboard.PanelOrRowPanel{RowPanel: &row})
 			y++
 		}
 		x, top := uint32(0), y
 		for _, builder := range s.panels {
-			panel := finished(must(builder.Build()))
-			if x+panel.GridPos.W > columns {
+			panel := finalizePanel(must(builder.Build()))
+			if x+panel.GridPos.W > gridColumns {
 				panic("dashboards: panel " + *panel.Title + " extends past the right edge of the grid")
 			}
 			panel.GridPos.X, panel.GridPos.Y = x, y
-			if x += panel.GridPos.W; x == columns {
+			if x += panel.GridPos.W; x == gridColumns {
 				x, y = 0, y+panel.GridPos.H
 			}
 			if s.collapsed {
@@ -97,15 +97,15 @@ func (b board) place() []dashboard.PanelOrRowPanel {
 	return all
 }
 
-// finished fills in the fields that Grafana's editor would set: the names of the panel's queries, and its data source.
-func finished(p dashboard.Panel) dashboard.Panel {
-	source := metrics()
+// finalizePanel fills in the fields that Grafana's editor would set: the names of the panel's queries, and its data source.
+func finalizePanel(p dashboard.Panel) dashboard.Panel {
+	source := datasourceRef()
 	p.Datasource = &source
 	for i, target := range p.Targets {
 		query := target.(prometheus.Dataquery)
 		query.RefId = new(refID(i))
 		query.Datasource = &source
-		query.Expr = expand(query.Expr)
+		query.Expr = expandMatchers(query.Expr)
 		p.Targets[i] = query
 	}
 	return p
@@ -114,50 +114,50 @@ func finished(p dashboard.Panel) dashboard.Panel {
 // refID returns the name of a panel's i-th query.
 func refID(i int) string { return string('A' + rune(i)) }
 
-// metrics returns a reference to the Prometheus that is selected in the dashboard variable "datasource".
-func metrics() common.DataSourceRef {
+// datasourceRef returns a reference to the Prometheus that is selected in the dashboard variable "datasource".
+func datasourceRef() common.DataSourceRef {
 	return common.DataSourceRef{Type: new("prometheus"), Uid: new("${datasource}")}
 }
 
-// expand replaces $nodes and $cluster with label matchers. $nodes matches the nodes selected at the top of the
+// expandMatchers replaces $nodes and $cluster with label matchers. $nodes matches the nodes selected at the top of the
 // dashboard, and $cluster matches all nodes.
-func expand(expr string) string {
+func expandMatchers(expr string) string {
 	return strings.NewReplacer("$nodes", `job=~"$job",instance=~"$instance"`, "$cluster", `job=~"$job"`).Replace(expr)
 }
 
-func variables() []cog.Builder[dashboard.VariableModel] {
+func sharedVariables() []cog.Builder[dashboard.VariableModel] {
 	return []cog.Builder[dashboard.VariableModel]{
 		dashboard.NewDatasourceVariableBuilder("datasource").Label("Prometheus").Type("prometheus"),
-		labelValues("job", "Cluster", "estorajed_build_info", "job").
+		labelValuesVariable("job", "Cluster", "estorajed_build_info", "job").
 			Description("The job under which Prometheus scrapes the nodes of one cluster."),
-		labelValues("instance", "Node", `estorajed_build_info{job=~"$job"}`, "instance").
+		labelValuesVariable("instance", "Node", `estorajed_build_info{job=~"$job"}`, "instance").
 			Description("The nodes to compare. Panels about the whole cluster ignore this selection.").
 			Multi(true).IncludeAll(true).
-			Current(dashboard.VariableOption{Text: texts("All"), Value: texts("$__all")}),
+			Current(dashboard.VariableOption{Text: stringArray("All"), Value: stringArray("$__all")}),
 	}
 }
 
-// labelValues returns a variable whose values come from Prometheus. Grafana reads them again when the time range
+// labelValuesVariable returns a variable whose values come from Prometheus. Grafana reads them again when the time range
 // changes.
-func labelValues(name, title, metric, label string) *dashboard.QueryVariableBuilder {
+func labelValuesVariable(name, title, metric, label string) *dashboard.QueryVariableBuilder {
 	query := "label_values(" + metric + ", " + label + ")"
-	return dashboard.NewQueryVariableBuilder(name).Label(title).Datasource(metrics()).
+	return dashboard.NewQueryVariableBuilder(name).Label(title).Datasource(datasourceRef()).
 		Query(dashboard.StringOrMap{String: &query}).Definition(query).
 		Refresh(dashboard.VariableRefreshOnTimeRangeChanged).Sort(dashboard.VariableSortNaturalAsc)
 }
 
-func texts(values ...string) dashboard.StringOrArrayOfString {
+func stringArray(values ...string) dashboard.StringOrArrayOfString {
 	return dashboard.StringOrArrayOfString{ArrayOfString: values}
 }
 
 // annotations returns the markers that every graph shows for events such as alerts and restarts.
 func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 	annotation := func(name, colour, title, expr string) cog.Builder[dashboard.AnnotationQuery] {
-		return dashboard.NewAnnotationQueryBuilder().Name(name).IconColor(colour).Datasource(metrics()).
-			Expr(expand(expr)).Step("30s").TitleFormat(title)
+		return dashboard.NewAnnotationQueryBuilder().Name(name).IconColor(colour).Datasource(datasourceRef()).
+			Expr(expandMatchers(expr)).Step("30s").TitleFormat(title)
 	}
 	return []cog.Builder[dashboard.AnnotationQuery]{
-		annotation("Alerts", "red", "{{alertname}} {{instance}}", firing),
+		annotation("Alerts", "red", "{{alertname}} {{instance}}", firingAlerts),
 		annotation("Restarts", "orange", "{{instance}} was started", `changes(estorajed_start_timestamp_seconds{$cluster}[1m]) > 0`),
 		annotation("Ring changes", "blue", "the ring changed", `max(changes(estorajed_ring_epoch{$cluster}[1m])) > 0`),
 		annotation("Versions", "purple", "{{instance}} runs {{version}}", `estorajed_build_info{$cluster} unless estorajed_build_info{$cluster} offset 1m`),

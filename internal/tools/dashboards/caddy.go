@@ -6,67 +6,67 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
-func balancer() board {
+func caddyBoard() board {
 	const (
-		caddies = `instance=~"$balancer"`
+		instanceMatcher = `instance=~"$balancer"`
 		// Select only the outermost handler, which is subroute or reverse_proxy. Inner handlers count the same requests
 		// again.
-		requests = caddies + `,handler=~"subroute|reverse_proxy"`
+		requestMatchers = instanceMatcher + `,handler=~"subroute|reverse_proxy"`
 	)
 	return board{
 		name:        "caddy",
 		title:       "Caddy",
 		description: "What clients get through the balancer, and which nodes it uses.",
 		variables: []cog.Builder[dashboard.VariableModel]{
-			labelValues("balancer", "Balancer", "caddy_http_requests_in_flight", "instance").Description("The Caddy instances to compare.").
-				Multi(true).IncludeAll(true).Current(dashboard.VariableOption{Text: texts("All"), Value: texts("$__all")}),
+			labelValuesVariable("balancer", "Balancer", "caddy_http_requests_in_flight", "instance").Description("The Caddy instances to compare.").
+				Multi(true).IncludeAll(true).Current(dashboard.VariableOption{Text: stringArray("All"), Value: stringArray("$__all")}),
 		},
 		sections: []section{
 			{panels: panels{
-				number(1, "Nodes in use", units.Short,
+				statPanel(1, "Nodes in use", units.Short,
 					"Nodes that the balancer sends requests to. Normal: all ready nodes. If not, the balancer cannot reach some nodes, or their /_ready returns 503.",
-					now("", `min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`}))`)).Thresholds(from("red", step{1, "transparent"})),
-				number(2, "Ready, but not in use", units.Short,
+					instantQuery("", `min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`}))`)).Thresholds(baseColour("red", threshold{1, "transparent"})),
+				statPanel(2, "Ready, but not in use", units.Short,
 					"Ready nodes that the balancer does not use. Normal: 0. Any nodes counted here are missing from the balancer's list, or the balancer cannot reach them.",
-					now("", `clamp_min(sum(estorajed_ready{$cluster}) - min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`})), 0)`)).Thresholds(calm(step{1, "orange"})),
-				number(3, "Error rate", units.PercentUnit,
+					instantQuery("", `clamp_min(sum(estorajed_ready{$cluster}) - min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`})), 0)`)).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(3, "Error rate", units.PercentUnit,
 					"Share of responses with a 5xx status, over the last 5 minutes. Normal: below 0.1 %. If this is higher than the failure rate that the nodes report, the balancer cannot reach some nodes.",
-					now("", `sum(rate(caddy_http_request_duration_seconds_count{`+requests+`,code=~"5.."}[5m])) / (sum(rate(caddy_http_request_duration_seconds_count{`+requests+`}[5m])) > 0) or 0 * sum(rate(caddy_http_request_duration_seconds_count{`+requests+`}[5m]) > 0)`)).
-					Decimals(2).Thresholds(calm(step{0.001, "orange"}, step{0.0144, "red"})).NoValue("no requests"),
-				number(4, "Requests", units.RequestsPerSecond,
+					instantQuery("", `sum(rate(caddy_http_request_duration_seconds_count{`+requestMatchers+`,code=~"5.."}[5m])) / (sum(rate(caddy_http_request_duration_seconds_count{`+requestMatchers+`}[5m])) > 0) or 0 * sum(rate(caddy_http_request_duration_seconds_count{`+requestMatchers+`}[5m]) > 0)`)).
+					Decimals(2).Thresholds(warnAt(threshold{0.001, "orange"}, threshold{0.0144, "red"})).NoValue("no requests"),
+				statPanel(4, "Requests", units.RequestsPerSecond,
 					"Normal: depends on the workload. A rate of 0 means that no client reaches the balancer.",
-					now("", `sum(rate(caddy_http_requests_total{`+requests+`}[5m]))`)),
-				number(5, "Latency, p99", units.Seconds,
+					instantQuery("", `sum(rate(caddy_http_requests_total{`+requestMatchers+`}[5m]))`)),
+				statPanel(5, "Latency, p99", units.Seconds,
 					"The 99th percentile of request duration at the balancer. Normal: below 250 ms. If not, compare with the nodes' own p99 in the graph below.",
-					now("", `histogram_quantile(0.99, sum by (le) (rate(caddy_http_request_duration_seconds_bucket{`+requests+`}[5m])))`)).
-					Thresholds(calm(step{0.25, "orange"}, step{1, "red"})).NoValue("no requests"),
-				number(6, "In flight", units.Short,
+					instantQuery("", `histogram_quantile(0.99, sum by (le) (rate(caddy_http_request_duration_seconds_bucket{`+requestMatchers+`}[5m])))`)).
+					Thresholds(warnAt(threshold{0.25, "orange"}, threshold{1, "red"})).NoValue("no requests"),
+				statPanel(6, "In flight", units.Short,
 					"Requests in flight at the balancer. Normal: follows the request rate. If the number grows while the rate does not, the nodes are slow.",
-					now("", `sum(caddy_http_requests_in_flight{`+requests+`})`)),
+					instantQuery("", `sum(caddy_http_requests_in_flight{`+requestMatchers+`})`)),
 			}},
 			{title: "Client traffic", panels: panels{
-				byCode(stacked(10, "Responses by status", units.RequestsPerSecond,
+				colourByStatus(stackedGraph(10, "Responses by status", units.RequestsPerSecond,
 					"Responses by status code. Normal: 2xx and 404. The balancer itself returns 502 or 504 when a node drops the connection or does not answer.",
-					query("{{code}}", rate("caddy_http_request_duration_seconds_count", requests, "code")))),
+					query("{{code}}", rate("caddy_http_request_duration_seconds_count", requestMatchers, "code")))),
 				graph(11, "Balancer and node latency, p99", units.Seconds,
 					"Normal: both lines are close. If not, the balancer is either short of processor time or retrying requests that some nodes do not answer.",
-					query("balancer", p99("caddy_http_request_duration_seconds", requests)),
+					query("balancer", p99("caddy_http_request_duration_seconds", requestMatchers)),
 					query("nodes", p99("estorajed_http_request_duration_seconds", `$cluster,route="/{key}"`))),
 				timeline(12, "Upstream health",
 					"Normal: green. If not, the node is down, or its /_ready says 503.",
-					words(map[string]word{"0": {"left out", "red"}, "1": {"in use", "green"}}),
-					query("{{upstream}}", `min by (upstream) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`})`)).Span(third),
+					textMapping(map[string]colouredText{"0": {"left out", "red"}, "1": {"in use", "green"}}),
+					query("{{upstream}}", `min by (upstream) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`})`)).Span(third),
 			}},
 			{title: "Balancer resources", panels: panels{
 				graph(20, "Requests in flight", units.Short,
 					"Normal: follows the request rate. If the number grows while the rate does not, the nodes are slow. If a line ends, that balancer is down.",
-					query(byNode, `sum by (instance) (caddy_http_requests_in_flight{`+requests+`})`)),
+					query(byNode, `sum by (instance) (caddy_http_requests_in_flight{`+requestMatchers+`})`)),
 				graph(21, "CPU usage", units.PercentUnit,
 					"100 % is one core. Normal: below the number of cores. If not, add a balancer.",
-					query(byNode, `rate(process_cpu_seconds_total{`+caddies+`}[$__rate_interval])`)),
+					query(byNode, `rate(process_cpu_seconds_total{`+instanceMatcher+`}[$__rate_interval])`)),
 				graph(22, "Memory", units.BytesIEC,
 					"Normal: steady. Memory use grows with the number of requests in flight.",
-					query(byNode, `process_resident_memory_bytes{`+caddies+`}`)),
+					query(byNode, `process_resident_memory_bytes{`+instanceMatcher+`}`)),
 			}},
 		},
 	}

@@ -2,40 +2,40 @@ package dashboards
 
 import "github.com/grafana/grafana-foundation-sdk/go/units"
 
-func clusterAndEtcd() board {
+func clusterBoard() board {
 	return board{
 		name:        "cluster",
 		title:       "Cluster and etcd",
 		description: "Which nodes are up, whether they reach each other, and whether membership and the ring can change.",
 		sections: []section{
 			{panels: panels{
-				number(1, "Nodes", units.Short,
+				statPanel(1, "Nodes", units.Short,
 					"Members of the cluster, including those that are down. Normal: as many as were started. A node that is not counted here has never joined.",
-					now("", `max(estorajed_cluster_members{$cluster})`)),
-				number(2, "Nodes ready", units.Short,
+					instantQuery("", `max(estorajed_cluster_members{$cluster})`)),
+				statPanel(2, "Nodes ready", units.Short,
 					"Nodes whose /_ready returns 200. A balancer sends requests to these nodes. Normal: all nodes. If a node is not ready, its /_ready gives the reason.",
-					now("", `sum(estorajed_ready{$cluster})`)).Thresholds(from("red", step{1, "transparent"})),
-				number(3, "Nodes down", units.Short,
+					instantQuery("", `sum(estorajed_ready{$cluster})`)).Thresholds(baseColour("red", threshold{1, "transparent"})),
+				statPanel(3, "Nodes down", units.Short,
 					"Nodes that no other node reaches. Normal: 0. If not, start them; their logs say why they exited.",
-					now("", `count(max by (peer) (estorajed_peer_up{$cluster}) == 0)`+orNone)).Thresholds(calm(step{1, "red"})),
-				number(4, "etcd fault tolerance", units.Short,
+					instantQuery("", `count(max by (peer) (estorajed_peer_up{$cluster}) == 0)`+orZero)).Thresholds(warnAt(threshold{1, "red"})),
+				statPanel(4, "etcd fault tolerance", units.Short,
 					"How many more etcd voters may fail without blocking changes to membership and the ring. Normal: 1 if there are 3 voters, and 2 if there are 5. If not, start the missing voters; keys are still served meanwhile.",
-					now("", `max(estorajed_cluster_healthy_voters{$cluster}) - floor(max(estorajed_cluster_voters{$cluster}) / 2) - 1`)).
-					Thresholds(from("red", step{0, "orange"}, step{1, "transparent"})),
-				number(5, "Cut off from etcd", units.Short,
+					instantQuery("", `max(estorajed_cluster_healthy_voters{$cluster}) - floor(max(estorajed_cluster_voters{$cluster}) / 2) - 1`)).
+					Thresholds(baseColour("red", threshold{0, "orange"}, threshold{1, "transparent"})),
+				statPanel(5, "Cut off from etcd", units.Short,
 					"Nodes that cannot reach etcd and use the last cluster state that they saw. Normal: 0. If not, the voters have no majority, or the network between the voters and these nodes is broken.",
-					now("", `count(estorajed_cluster_connected{$cluster} == 0)`+orNone)).Thresholds(calm(step{1, "orange"})),
-				number(6, "Clock skew", units.Seconds,
+					instantQuery("", `count(estorajed_cluster_connected{$cluster} == 0)`+orZero)).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(6, "Clock skew", units.Seconds,
 					"The largest lag of any machine's clock behind the cluster's hybrid logical clock. Normal: below a second. If not, fix time synchronization; no data is lost.",
-					now("", `max(estorajed_replica_clock_ahead_seconds{$cluster})`)).Decimals(1).Thresholds(calm(step{30, "orange"})),
+					instantQuery("", `max(estorajed_replica_clock_ahead_seconds{$cluster})`)).Decimals(1).Thresholds(warnAt(threshold{30, "orange"})),
 			}},
 			{title: "Node status", panels: panels{
 				timeline(10, "State of the nodes",
 					"Normal: green. Red means down. Orange means that the node is starting, stopping or refusing writes; its /_ready says why.",
-					nodeStates(), query(byNode, nodeState())),
+					nodeStateMapping(), query(byNode, nodeStateExpr())),
 				timeline(11, "Reachability from peers",
 					"Whether the other nodes reach a node. Normal: green. Red means that no node reaches it, so it is down. Orange means that only some do, so check the network.",
-					words(map[string]word{"0": {"by none", "red"}, "1": {"by some", "orange"}, "2": {"by all", "green"}}),
+					textMapping(map[string]colouredText{"0": {"by none", "red"}, "1": {"by some", "orange"}, "2": {"by all", "green"}}),
 					query("{{peer}}", `max by (peer) (estorajed_peer_up{$cluster}) + min by (peer) (estorajed_peer_up{$cluster})`)),
 			}},
 			{title: "etcd: cluster metadata", panels: panels{
@@ -52,8 +52,8 @@ func clusterAndEtcd() board {
 					query(byNode, `max by (instance) (increase(etcd_server_leader_changes_seen_total{$nodes}[1h]))`)),
 				graph(23, "etcd disk sync latency, p99", units.Seconds,
 					"Time to sync etcd's write-ahead log and its database file. Normal: below 100 ms. If not, the disk is too busy; leaders may change.",
-					query("{{instance}}: WAL", rare99("etcd_disk_wal_fsync_duration_seconds", "$nodes", "instance")),
-					query("{{instance}}: database", rare99("etcd_disk_backend_commit_duration_seconds", "$nodes", "instance"))),
+					query("{{instance}}: WAL", rareEventP99("etcd_disk_wal_fsync_duration_seconds", "$nodes", "instance")),
+					query("{{instance}}: database", rareEventP99("etcd_disk_backend_commit_duration_seconds", "$nodes", "instance"))),
 				graph(24, "etcd quota in use", units.PercentUnit,
 					"Size of etcd's database relative to its quota. At 100 % etcd accepts no changes. Normal: below 50 %. The node that runs the etcd leader frees space automatically. If that fails, that node's log says why.",
 					query(byNode, `etcd_mvcc_db_total_size_in_bytes{$nodes} / etcd_server_quota_backend_bytes{$nodes}`)).Max(1),

@@ -25,13 +25,13 @@ func All() []dashboard.Dashboard {
 
 func boards() []board {
 	return []board{
-		overview(), ringBalance(), latency(), replication(), storeAndDisk(), clusterAndEtcd(), runtimeAndTelemetry(), balancer(),
+		overviewBoard(), ringBoard(), latencyBoard(), repairBoard(), storeBoard(), clusterBoard(), runtimeBoard(), caddyBoard(),
 	}
 }
 
-// File returns the dashboard's file name in dashboards/grafana.
-func File(d dashboard.Dashboard) string {
-	return strings.TrimPrefix(*d.Uid, prefix) + ".json"
+// FileName returns the dashboard's file name in dashboards/grafana.
+func FileName(d dashboard.Dashboard) string {
+	return strings.TrimPrefix(*d.Uid, uidPrefix) + ".json"
 }
 
 // JSON returns the dashboard as Grafana reads it.
@@ -50,7 +50,7 @@ type Panel struct {
 	Dashboard   string // the dashboard's uid
 	ID          uint32 // an alert links to the panel as /d/<Dashboard>?viewPanel=<ID>
 	Title       string
-	Expressions []string // may contain Grafana's variables; see promql.Plain
+	Expressions []string // may contain Grafana's variables; see promql.ExpandVariables
 }
 
 // Panels lists the panels of all dashboards, those in collapsed rows included.
@@ -97,9 +97,9 @@ func expressions(p dashboard.Panel) []string {
 
 // must returns a builder's result, and panics on an error. Such an error is a bug in this package, which its tests
 // catch.
-func must[T any](made T, err error) T {
+func must[T any](v T, err error) T {
 	if err != nil {
 		panic(fmt.Sprintf("dashboards: %v", err))
 	}
-	return made
+	return v
 }

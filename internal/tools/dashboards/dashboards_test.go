@@ -21,7 +21,7 @@ func TestDashboardFilesAreUpToDate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(folder, File(d))
+		path := filepath.Join(folder, FileName(d))
 		names = append(names, path)
 		if *rewrite {
 			if err := os.WriteFile(path, want, 0o644); err != nil {

@@ -20,8 +20,8 @@ import (
 
 const rulesPath = "../../../dashboards/prometheus/rules.yml"
 
-// rules returns the expressions of all alerts and recording rules, and the names of the recording rules.
-func rules(t *testing.T) (expressions, recorded []string) {
+// loadRules returns the expressions of all alerts and recording rules, and the names of the recording rules.
+func loadRules(t *testing.T) (expressions, ruleNames []string) {
 	t.Helper()
 	text, err := os.ReadFile(rulesPath)
 	if err != nil {
@@ -39,18 +39,18 @@ func rules(t *testing.T) (expressions, recorded []string) {
 		for _, rule := range group.Rules {
 			expressions = append(expressions, rule.Expr)
 			if rule.Record != "" {
-				recorded = append(recorded, rule.Record)
+				ruleNames = append(ruleNames, rule.Record)
 			}
 		}
 	}
-	return expressions, recorded
+	return expressions, ruleNames
 }
 
 func TestExpressionsUseExistingMetrics(t *testing.T) {
-	_, recorded := rules(t)
+	_, ruleNames := loadRules(t)
 	for _, panel := range Panels() {
 		for _, expr := range panel.Expressions {
-			if err := promql.Check(expr, recorded...); err != nil {
+			if err := promql.Check(expr, ruleNames...); err != nil {
 				t.Errorf("%s, %q: %v", panel.Dashboard, panel.Title, err)
 			}
 		}
@@ -59,13 +59,13 @@ func TestExpressionsUseExistingMetrics(t *testing.T) {
 
 func TestEveryMetricIsUsed(t *testing.T) {
 	used := make(map[string]bool)
-	all, _ := rules(t)
+	exprs, _ := loadRules(t)
 	for _, panel := range Panels() {
 		if panel.ID != 0 {
-			all = append(all, panel.Expressions...)
+			exprs = append(exprs, panel.Expressions...)
 		}
 	}
-	for _, expr := range all {
+	for _, expr := range exprs {
 		names, err := promql.Metrics(expr)
 		if err != nil {
 			t.Fatal(err)
@@ -86,34 +86,34 @@ func TestPanelsAreComplete(t *testing.T) {
 	for _, d := range All() {
 		ids, titles := make(map[uint32]bool), make(map[string]bool)
 		for _, p := range panelsOf(d) {
-			fault := func(what string) { t.Helper(); t.Errorf("%s, %q: %s", *d.Uid, *p.Title, what) }
-			if ids[*p.Id] || titles[*p.Title] || *p.Id == 0 || *p.Id >= rowIDs {
-				fault("its ID or title is not unique, or its ID is out of range")
+			fail := func(what string) { t.Helper(); t.Errorf("%s, %q: %s", *d.Uid, *p.Title, what) }
+			if ids[*p.Id] || titles[*p.Title] || *p.Id == 0 || *p.Id >= firstRowID {
+				fail("its ID or title is not unique, or its ID is out of range")
 			}
 			ids[*p.Id], titles[*p.Title] = true, true
 			if p.GridPos.W < quarter && len(*p.Title) > 22 {
-				fault("its title does not fit at 1280 pixels")
+				fail("its title does not fit at 1280 pixels")
 			}
 			if text := *p.Description; !strings.Contains(text, "Normal: ") || !strings.HasSuffix(text, ".") {
-				fault("its description does not say what is normal")
+				fail("its description does not say what is normal")
 			}
 			if p.FieldConfig.Defaults.Unit == nil || *p.FieldConfig.Defaults.Unit == "" {
-				fault("it has no unit")
+				fail("it has no unit")
 			}
 			if *p.Datasource.Uid != "${datasource}" {
-				fault("its data source is not ${datasource}")
+				fail("its data source is not ${datasource}")
 			}
 			if len(p.Targets) == 0 {
-				fault("it has no query")
+				fail("it has no query")
 			}
 			for _, target := range p.Targets {
 				query := target.(prometheus.Dataquery)
 				if strings.Contains(*query.LegendFormat, "{{") && strings.Contains(query.Expr, "histogram_quantile") && !strings.Contains(query.Expr, "by (") {
-					fault("its legend uses a label that the query aggregates away")
+					fail("its legend uses a label that the query aggregates away")
 				}
 				for _, label := range regexp.MustCompile(`{{(\w+)}}`).FindAllStringSubmatch(*query.LegendFormat, -1) {
 					if !strings.Contains(query.Expr, label[1]) && label[1] != "instance" {
-						fault("its legend has the label " + label[1] + ", which the expression does not mention")
+						fail("its legend has the label " + label[1] + ", which the expression does not mention")
 					}
 				}
 			}
@@ -124,7 +124,7 @@ func TestPanelsAreComplete(t *testing.T) {
 func TestExpressionsAreWellFormed(t *testing.T) {
 	for _, panel := range Panels() {
 		for _, expr := range panel.Expressions {
-			fault := func(what string) { t.Helper(); t.Errorf("%s, %q: %s, in %s", panel.Dashboard, panel.Title, what, expr) }
+			fail := func(what string) { t.Helper(); t.Errorf("%s, %q: %s, in %s", panel.Dashboard, panel.Title, what, expr) }
 			tree, err := promql.Parse(expr)
 			if err != nil {
 				t.Fatal(err)
@@ -134,14 +134,14 @@ func TestExpressionsAreWellFormed(t *testing.T) {
 				if !ok {
 					return nil
 				}
-				counts := strings.HasSuffix(s.Name, "_total") || strings.HasSuffix(s.Name, "_bucket") || strings.HasSuffix(s.Name, "_count") || strings.HasSuffix(s.Name, "_sum")
-				ranged := slices.ContainsFunc(path, func(n parser.Node) bool { _, is := n.(*parser.MatrixSelector); return is })
-				if counts && !ranged {
-					fault(s.Name + " is a counter, but is used without a range function such as rate")
+				isCounter := strings.HasSuffix(s.Name, "_total") || strings.HasSuffix(s.Name, "_bucket") || strings.HasSuffix(s.Name, "_count") || strings.HasSuffix(s.Name, "_sum")
+				hasRange := slices.ContainsFunc(path, func(n parser.Node) bool { _, found := n.(*parser.MatrixSelector); return found })
+				if isCounter && !hasRange {
+					fail(s.Name + " is a counter, but is used without a range function such as rate")
 				}
-				chosen := slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == "job" || m.Name == "instance" })
-				if !chosen && s.Name != "ALERTS" && !strings.HasPrefix(panel.Title, "variable ") {
-					fault(s.Name + " has no job or instance matcher, so it selects all clusters")
+				hasTargetMatcher := slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == "job" || m.Name == "instance" })
+				if !hasTargetMatcher && s.Name != "ALERTS" && !strings.HasPrefix(panel.Title, "variable ") {
+					fail(s.Name + " has no job or instance matcher, so it selects all clusters")
 				}
 				return nil
 			})
@@ -202,10 +202,10 @@ func TestDashboardLinksResolve(t *testing.T) {
 func TestPanelsDoNotOverlap(t *testing.T) {
 	for _, d := range All() {
 		taken := make(map[[2]uint32]string)
-		place := func(at dashboard.GridPos, title string) {
-			for x := at.X; x < at.X+at.W; x++ {
-				for y := at.Y; y < at.Y+at.H; y++ {
-					if other, is := taken[[2]uint32{x, y}]; is || x >= columns {
+		place := func(pos dashboard.GridPos, title string) {
+			for x := pos.X; x < pos.X+pos.W; x++ {
+				for y := pos.Y; y < pos.Y+pos.H; y++ {
+					if other, found := taken[[2]uint32{x, y}]; found || x >= gridColumns {
 						t.Errorf("%s: %q overlaps %q, or extends past the last column", *d.Uid, title, other)
 						return
 					}

@@ -17,63 +17,63 @@ import (
 // Panels encode a node's state as a number, normally an index into observe.States. These two extra numbers are for
 // nodes whose own metrics are unavailable.
 const (
-	stateDown  = -1 // no other node can reach the node
-	stateBlind = 99 // other nodes can reach the node, but Prometheus cannot
+	stateDown      = -1 // no other node can reach the node
+	stateNoMetrics = 99 // other nodes can reach the node, but Prometheus cannot
 )
 
-// nodeState returns an expression that encodes the state of each node as a number. A node that is down reports nothing,
+// nodeStateExpr returns an expression that encodes the state of each node as a number. A node that is down reports nothing,
 // so its state comes from the other nodes.
-func nodeState() string {
-	var own []string
-	for at, state := range observe.States.Values {
-		own = append(own, fmt.Sprintf(`%d * sum by (instance) (estorajed_state{$nodes,state=%q})`, at, state))
+func nodeStateExpr() string {
+	var selfReported []string
+	for i, state := range observe.States.Values {
+		selfReported = append(selfReported, fmt.Sprintf(`%d * sum by (instance) (estorajed_state{$nodes,state=%q})`, i, state))
 	}
-	others := `max by (instance) (label_replace(max by (peer) (estorajed_peer_up{$cluster}), "instance", "$1", "peer", "(.+)"))`
-	return fmt.Sprintf("%s or %d * %s %d", strings.Join(own, " + "), stateBlind-stateDown, others, stateDown)
+	peerReported := `max by (instance) (label_replace(max by (peer) (estorajed_peer_up{$cluster}), "instance", "$1", "peer", "(.+)"))`
+	return fmt.Sprintf("%s or %d * %s %d", strings.Join(selfReported, " + "), stateNoMetrics-stateDown, peerReported, stateDown)
 }
 
-func nodeStates() dashboard.ValueMapping {
-	of := map[string]word{
-		strconv.Itoa(stateDown):  {"down", "red"},
-		strconv.Itoa(stateBlind): {"no metrics", "orange"},
+func nodeStateMapping() dashboard.ValueMapping {
+	byValue := map[string]colouredText{
+		strconv.Itoa(stateDown):      {"down", "red"},
+		strconv.Itoa(stateNoMetrics): {"no metrics", "orange"},
 	}
-	for at, state := range observe.States.Values {
+	for i, state := range observe.States.Values {
 		colour := "orange"
-		if at == observe.StateServing {
+		if i == observe.StateServing {
 			colour = "green"
 		}
-		of[strconv.Itoa(at)] = word{strings.ReplaceAll(state, "_", " "), colour}
+		byValue[strconv.Itoa(i)] = colouredText{strings.ReplaceAll(state, "_", " "), colour}
 	}
-	return words(of)
+	return textMapping(byValue)
 }
 
 // A column is a column of a nodeTable. It shows one value for each node.
 type column struct {
 	title, unit, expr string
-	colours           []step                  // thresholds for the cell's background colour
+	thresholds        []threshold             // thresholds for the cell's background colour
 	states            *dashboard.ValueMapping // maps values to the coloured text that the cell shows
 }
 
 // nodeTable returns a table with one row for each node. Each expression must return one value per instance.
-func nodeTable(id uint32, title, description string, of ...column) *table.PanelBuilder {
+func nodeTable(id uint32, title, description string, cols ...column) *table.PanelBuilder {
 	p := table.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
-		Span(columns).Height(7).
-		Thresholds(calm()).
+		Span(gridColumns).Height(7).
+		Thresholds(warnAt()).
 		NoValue("no data").
 		SortBy([]cog.Builder[common.TableSortByFieldState]{common.NewTableSortByFieldStateBuilder().DisplayName("Node")})
 	names, order := map[string]string{"instance": "Node"}, map[string]int{"instance": 0}
-	for i, c := range of {
-		p.WithTarget(now("", c.expr).Format(prometheus.PromQueryFormatTable))
+	for i, c := range cols {
+		p.WithTarget(instantQuery("", c.expr).Format(prometheus.PromQueryFormatTable))
 		value := "Value #" + refID(i)
 		names[value], order[value] = c.title, i+1
 		properties := []dashboard.DynamicConfigValue{{Id: "unit", Value: c.unit}, {Id: "decimals", Value: 1}}
 		if c.unit == "none" || c.unit == "short" {
 			properties[1].Value = 0
 		}
-		if c.colours != nil || c.states != nil {
+		if c.thresholds != nil || c.states != nil {
 			properties = append(properties,
 				dashboard.DynamicConfigValue{Id: "custom.cellOptions", Value: map[string]string{"type": "color-background", "mode": "basic"}},
-				dashboard.DynamicConfigValue{Id: "thresholds", Value: must(calm(c.colours...).Build())})
+				dashboard.DynamicConfigValue{Id: "thresholds", Value: must(warnAt(c.thresholds...).Build())})
 		}
 		if c.states != nil {
 			properties = append(properties, dashboard.DynamicConfigValue{Id: "mappings", Value: []dashboard.ValueMapping{*c.states}})
@@ -81,7 +81,7 @@ func nodeTable(id uint32, title, description string, of ...column) *table.PanelB
 		p.OverrideByName(c.title, properties)
 	}
 	p.OverrideByName("Node", []dashboard.DynamicConfigValue{{Id: "links", Value: []map[string]any{{
-		"title": "Open this node's Store and disk dashboard", "url": "/d/" + prefix + "store?${job:queryparam}&var-instance=${__value.text}&${__url_time_range}",
+		"title": "Open this node's Store and disk dashboard", "url": "/d/" + uidPrefix + "store?${job:queryparam}&var-instance=${__value.text}&${__url_time_range}",
 	}}}})
 	return p.Transformations([]dashboard.DataTransformerConfig{
 		{Id: "filterFieldsByName", Options: map[string]any{"exclude": map[string]any{"names": []string{"Time"}}}},

@@ -5,80 +5,80 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
-// keys selects client requests for keys, and excludes status and other operator endpoints.
-const keys = `$nodes,route="/{key}"`
+// keyRequests selects client requests for keys, and excludes status and other operator endpoints.
+const keyRequests = `$nodes,route="/{key}"`
 
-// failed selects the responses that count as failures for the service level objective. The alert rules use the same
+// failureCodes selects the responses that count as failures for the service level objective. The alert rules use the same
 // definition. Status 501 is excluded, because it means that the client asked for something unsupported.
-const failed = `code=~"5..",code!="501"`
+const failureCodes = `code=~"5..",code!="501"`
 
-func overview() board {
+func overviewBoard() board {
 	return board{
 		name:        "overview",
 		title:       "Overview",
 		description: "Whether the cluster is healthy and balanced, and which node is slow.",
 		sections: []section{
 			{panels: panels{
-				number(1, "Alerts", units.Short,
+				statPanel(1, "Alerts", units.Short,
 					"Alerts that are firing now. Normal: 0. Any firing alerts are listed below, and the runbook has a section for each.",
-					now("", `count(`+firing+`) or vector(0)`)).Thresholds(from("green", step{1, "red"})),
-				number(2, "Unavailable keys", units.PercentUnit,
+					instantQuery("", `count(`+firingAlerts+`) or vector(0)`)).Thresholds(baseColour("green", threshold{1, "red"})),
+				statPanel(2, "Unavailable keys", units.PercentUnit,
 					"Share of keys that return 503 because a majority of their copies is unreachable. Normal: 0 %. If not, start the nodes that are down.",
-					now("", `max(estorajed_ring_impaired_partitions{$cluster,state="unavailable"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
-					Thresholds(calm(step{0.000001, "red"})),
-				number(3, "Error rate", units.PercentUnit,
+					instantQuery("", `max(estorajed_ring_impaired_partitions{$cluster,state="unavailable"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
+					Thresholds(warnAt(threshold{0.000001, "red"})),
+				statPanel(3, "Error rate", units.PercentUnit,
 					"Share of key requests that got a 5xx in the last 5 minutes. Normal: below 0.1 %, the limit set by the service level objective. If not, check in the table below whether one node is failing or all are.",
-					now("", `sum(rate(estorajed_http_requests_total{$cluster,route="/{key}",`+failed+`}[5m])) / (sum(rate(estorajed_http_requests_total{$cluster,route="/{key}"}[5m])) > 0)`)).
-					Decimals(2).Thresholds(calm(step{0.001, "orange"}, step{0.0144, "red"})).NoValue("no requests"),
-				number(4, "Nodes down", units.Short,
+					instantQuery("", `sum(rate(estorajed_http_requests_total{$cluster,route="/{key}",`+failureCodes+`}[5m])) / (sum(rate(estorajed_http_requests_total{$cluster,route="/{key}"}[5m])) > 0)`)).
+					Decimals(2).Thresholds(warnAt(threshold{0.001, "orange"}, threshold{0.0144, "red"})).NoValue("no requests"),
+				statPanel(4, "Nodes down", units.Short,
 					"Nodes that no other node can reach. Normal: 0. If not, start them; their logs say why they exited.",
-					now("", `count(max by (peer) (estorajed_peer_up{$cluster}) == 0)`+orNone)).Thresholds(calm(step{1, "red"})),
-				number(5, "Largest imbalance", units.PercentUnit,
+					instantQuery("", `count(max by (peer) (estorajed_peer_up{$cluster}) == 0)`+orZero)).Thresholds(warnAt(threshold{1, "red"})),
+				statPanel(5, "Largest imbalance", units.PercentUnit,
 					"Each node has a target share of the ring, based on its weight and zone. This panel shows the largest deviation of any node from its target. Normal: below 10 %. If not, see the dashboard Ring balance.",
-					now("", `max(abs(sum by (instance) (estorajed_ring_partitions{$cluster}) / (sum by (instance) (estorajed_ring_expected_partitions{$cluster}) > 0) - 1))`)).
-					Decimals(0).Thresholds(calm(step{0.1, "orange"})),
-				named(6, "Slowest node", units.Seconds,
+					instantQuery("", `max(abs(sum by (instance) (estorajed_ring_partitions{$cluster}) / (sum by (instance) (estorajed_ring_expected_partitions{$cluster}) > 0) - 1))`)).
+					Decimals(0).Thresholds(warnAt(threshold{0.1, "orange"})),
+				namedStatPanel(6, "Slowest node", units.Seconds,
 					"The node with the highest p99 latency of local reads and durable writes. Normal: below 100 ms. If not, its disk or processor is busy; see the dashboard Store and disk.",
-					now(byNode, `topk(1, histogram_quantile(0.99, sum by (instance, le) (rate(estorajed_store_op_duration_seconds_bucket{$cluster,op=~"read|put"}[5m]))) > 0)`)).
-					Thresholds(calm(step{0.1, "orange"}, step{0.25, "red"})).NoValue("no requests"),
+					instantQuery(byNode, `topk(1, histogram_quantile(0.99, sum by (instance, le) (rate(estorajed_store_op_duration_seconds_bucket{$cluster,op=~"read|put"}[5m]))) > 0)`)).
+					Thresholds(warnAt(threshold{0.1, "orange"}, threshold{0.25, "red"})).NoValue("no requests"),
 			}},
 			{title: "Node comparison", panels: panels{
 				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. The column 'Undelivered' counts the keys for which the node still lacks a write. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
-					column{title: "State", unit: units.NoUnit, expr: nodeState(), states: new(nodeStates())},
-					column{title: "Requests", unit: units.RequestsPerSecond, expr: rate("estorajed_http_requests_total", keys, "instance")},
+					column{title: "State", unit: units.NoUnit, expr: nodeStateExpr(), states: new(nodeStateMapping())},
+					column{title: "Requests", unit: units.RequestsPerSecond, expr: rate("estorajed_http_requests_total", keyRequests, "instance")},
 					column{
-						title: "Failed", unit: units.PercentUnit, colours: []step{{0.001, "orange"}, {0.0144, "red"}},
-						expr: rate("estorajed_http_requests_total", keys+","+failed, "instance") + " / (" + rate("estorajed_http_requests_total", keys, "instance") + " > 0)",
+						title: "Failed", unit: units.PercentUnit, thresholds: []threshold{{0.001, "orange"}, {0.0144, "red"}},
+						expr: rate("estorajed_http_requests_total", keyRequests+","+failureCodes, "instance") + " / (" + rate("estorajed_http_requests_total", keyRequests, "instance") + " > 0)",
 					},
 					column{
-						title: "Latency p99", unit: units.Seconds, colours: []step{{0.25, "orange"}, {1, "red"}},
-						expr: latest99("estorajed_coordinator_op_duration_seconds", "$nodes", "instance"),
+						title: "Latency p99", unit: units.Seconds, thresholds: []threshold{{0.25, "orange"}, {1, "red"}},
+						expr: recentP99("estorajed_coordinator_op_duration_seconds", "$nodes", "instance"),
 					},
 					column{
-						title: "Sync p99", unit: units.Seconds, colours: []step{{0.1, "orange"}, {0.25, "red"}},
-						expr: latest99("estorajed_journal_sync_duration_seconds", "$nodes", "instance"),
+						title: "Sync p99", unit: units.Seconds, thresholds: []threshold{{0.1, "orange"}, {0.25, "red"}},
+						expr: recentP99("estorajed_journal_sync_duration_seconds", "$nodes", "instance"),
 					},
 					column{title: "CPU", unit: units.PercentUnit, expr: `sum by (instance) (rate(process_cpu_seconds_total{$nodes}[$__rate_interval]))`},
 					column{
-						title: "Ring share", unit: units.PercentUnit, colours: []step{{0, "orange"}, {0.9, "transparent"}, {1.1, "orange"}},
+						title: "Ring share", unit: units.PercentUnit, thresholds: []threshold{{0, "orange"}, {0.9, "transparent"}, {1.1, "orange"}},
 						expr: `sum by (instance) (estorajed_ring_partitions{$nodes}) / (sum by (instance) (estorajed_ring_expected_partitions{$nodes}) > 0)`,
 					},
 					column{title: "Data size", unit: units.BytesIEC, expr: `sum by (instance) (estorajed_store_value_bytes{$nodes})`},
 					column{
-						title: "Disk left", unit: units.PercentUnit, colours: []step{{0, "red"}, {0.05, "orange"}, {0.1, "transparent"}},
+						title: "Disk left", unit: units.PercentUnit, thresholds: []threshold{{0, "red"}, {0.05, "orange"}, {0.1, "transparent"}},
 						expr: `sum by (instance) (clamp_min(estorajed_disk_free_bytes{$nodes} - estorajed_disk_reserve_bytes{$nodes}, 0) / estorajed_disk_size_bytes{$nodes})`,
 					},
 					column{
-						title: "Undelivered", unit: units.Short, colours: []step{{1, "orange"}},
+						title: "Undelivered", unit: units.Short, thresholds: []threshold{{1, "orange"}},
 						expr: `sum by (instance) (label_replace(sum by (peer) (estorajed_repair_hints_pending_keys{$cluster}), "instance", "$1", "peer", "(.+)"))`,
 					},
 					column{title: "Uptime", unit: units.Seconds, expr: `time() - max by (instance) (estorajed_start_timestamp_seconds{$nodes})`}),
 				graph(11, "Requests by node", units.RequestsPerSecond,
 					"Key requests answered by each node. Normal: similar on all nodes, because the balancer distributes requests round-robin. A node without requests is not ready, or is missing from the balancer's list.",
-					query(byNode, rate("estorajed_http_requests_total", keys, "instance"))).Span(quarter),
+					query(byNode, rate("estorajed_http_requests_total", keyRequests, "instance"))).Span(quarter),
 				graph(12, "Latency by node, p99", units.Seconds,
 					"Duration of operations, including the wait for other nodes. Normal: similar on all nodes. If one node stands out, that node is slow. If latency is high on all nodes, a majority of the replicas is slow. Dots link to traces.",
-					traced(byNode, p99("estorajed_coordinator_op_duration_seconds", "$nodes", "instance"))).Span(quarter),
+					exemplarQuery(byNode, p99("estorajed_coordinator_op_duration_seconds", "$nodes", "instance"))).Span(quarter),
 				graph(13, "Round trip to each node", units.Seconds,
 					"Time that a node takes to answer a heartbeat, averaged over its peers. Normal: close to the network's round-trip time. If not, that node is short of processor time, or its network is bad.",
 					query("{{peer}}", `avg by (peer) (estorajed_peer_round_trip_seconds{$cluster} and estorajed_peer_up{$cluster} == 1)`)).Span(quarter),
@@ -87,25 +87,25 @@ func overview() board {
 					query("{{peer}}", rate("estorajed_coordinator_late_answers_total", "$cluster", "peer"))).Span(quarter),
 			}},
 			{title: "Service", panels: panels{
-				byCode(stacked(20, "Responses by status", units.RequestsPerSecond,
+				colourByStatus(stackedGraph(20, "Responses by status", units.RequestsPerSecond,
 					"Key requests by status code. Normal: 2xx, and 4xx such as 404 for a missing key. A 5xx is a server-side failure, and 429 means overload.",
-					query("{{code}}", rate("estorajed_http_requests_total", keys, "code")+" > 0"))),
+					query("{{code}}", rate("estorajed_http_requests_total", keyRequests, "code")+" > 0"))),
 				graph(21, "Read and write latency", units.Seconds,
 					"Duration of operations. Normal: p99 below 250 ms. If not, the dashboard Latency shows where the time goes. Dots link to traces.",
 					query("{{op}}, median", quantile("0.5", "estorajed_coordinator_op_duration_seconds", "$nodes", "op")),
-					traced("{{op}}, p99", p99("estorajed_coordinator_op_duration_seconds", "$nodes", "op"))),
+					exemplarQuery("{{op}}, p99", p99("estorajed_coordinator_op_duration_seconds", "$nodes", "op"))),
 				alertTable(22, "Firing alerts", "Normal: none. Look up each alert in the runbook. Handle severity 'page' before severity 'ticket'."),
 			}},
 			{title: "Service level, last 30 days", collapsed: true, panels: panels{
-				number(30, "Availability", units.PercentUnit,
+				statPanel(30, "Availability", units.PercentUnit,
 					"Share of requests that did not fail, over the last 30 days. Normal: 99.9 % or more. If not, fix the most common cause of failures before working on new features.",
-					now("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster})`)).Decimals(3).Thresholds(from("red", step{0.999, "green"})),
-				number(31, "Error budget left", units.PercentUnit,
+					instantQuery("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster})`)).Decimals(3).Thresholds(baseColour("red", threshold{0.999, "green"})),
+				statPanel(31, "Error budget left", units.PercentUnit,
 					"Remaining share of the 30-day error budget. Normal: above 0 %. If not, postpone risky changes.",
-					now("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster}) / 0.001`)).Decimals(0).Thresholds(from("red", step{0, "orange"}, step{0.25, "green"})),
-				number(32, "Within latency target", units.PercentUnit,
+					instantQuery("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster}) / 0.001`)).Decimals(0).Thresholds(baseColour("red", threshold{0, "orange"}, threshold{0.25, "green"})),
+				statPanel(32, "Within latency target", units.PercentUnit,
 					"Share of operations that took at most 250 ms, over the last 30 days. Normal: 99 % or more. If not, see the dashboard Latency.",
-					now("", `1 - max(estorajed:slo_slow:ratio_rate30d{$cluster})`)).Decimals(2).Thresholds(from("red", step{0.99, "green"})),
+					instantQuery("", `1 - max(estorajed:slo_slow:ratio_rate30d{$cluster})`)).Decimals(2).Thresholds(baseColour("red", threshold{0.99, "green"})),
 				graph(33, "Error budget burn rate", units.NoUnit,
 					"Burn rate of the error budget. At a rate of 1, the budget lasts exactly 30 days. Normal: below 1. An alert fires at a rate of 14.4 over one hour, or 6 over six hours.",
 					query("1h window", `max(estorajed:slo_errors:ratio_rate1h{$cluster}) / 0.001`),

@@ -23,22 +23,22 @@ type (
 
 // Panel widths, on a grid of 24 columns. Single-number panels are 4 grid rows high, and graphs are 8 rows high.
 const (
-	sixth   = columns / 6
-	quarter = columns / 4
-	third   = columns / 3
-	half    = columns / 2
+	sixth   = gridColumns / 6
+	quarter = gridColumns / 4
+	third   = gridColumns / 3
+	half    = gridColumns / 2
 )
 
 // byNode is the legend of a query with one series per node.
 const byNode = "{{instance}}"
 
-// orNone is appended to an expression to turn an empty result into 0. The result stays empty if no node delivers
+// orZero is appended to an expression to turn an empty result into 0. The result stays empty if no node delivers
 // metrics, because the value is then unknown rather than 0.
-const orNone = ` or 0 * max(estorajed_ready{$cluster})`
+const orZero = ` or 0 * max(estorajed_ready{$cluster})`
 
-// firing selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus server
+// firingAlerts selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus server
 // may also have unrelated alerts.
-const firing = `ALERTS{alertstate="firing",alertname=~"Estorajed.+"}`
+const firingAlerts = `ALERTS{alertstate="firing",alertname=~"Estorajed.+"}`
 
 // query returns a range query, evaluated over the dashboard's time range. The legend may contain labels, such as
 // {{instance}}.
@@ -46,11 +46,11 @@ func query(legend, expr string) target {
 	return prometheus.NewDataqueryBuilder().Expr(expr).LegendFormat(legend).Range()
 }
 
-// traced returns a range query that also shows exemplars, which are dots that link to traces in Jaeger.
-func traced(legend, expr string) target { return query(legend, expr).Exemplar(true) }
+// exemplarQuery returns a range query that also shows exemplars, which are dots that link to traces in Jaeger.
+func exemplarQuery(legend, expr string) target { return query(legend, expr).Exemplar(true) }
 
-// now returns an instant query, evaluated at the end of the time range.
-func now(legend, expr string) target {
+// instantQuery returns an instant query, evaluated at the end of the time range.
+func instantQuery(legend, expr string) target {
 	return prometheus.NewDataqueryBuilder().Expr(expr).LegendFormat(legend).Instant()
 }
 
@@ -65,18 +65,18 @@ func p99(histogram, matchers string, by ...string) string {
 	return quantile("0.99", histogram, matchers, by...)
 }
 
-// latest99 is p99 over the last 5 minutes, for panels that show only the current value. It has no result if nothing was
+// recentP99 is p99 over the last 5 minutes, for panels that show only the current value. It has no result if nothing was
 // observed.
-func latest99(histogram, matchers string, by ...string) string {
-	return latest("0.99", histogram, matchers, by...)
+func recentP99(histogram, matchers string, by ...string) string {
+	return recentQuantile("0.99", histogram, matchers, by...)
 }
 
-func latest(q, histogram, matchers string, by ...string) string {
+func recentQuantile(q, histogram, matchers string, by ...string) string {
 	return strings.ReplaceAll(quantile(q, histogram, matchers, by...), "$__rate_interval", "5m") + " >= 0"
 }
 
-// rare99 is p99 over a 10-minute window, for events that do not happen every minute.
-func rare99(histogram, matchers string, by ...string) string {
+// rareEventP99 is p99 over a 10-minute window, for events that do not happen every minute.
+func rareEventP99(histogram, matchers string, by ...string) string {
 	return fmt.Sprintf("histogram_quantile(0.99, %s(increase(%s_bucket{%s}[10m])))", sumBy(append(by, "le")), histogram, matchers)
 }
 
@@ -93,26 +93,26 @@ func sumBy(labels []string) string {
 	return "sum by (" + strings.Join(labels, ", ") + ") "
 }
 
-// number returns a panel that shows a single value in large type. The panel has no colour unless thresholds are added.
-func number(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
+// statPanel returns a panel that shows a single value in large type. The panel has no colour unless thresholds are added.
+func statPanel(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
 	return stat.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).WithTarget(t).
 		Span(sixth).Height(4).
 		ColorMode(common.BigValueColorModeBackgroundSolid).
 		GraphMode(common.BigValueGraphModeNone).
 		Orientation(common.VizOrientationAuto).
 		ReduceOptions(common.NewReduceDataOptionsBuilder().Calcs([]string{"lastNotNull"})).
-		Thresholds(calm()).
+		Thresholds(warnAt()).
 		NoValue("no data")
 }
 
-// named is like number(), but also shows which node the value belongs to.
-func named(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
-	return number(id, title, unit, description, t).TextMode(common.BigValueTextModeValueAndName)
+// namedStatPanel is like number(), but also shows which node the value belongs to.
+func namedStatPanel(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
+	return statPanel(id, title, unit, description, t).TextMode(common.BigValueTextModeValueAndName)
 }
 
-// bars returns a bar chart with one bar per series, usually one per node. The bars are in the order of the query's
+// barGauge returns a bar chart with one bar per series, usually one per node. The bars are in the order of the query's
 // results.
-func bars(id uint32, title, unit, description string, targets ...target) *bargauge.PanelBuilder {
+func barGauge(id uint32, title, unit, description string, targets ...target) *bargauge.PanelBuilder {
 	p := bargauge.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).
 		Span(quarter).Height(7).
 		Min(0).
@@ -120,7 +120,7 @@ func bars(id uint32, title, unit, description string, targets ...target) *bargau
 		DisplayMode(common.BarGaugeDisplayModeBasic).
 		ValueMode(common.BarGaugeValueModeText).
 		ReduceOptions(common.NewReduceDataOptionsBuilder().Calcs([]string{"lastNotNull"})).
-		Thresholds(from("blue")).
+		Thresholds(baseColour("blue")).
 		NoValue("no data")
 	for _, t := range targets {
 		p.WithTarget(t)
@@ -133,7 +133,7 @@ func graph(id uint32, title, unit, description string, targets ...target) *times
 	p := timeseries.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).
 		Span(third).Height(8).
 		Min(0).LineWidth(1).FillOpacity(5).ShowPoints(common.VisibilityModeNever).
-		Thresholds(calm()).
+		Thresholds(warnAt()).
 		Legend(common.NewVizLegendOptionsBuilder().ShowLegend(true).DisplayMode(common.LegendDisplayModeList).Placement(common.LegendPlacementBottom)).
 		Tooltip(common.NewVizTooltipOptionsBuilder().Mode(common.TooltipDisplayModeMulti).Sort(common.SortOrderDescending))
 	for _, t := range targets {
@@ -142,23 +142,23 @@ func graph(id uint32, title, unit, description string, targets ...target) *times
 	return p
 }
 
-// stacked returns a graph with stacked series, for values that add up to a total.
-func stacked(id uint32, title, unit, description string, targets ...target) *timeseries.PanelBuilder {
+// stackedGraph returns a graph with stacked series, for values that add up to a total.
+func stackedGraph(id uint32, title, unit, description string, targets ...target) *timeseries.PanelBuilder {
 	return graph(id, title, unit, description, targets...).FillOpacity(30).
 		Stacking(common.NewStackingConfigBuilder().Mode(common.StackingModeNormal))
 }
 
-// byCode colours the series of p by HTTP status code. Failures (5xx) are red, and overload (429) is orange.
-func byCode(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
-	for _, of := range []struct{ codes, colour string }{{"/^[23]/", "green"}, {"/^4/", "blue"}, {"429", "orange"}, {"/^5/", "red"}} {
-		p.OverrideByRegexp(of.codes, []dashboard.DynamicConfigValue{{Id: "color", Value: map[string]string{"mode": "shades", "fixedColor": of.colour}}})
+// colourByStatus colours the series of p by HTTP status code. Failures (5xx) are red, and overload (429) is orange.
+func colourByStatus(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
+	for _, rule := range []struct{ codes, colour string }{{"/^[23]/", "green"}, {"/^4/", "blue"}, {"429", "orange"}, {"/^5/", "red"}} {
+		p.OverrideByRegexp(rule.codes, []dashboard.DynamicConfigValue{{Id: "color", Value: map[string]string{"mode": "shades", "fixedColor": rule.colour}}})
 	}
 	return p
 }
 
-// limited adds a dashed line to p, at an alert's threshold or at a hard limit.
-func limited(p *timeseries.PanelBuilder, limit float64) *timeseries.PanelBuilder {
-	return p.Thresholds(from("transparent", step{limit, "red"})).
+// withLimitLine adds a dashed line to p, at an alert's threshold or at a hard limit.
+func withLimitLine(p *timeseries.PanelBuilder, limit float64) *timeseries.PanelBuilder {
+	return p.Thresholds(baseColour("transparent", threshold{limit, "red"})).
 		ThresholdsStyle(common.NewGraphThresholdsStyleConfigBuilder().Mode(common.GraphThresholdsStyleModeDashed))
 }
 
@@ -167,7 +167,7 @@ func timeline(id uint32, title, description string, states dashboard.ValueMappin
 	p := statetimeline.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(half).Height(8).
 		Mappings([]dashboard.ValueMapping{states}).
-		Thresholds(calm()).
+		Thresholds(warnAt()).
 		ShowValue(common.VisibilityModeNever).
 		Legend(common.NewVizLegendOptionsBuilder().ShowLegend(true).DisplayMode(common.LegendDisplayModeList).Placement(common.LegendPlacementBottom)).
 		Tooltip(common.NewVizTooltipOptionsBuilder().Mode(common.TooltipDisplayModeSingle))
@@ -177,40 +177,40 @@ func timeline(id uint32, title, description string, states dashboard.ValueMappin
 	return p
 }
 
-// A step is a threshold: its colour applies to values at or above the threshold.
-type step struct {
-	from   float64
+// A threshold is a threshold: its colour applies to values at or above the threshold.
+type threshold struct {
+	value  float64
 	colour string
 }
 
-// calm returns thresholds with no colour below the first step, so that colour appears only when action is needed.
-func calm(steps ...step) cog.Builder[dashboard.ThresholdsConfig] {
-	return from("transparent", steps...)
+// warnAt returns thresholds with no colour below the first step, so that colour appears only when action is needed.
+func warnAt(steps ...threshold) cog.Builder[dashboard.ThresholdsConfig] {
+	return baseColour("transparent", steps...)
 }
 
-func from(base string, steps ...step) cog.Builder[dashboard.ThresholdsConfig] {
+func baseColour(base string, steps ...threshold) cog.Builder[dashboard.ThresholdsConfig] {
 	all := []dashboard.Threshold{{Color: base}}
 	for _, s := range steps {
-		all = append(all, dashboard.Threshold{Value: &s.from, Color: s.colour})
+		all = append(all, dashboard.Threshold{Value: &s.value, Color: s.colour})
 	}
 	return dashboard.NewThresholdsConfigBuilder().Mode(dashboard.ThresholdsModeAbsolute).Steps(all)
 }
 
-// A word is the coloured text that a panel shows instead of a value.
-type word struct{ text, colour string }
+// A colouredText is the coloured text that a panel shows instead of a value.
+type colouredText struct{ text, colour string }
 
-// words returns a mapping that displays each given value as coloured text.
-func words(of map[string]word) dashboard.ValueMapping {
+// textMapping returns a mapping that displays each given value as coloured text.
+func textMapping(byValue map[string]colouredText) dashboard.ValueMapping {
 	m := dashboard.NewValueMap()
 	m.Options = make(map[string]dashboard.ValueMappingResult)
-	for value, w := range of {
-		m.Options[value] = dashboard.ValueMappingResult{Text: new(w.text), Color: new(w.colour)}
+	for value, ct := range byValue {
+		m.Options[value] = dashboard.ValueMappingResult{Text: new(ct.text), Color: new(ct.colour)}
 	}
 	return dashboard.ValueMapping{ValueMap: m}
 }
 
-// heat returns a heatmap of how many observations fell into each bucket of a histogram.
-func heat(id uint32, title, description string, targets ...target) *heatmap.PanelBuilder {
+// heatmapPanel returns a heatmap of how many observations fell into each bucket of a histogram.
+func heatmapPanel(id uint32, title, description string, targets ...target) *heatmap.PanelBuilder {
 	p := heatmap.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(third).Height(8).
 		Calculate(false).
@@ -228,8 +228,8 @@ func heat(id uint32, title, description string, targets ...target) *heatmap.Pane
 func alertTable(id uint32, title, description string) *table.PanelBuilder {
 	return table.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(third).Height(8).
-		Thresholds(calm()).NoValue("no alert fires").
-		WithTarget(now("", `max by (severity, alertname, instance) (`+firing+`)`).Format(prometheus.PromQueryFormatTable)).
+		Thresholds(warnAt()).NoValue("no alert fires").
+		WithTarget(instantQuery("", `max by (severity, alertname, instance) (`+firingAlerts+`)`).Format(prometheus.PromQueryFormatTable)).
 		Transformations([]dashboard.DataTransformerConfig{{Id: "organize", Options: map[string]any{
 			"excludeByName": map[string]bool{"Time": true, "Value": true},
 			"indexByName":   map[string]int{"severity": 0, "alertname": 1, "instance": 2},

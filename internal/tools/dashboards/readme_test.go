@@ -18,7 +18,7 @@ func TestReadmeTablesMatchTheCode(t *testing.T) {
 	}
 	text := string(file)
 	for _, part := range []struct{ name, want string }{
-		{"dashboards", markdown()},
+		{"dashboards", dashboardTable()},
 		{"metrics", observe.Markdown()},
 	} {
 		begin, end := "<!-- "+part.name+": written by 'make rewrite' -->\n", "<!-- end of "+part.name+" -->\n"
@@ -39,13 +39,13 @@ func TestReadmeTablesMatchTheCode(t *testing.T) {
 	}
 }
 
-// markdown returns a table of what each dashboard is for.
-func markdown() string {
+// dashboardTable returns a table of what each dashboard is for.
+func dashboardTable() string {
 	var b strings.Builder
 	b.WriteString("| dashboard | file in `grafana/` | what it answers |\n| --- | --- | --- |\n")
 	for _, d := range All() {
 		_, title, _ := strings.Cut(*d.Title, " / ")
-		fmt.Fprintf(&b, "| %s | `%s` | %s |\n", title, File(d), *d.Description)
+		fmt.Fprintf(&b, "| %s | `%s` | %s |\n", title, FileName(d), *d.Description)
 	}
 	return b.String()
 }

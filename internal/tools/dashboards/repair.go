@@ -2,32 +2,32 @@ package dashboards
 
 import "github.com/grafana/grafana-foundation-sdk/go/units"
 
-func replication() board {
+func repairBoard() board {
 	return board{
 		name:        "repair",
 		title:       "Replication and repair",
 		description: "Whether all copies are equal, and if not, how soon they will be.",
 		sections: []section{
 			{panels: panels{
-				number(1, "Undelivered writes", units.Short,
+				statPanel(1, "Undelivered writes", units.Short,
 					"Keys whose writes have yet to reach a node that was down or too slow. Normal: 0. The number falls as soon as that node is up.",
-					now("", `sum(estorajed_repair_hints_pending_keys{$cluster})`)).Thresholds(calm(step{1, "orange"})),
-				number(2, "Out-of-sync partitions", units.Short,
+					instantQuery("", `sum(estorajed_repair_hints_pending_keys{$cluster})`)).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(2, "Out-of-sync partitions", units.Short,
 					"Partitions whose copies differed at the last comparison between two running nodes. Normal: 0. Repair removes differences automatically. If they last for hours, see the errors below.",
-					now("", `sum(estorajed_repair_differing_partitions{$cluster} and estorajed_peer_up{$cluster} == 1)`+orNone)).Thresholds(calm(step{1, "orange"})),
-				number(3, "Unrepairable keys", units.Short,
+					instantQuery("", `sum(estorajed_repair_differing_partitions{$cluster} and estorajed_peer_up{$cluster} == 1)`+orZero)).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(3, "Unrepairable keys", units.Short,
 					"Keys whose damaged copy cannot be repaired, because too many of the other copies are damaged or unreachable. Normal: 0. These keys most likely return 503. Start the missing nodes, or write the keys again.",
-					now("", `sum(estorajed_repair_blocked_keys{$cluster})`)).Thresholds(calm(step{1, "red"})),
-				number(4, "Damaged copies", units.Short,
+					instantQuery("", `sum(estorajed_repair_blocked_keys{$cluster})`)).Thresholds(warnAt(threshold{1, "red"})),
+				statPanel(4, "Damaged copies", units.Short,
 					"Copies that are known to be damaged and are waiting for repair. Normal: 0. Repair is automatic, but check the disk.",
-					now("", `sum(estorajed_store_damaged_files{$cluster})`)).Thresholds(calm(step{1, "orange"})),
-				number(5, "Nodes catching up", units.Short,
+					instantQuery("", `sum(estorajed_store_damaged_files{$cluster})`)).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(5, "Nodes catching up", units.Short,
 					"Nodes that are still catching up after an outage. Normal: 0, except for a while after a restart. If catching up takes hours, see the errors below.",
-					now("", `sum(estorajed_repair_catching_up{$cluster})`)).Thresholds(calm(step{1, "orange"})),
-				number(6, "Time since last match", units.Seconds,
+					instantQuery("", `sum(estorajed_repair_catching_up{$cluster})`)).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(6, "Time since last match", units.Seconds,
 					"Time since two running nodes last found their copies equal, for the worst pair of nodes. Normal: a few minutes. If not, the copies differ or are not being compared.",
-					now("", `time() - min((estorajed_repair_last_agreement_timestamp_seconds{$cluster} > 0) and estorajed_peer_up{$cluster} == 1)`)).
-					Decimals(0).Thresholds(calm(step{7200, "orange"})).NoValue("not yet"),
+					instantQuery("", `time() - min((estorajed_repair_last_agreement_timestamp_seconds{$cluster} > 0) and estorajed_peer_up{$cluster} == 1)`)).
+					Decimals(0).Thresholds(warnAt(threshold{7200, "orange"})).NoValue("not yet"),
 			}},
 			{title: "Repair backlog", panels: panels{
 				graph(10, "Undelivered writes, by target node", units.Short,
@@ -55,7 +55,7 @@ func replication() board {
 					query("{{result}}", rate("estorajed_repair_rounds_total", "$nodes", "result"))),
 				graph(23, "Comparison duration, p99", units.Seconds,
 					"Duration of a comparison, including its repairs. Normal: milliseconds when the copies are equal. If not, there is much to repair, or a node is slow. Dots link to traces.",
-					traced(byNode, rare99("estorajed_repair_round_duration_seconds", "$nodes", "instance"))),
+					exemplarQuery(byNode, rareEventP99("estorajed_repair_round_duration_seconds", "$nodes", "instance"))),
 				graph(24, "Hints for missed writes", units.OpsPerSecond,
 					"Writes that a replica missed. Another node keeps an in-memory note (a hint) of each missed write, to deliver the write later. Normal: 0. If not, a node is down or slow. If there is no room for a hint, it is dropped, and the write is delivered only after the nodes next compare their copies.",
 					query("stored", rate("estorajed_repair_hints_stored_total", "$nodes")),

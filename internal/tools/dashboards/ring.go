@@ -5,10 +5,10 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
-// stuckAfter is how long a partition must have been moving, in seconds, before the alert EstorajedMoveStuck can fire.
-const stuckAfter = 900
+// moveStuckSeconds is how long a partition must have been moving, in seconds, before the alert EstorajedMoveStuck can fire.
+const moveStuckSeconds = 900
 
-func ringBalance() board {
+func ringBoard() board {
 	const (
 		held     = `sum by (instance) (estorajed_ring_partitions{$nodes})`
 		expected = `(sum by (instance) (estorajed_ring_expected_partitions{$nodes}) > 0)`
@@ -19,66 +19,66 @@ func ringBalance() board {
 		description: "How much each node holds, whether that matches its share, and which moves are in progress.",
 		sections: []section{
 			{panels: panels{
-				number(1, "Unavailable keys", units.PercentUnit,
+				statPanel(1, "Unavailable keys", units.PercentUnit,
 					"Share of keys that return 503 because a majority of their copies is unreachable. Normal: 0 %. If not, start the nodes that are down.",
-					now("", `max(estorajed_ring_impaired_partitions{$cluster,state="unavailable"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
-					Thresholds(calm(step{0.000001, "red"})),
-				number(2, "Under-replicated keys", units.PercentUnit,
+					instantQuery("", `max(estorajed_ring_impaired_partitions{$cluster,state="unavailable"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
+					Thresholds(warnAt(threshold{0.000001, "red"})),
+				statPanel(2, "Under-replicated keys", units.PercentUnit,
 					"Share of keys that are still served but have an unreachable copy. Normal: 0 %, except while a node restarts. If not, start the node that is down.",
-					now("", `max(estorajed_ring_impaired_partitions{$cluster,state="degraded"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
-					Thresholds(calm(step{0.000001, "orange"})),
-				number(3, "Largest imbalance", units.PercentUnit,
+					instantQuery("", `max(estorajed_ring_impaired_partitions{$cluster,state="degraded"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
+					Thresholds(warnAt(threshold{0.000001, "orange"})),
+				statPanel(3, "Largest imbalance", units.PercentUnit,
 					"Each node has a target share of the ring, based on its weight and zone. This panel shows the largest deviation of any node from its target. Normal: below 10 %. If not, partitions have yet to move; the section 'Rebalancing' shows the progress.",
-					now("", `max(abs(sum by (instance) (estorajed_ring_partitions{$cluster}) / (sum by (instance) (estorajed_ring_expected_partitions{$cluster}) > 0) - 1))`)).
-					Decimals(0).Thresholds(calm(step{0.1, "orange"})),
-				named(4, "Busiest node", units.PercentUnit,
+					instantQuery("", `max(abs(sum by (instance) (estorajed_ring_partitions{$cluster}) / (sum by (instance) (estorajed_ring_expected_partitions{$cluster}) > 0) - 1))`)).
+					Decimals(0).Thresholds(warnAt(threshold{0.1, "orange"})),
+				namedStatPanel(4, "Busiest node", units.PercentUnit,
 					"Store operations on the busiest node, relative to the mean of all nodes. Normal: below 150 % when all nodes have the same weight. A higher value means that a few keys receive most of the requests.",
-					now(byNode, `topk(1, sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m])) / on () group_left () (avg(sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m]))) > 0))`)).
-					Decimals(0).Thresholds(calm(step{2, "orange"})).NoValue("no requests"),
-				named(5, "Fullest node", units.PercentUnit,
+					instantQuery(byNode, `topk(1, sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m])) / on () group_left () (avg(sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m]))) > 0))`)).
+					Decimals(0).Thresholds(warnAt(threshold{2, "orange"})).NoValue("no requests"),
+				namedStatPanel(5, "Fullest node", units.PercentUnit,
 					"Bytes of values per partition on the fullest node, relative to the cluster's mean. Normal: below 120 %. If not, a few values are very large. No action is needed while the node's disk has room.",
-					now(byNode, `topk(1, sum by (instance) (estorajed_store_value_bytes{$cluster}) / (sum by (instance) (estorajed_ring_partitions{$cluster}) > 0) / on () group_left () (sum(estorajed_store_value_bytes{$cluster}) / sum(estorajed_ring_partitions{$cluster}) > 0))`)).
-					Decimals(0).Thresholds(calm(step{1.5, "orange"})).NoValue("no values"),
-				number(6, "Nodes with an old ring", units.Short,
+					instantQuery(byNode, `topk(1, sum by (instance) (estorajed_store_value_bytes{$cluster}) / (sum by (instance) (estorajed_ring_partitions{$cluster}) > 0) / on () group_left () (sum(estorajed_store_value_bytes{$cluster}) / sum(estorajed_ring_partitions{$cluster}) > 0))`)).
+					Decimals(0).Thresholds(warnAt(threshold{1.5, "orange"})).NoValue("no values"),
+				statPanel(6, "Nodes with an old ring", units.Short,
 					"Nodes whose version of the ring has been out of date for at least a minute. Normal: 0, even while partitions move. Any nodes counted here are cut off from etcd; see the dashboard Cluster and etcd.",
-					now("", `count(max(estorajed_ring_epoch{$cluster} offset 1m) - on () group_right () estorajed_ring_epoch{$cluster} > 0)`+orNone)).
-					Thresholds(calm(step{1, "orange"})),
+					instantQuery("", `count(max(estorajed_ring_epoch{$cluster} offset 1m) - on () group_right () estorajed_ring_epoch{$cluster} > 0)`+orZero)).
+					Thresholds(warnAt(threshold{1, "orange"})),
 			}},
 			{title: "Node comparison", panels: panels{
-				bars(10, "Partitions, % of target", units.PercentUnit,
+				barGauge(10, "Partitions, % of target", units.PercentUnit,
 					"Partitions that a node holds, relative to its target share, which depends on its weight and zone. Normal: 90 to 110 %. If not, partitions have yet to move; the section 'Rebalancing' shows the progress.",
-					now(byNode, held+" / "+expected)).Max(1.5).Thresholds(from("orange", step{0.9, "blue"}, step{1.1, "orange"})),
-				bars(11, "Store operations", units.OpsPerSecond,
+					instantQuery(byNode, held+" / "+expected)).Max(1.5).Thresholds(baseColour("orange", threshold{0.9, "blue"}, threshold{1.1, "orange"})),
+				barGauge(11, "Store operations", units.OpsPerSecond,
 					"Reads and writes of copies at each node. Normal: proportional to the nodes' weights. If not, a few keys receive most of the requests.",
-					now(byNode, rate("estorajed_store_ops_total", "$nodes", "instance"))),
-				bars(12, "Keys", units.Short,
+					instantQuery(byNode, rate("estorajed_store_ops_total", "$nodes", "instance"))),
+				barGauge(12, "Keys", units.Short,
 					"Number of keys stored on each node, excluding deleted keys. Normal: proportional to the nodes' weights. If not, partitions have yet to move, or a node has missed writes; see the dashboard Replication and repair.",
-					now(byNode, `sum by (instance) (estorajed_store_keys{$nodes})`)),
-				bars(13, "Data size", units.BytesIEC,
+					instantQuery(byNode, `sum by (instance) (estorajed_store_keys{$nodes})`)),
+				barGauge(13, "Data size", units.BytesIEC,
 					"Bytes of all values at each node. Normal: proportional to the nodes' weights. If not, a few values are very large.",
-					now(byNode, `sum by (instance) (estorajed_store_value_bytes{$nodes})`)),
+					instantQuery(byNode, `sum by (instance) (estorajed_store_value_bytes{$nodes})`)),
 			}},
 			{title: "Rebalancing", panels: panels{
-				number(30, "Partitions to move", units.Short,
+				statPanel(30, "Partitions to move", units.Short,
 					"Partitions that are not yet on their target nodes, including those that are moving now. Normal: 0, or falling after a drain, a weight change or a join. If not, 'estorajed status' says what prevents the moves.",
-					now("", `max(estorajed_ring_misplaced_partitions{$cluster})`)),
-				number(31, "Moving now", units.Short,
+					instantQuery("", `max(estorajed_ring_misplaced_partitions{$cluster})`)),
+				statPanel(31, "Moving now", units.Short,
 					"Partitions that are being copied to other nodes. Normal: 0, or a few dozen while there are partitions to move. If partitions should move but none does, 'estorajed status' says why.",
-					now("", `max(estorajed_ring_moving_partitions{$cluster})`)),
-				number(32, "Time remaining", units.Seconds,
+					instantQuery("", `max(estorajed_ring_moving_partitions{$cluster})`)),
+				statPanel(32, "Time remaining", units.Seconds,
 					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: a dash, which means that nothing is moving or that no move has finished yet. If the estimate grows, the nodes are busy and are giving client requests priority over moves.",
-					now("", `max(estorajed_ring_moves_expected_seconds{$cluster})`)).
-					Mappings([]dashboard.ValueMapping{words(map[string]word{"0": {"-", "transparent"}})}),
-				number(33, "Oldest active move", units.Seconds,
+					instantQuery("", `max(estorajed_ring_moves_expected_seconds{$cluster})`)).
+					Mappings([]dashboard.ValueMapping{textMapping(map[string]colouredText{"0": {"-", "transparent"}})}),
+				statPanel(33, "Oldest active move", units.Seconds,
 					"Age of the oldest unfinished move. Normal: seconds to minutes. If not, 'estorajed status' says what the move is waiting for.",
-					now("", `max(estorajed_ring_oldest_move_seconds{$cluster})`)).Thresholds(calm(step{stuckAfter, "orange"})),
-				number(34, "Moves rolled back, 1h", units.Short,
+					instantQuery("", `max(estorajed_ring_oldest_move_seconds{$cluster})`)).Thresholds(warnAt(threshold{moveStuckSeconds, "orange"})),
+				statPanel(34, "Moves rolled back, 1h", units.Short,
 					"Moves that were rolled back. Normal: 0, except after 'estorajed cancel' or another change of plan. If not, the nodes that should receive the partitions are going down; start them.",
-					now("", `max(round(increase(estorajed_ring_moves_total{$cluster,result="taken_back"}[1h])))`)).Thresholds(calm(step{1, "orange"})),
-				number(35, "Moves paused", units.NoUnit,
+					instantQuery("", `max(round(increase(estorajed_ring_moves_total{$cluster,result="taken_back"}[1h])))`)).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(35, "Moves paused", units.NoUnit,
 					"Whether somebody has paused or canceled all moves. Normal: 'no', except during maintenance. Run 'estorajed resume' to let partitions move again.",
-					now("", `max(estorajed_ring_moves_held{$cluster})`)).
-					Mappings([]dashboard.ValueMapping{words(map[string]word{"0": {"no", "transparent"}, "1": {"yes", "orange"}})}),
+					instantQuery("", `max(estorajed_ring_moves_held{$cluster})`)).
+					Mappings([]dashboard.ValueMapping{textMapping(map[string]colouredText{"0": {"no", "transparent"}, "1": {"yes", "orange"}})}),
 				graph(36, "Rebalancing backlog", units.Short,
 					"Normal: 0, or falling to 0 after a drain, a weight change or a join. If the line stays flat above 0, 'estorajed status' says what prevents the moves.",
 					query("to move", `max(estorajed_ring_misplaced_partitions{$cluster})`),
@@ -86,9 +86,9 @@ func ringBalance() board {
 				graph(37, "Moves by result, 5m", units.Short,
 					"Normal: only completed moves. The result 'taken_back' means that a receiving node went down, or that somebody changed the plan.",
 					query("{{result}}", `max by (result) (increase(estorajed_ring_moves_total{$cluster}[5m]))`)),
-				limited(graph(38, "Age of the oldest move", units.Seconds,
+				withLimitLine(graph(38, "Age of the oldest move", units.Seconds,
 					"Normal: seconds to minutes, the time to copy a partition. An alert fires if the age is above the dashed line, no moves are completing, and little data is being copied. 'estorajed status' says what the move is waiting for.",
-					query("oldest", `max(estorajed_ring_oldest_move_seconds{$cluster})`)), stuckAfter),
+					query("oldest", `max(estorajed_ring_oldest_move_seconds{$cluster})`)), moveStuckSeconds),
 			}},
 			{title: "Over time", panels: panels{
 				graph(20, "Partitions by node", units.Short,

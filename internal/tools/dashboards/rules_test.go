@@ -26,12 +26,12 @@ type alert struct {
 	Annotations map[string]string
 }
 
-func alerts(t *testing.T) (list []alert) {
+func loadAlerts(t *testing.T) (list []alert) {
 	t.Helper()
 	var file struct {
 		Groups []struct{ Rules []alert }
 	}
-	read(t, rulesPath, &file)
+	readYAML(t, rulesPath, &file)
 	for _, g := range file.Groups {
 		for _, a := range g.Rules {
 			if a.Name != "" { // otherwise it is a recording rule
@@ -59,19 +59,19 @@ type scenario struct {
 	} `yaml:"promql_expr_test"`
 }
 
-func scenarios(t *testing.T) []scenario {
+func loadScenarios(t *testing.T) []scenario {
 	var file struct{ Tests []scenario }
-	read(t, scenariosPath, &file)
+	readYAML(t, scenariosPath, &file)
 	return file.Tests
 }
 
-func read(t *testing.T, path string, into any) {
+func readYAML(t *testing.T, path string, dst any) {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := yaml.Unmarshal(text, into); err != nil {
+	if err := yaml.Unmarshal(text, dst); err != nil {
 		t.Fatalf("%s: %v", path, err)
 	}
 }
@@ -81,7 +81,7 @@ func TestAlertsLinkToTheRunbook(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, a := range alerts(t) {
+	for _, a := range loadAlerts(t) {
 		severity := a.Labels["severity"]
 		if severity != "page" && severity != "ticket" {
 			t.Errorf("%s: severity is %q, want page or ticket", a.Name, severity)
@@ -110,20 +110,20 @@ func TestRunbookNamesOnlyExistingAlertsAndMetrics(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := alerts(t)
-	_, recorded := rules(t)
-	for _, found := range regexp.MustCompile(`(?m)^### (.+)$`).FindAllStringSubmatch(string(text), -1) {
-		if !slices.ContainsFunc(all, func(a alert) bool { return a.Name == found[1] }) {
-			t.Errorf("the runbook has a section for %s, which is not an alert", found[1])
+	all := loadAlerts(t)
+	_, ruleNames := loadRules(t)
+	for _, match := range regexp.MustCompile(`(?m)^### (.+)$`).FindAllStringSubmatch(string(text), -1) {
+		if !slices.ContainsFunc(all, func(a alert) bool { return a.Name == match[1] }) {
+			t.Errorf("the runbook has a section for %s, which is not an alert", match[1])
 		}
 	}
 	for _, name := range regexp.MustCompile(`\bestorajed_\w+`).FindAllString(string(text), -1) {
-		if err := promql.Check(name, recorded...); err != nil {
+		if err := promql.Check(name, ruleNames...); err != nil {
 			t.Errorf("the runbook: %v", err)
 		}
 	}
-	for _, found := range regexp.MustCompile(`alertname=~?"([^"]+)"`).FindAllStringSubmatch(string(text), -1) {
-		for _, name := range alternatives(found[1]) {
+	for _, match := range regexp.MustCompile(`alertname=~?"([^"]+)"`).FindAllStringSubmatch(string(text), -1) {
+		for _, name := range alternatives(match[1]) {
 			if !slices.ContainsFunc(all, func(a alert) bool { return a.Name == name }) {
 				t.Errorf("an inhibit rule names %s, which is not an alert", name)
 			}
@@ -145,13 +145,13 @@ func alternatives(pattern string) (list []string) {
 }
 
 func TestRulesUseExistingMetrics(t *testing.T) {
-	all, recorded := rules(t)
+	all, ruleNames := loadRules(t)
 	for _, expr := range all {
-		if err := promql.Check(expr, recorded...); err != nil {
+		if err := promql.Check(expr, ruleNames...); err != nil {
 			t.Error(err)
 		}
 	}
-	for _, s := range scenarios(t) {
+	for _, s := range loadScenarios(t) {
 		for _, in := range s.Series {
 			if err := promql.Check(in.Series); err != nil {
 				t.Errorf("the test %q: %v", s.Name, err)
@@ -162,7 +162,7 @@ func TestRulesUseExistingMetrics(t *testing.T) {
 
 func TestEachAlertHasFiringAndSilentScenarios(t *testing.T) {
 	fires, silent := map[string]bool{}, map[string]bool{}
-	for _, s := range scenarios(t) {
+	for _, s := range loadScenarios(t) {
 		for _, a := range s.Alerts {
 			if len(a.Expected) == 0 {
 				silent[a.Alert] = true
@@ -173,13 +173,13 @@ func TestEachAlertHasFiringAndSilentScenarios(t *testing.T) {
 				t.Errorf("the test %q queries %s; want a query for all firing alerts", s.Name, e.Expr)
 			}
 			for _, sample := range e.Expected {
-				if found := regexp.MustCompile(`alertname="(\w+)"`).FindStringSubmatch(sample.Labels); found != nil {
-					fires[found[1]] = true
+				if match := regexp.MustCompile(`alertname="(\w+)"`).FindStringSubmatch(sample.Labels); match != nil {
+					fires[match[1]] = true
 				}
 			}
 		}
 	}
-	for _, a := range alerts(t) {
+	for _, a := range loadAlerts(t) {
 		if !fires[a.Name] || !silent[a.Name] {
 			t.Errorf("%s needs a test in which it fires (found: %t) and one in which it stays silent (found: %t)", a.Name, fires[a.Name], silent[a.Name])
 		}

@@ -2,32 +2,32 @@ package dashboards
 
 import "github.com/grafana/grafana-foundation-sdk/go/units"
 
-func runtimeAndTelemetry() board {
+func runtimeBoard() board {
 	return board{
 		name:        "runtime",
 		title:       "Runtime and telemetry",
 		description: "Which resources the processes use, and whether their telemetry is delivered.",
 		sections: []section{
 			{panels: panels{
-				named(1, "Highest CPU usage", units.PercentUnit,
+				namedStatPanel(1, "Highest CPU usage", units.PercentUnit,
 					"CPU usage of the busiest node, where 100 % is one core. Normal: below 100 % times the number of cores. If not, requests wait for the processor; reduce the client load, or use faster machines.",
-					now(byNode, `topk(1, rate(process_cpu_seconds_total{$nodes}[5m]))`)).Decimals(0),
-				named(2, "Highest memory usage", units.BytesIEC,
+					instantQuery(byNode, `topk(1, rate(process_cpu_seconds_total{$nodes}[5m]))`)).Decimals(0),
+				namedStatPanel(2, "Highest memory usage", units.BytesIEC,
 					"Resident memory of the largest process. Normal: a few hundred MiB. Memory use depends on the cache, the number of keys and the requests in flight.",
-					now(byNode, `topk(1, process_resident_memory_bytes{$nodes})`)),
-				number(3, "File descriptors", units.PercentUnit,
+					instantQuery(byNode, `topk(1, process_resident_memory_bytes{$nodes})`)),
+				statPanel(3, "File descriptors", units.PercentUnit,
 					"Open file descriptors relative to the limit, on the node closest to its limit. Normal: below 50 %. If not, raise the limit. A node that runs out of descriptors refuses connections.",
-					now("", `max(process_open_fds{$nodes} / process_max_fds{$nodes})`)).Decimals(0).Thresholds(calm(step{0.8, "orange"})),
-				number(4, "Versions", units.Short,
+					instantQuery("", `max(process_open_fds{$nodes} / process_max_fds{$nodes})`)).Decimals(0).Thresholds(warnAt(threshold{0.8, "orange"})),
+				statPanel(4, "Versions", units.Short,
 					"Number of different estorajed versions running in the cluster. Normal: 1, or 2 during an upgrade. If not, the upgrade got stuck.",
-					now("", `count(count by (version) (estorajed_build_info{$cluster}))`)).Thresholds(calm(step{2, "orange"})),
-				number(5, "Panics, 24h", units.Short,
+					instantQuery("", `count(count by (version) (estorajed_build_info{$cluster}))`)).Thresholds(warnAt(threshold{2, "orange"})),
+				statPanel(5, "Panics, 24h", units.Short,
 					"Requests that ended in a panic. The node recovered and responded with status 500. Normal: 0. If not, report the bug; the log has the stack trace.",
-					now("", `sum(increase(estorajed_http_panics_total{$cluster}[1d]))`)).Decimals(0).Thresholds(calm(step{1, "red"})),
-				number(6, "Spans lost", units.PercentUnit,
+					instantQuery("", `sum(increase(estorajed_http_panics_total{$cluster}[1d]))`)).Decimals(0).Thresholds(warnAt(threshold{1, "red"})),
+				statPanel(6, "Spans lost", units.PercentUnit,
 					"Share of spans that never reached the collector, measured over the last 15 minutes. Normal: 0 %. If not, the collector is down or too slow. Requests are not affected.",
-					now("", `sum(rate(estorajed_telemetry_spans_total{$cluster,result=~"failed|dropped"}[15m])) / (sum(rate(estorajed_telemetry_spans_total{$cluster,result=~"exported|failed|dropped"}[15m])) > 0)`)).
-					Decimals(0).Thresholds(calm(step{0.05, "orange"})).NoValue("no traces"),
+					instantQuery("", `sum(rate(estorajed_telemetry_spans_total{$cluster,result=~"failed|dropped"}[15m])) / (sum(rate(estorajed_telemetry_spans_total{$cluster,result=~"exported|failed|dropped"}[15m])) > 0)`)).
+					Decimals(0).Thresholds(warnAt(threshold{0.05, "orange"})).NoValue("no traces"),
 			}},
 			{title: "Processes", panels: panels{
 				graph(10, "CPU usage", units.PercentUnit,
@@ -50,7 +50,7 @@ func runtimeAndTelemetry() board {
 					query(byNode, `process_open_fds{$nodes}`)),
 				graph(16, "Certificates expire in", units.Seconds,
 					"Time until the nodes' TLS certificates expire. Normal: several months. If not, put new certificates into the -certs folder; the nodes reload them automatically.",
-					query(byNode, `(estorajed_tls_expiry_timestamp_seconds{$nodes} > 0) - time()`)).NoValue("no TLS").Span(columns),
+					query(byNode, `(estorajed_tls_expiry_timestamp_seconds{$nodes} > 0) - time()`)).NoValue("no TLS").Span(gridColumns),
 			}},
 			{title: "Log and traces", panels: panels{
 				graph(20, "Warnings and errors in the log", units.Short,

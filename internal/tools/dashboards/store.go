@@ -2,41 +2,41 @@ package dashboards
 
 import "github.com/grafana/grafana-foundation-sdk/go/units"
 
-func storeAndDisk() board {
+func storeBoard() board {
 	return board{
 		name:        "store",
 		title:       "Store and disk",
 		description: "How fast and how full the disks are, and whether their data is intact.",
 		sections: []section{
 			{panels: panels{
-				named(1, "Lowest free disk space", units.PercentUnit,
+				namedStatPanel(1, "Lowest free disk space", units.PercentUnit,
 					"Space left on the fullest node before it refuses writes. Normal: above 10 %. If not, delete keys, or grow the disk.",
-					now(byNode, `bottomk(1, clamp_min(estorajed_disk_free_bytes{$nodes} - estorajed_disk_reserve_bytes{$nodes}, 0) / estorajed_disk_size_bytes{$nodes})`)).
-					Decimals(0).Thresholds(from("red", step{0.05, "orange"}, step{0.1, "transparent"})),
-				named(2, "Lowest free inodes", units.PercentUnit,
+					instantQuery(byNode, `bottomk(1, clamp_min(estorajed_disk_free_bytes{$nodes} - estorajed_disk_reserve_bytes{$nodes}, 0) / estorajed_disk_size_bytes{$nodes})`)).
+					Decimals(0).Thresholds(baseColour("red", threshold{0.05, "orange"}, threshold{0.1, "transparent"})),
+				namedStatPanel(2, "Lowest free inodes", units.PercentUnit,
 					"Each key uses one inode, so with small values a disk runs out of inodes before it runs out of space. Normal: above 10 %. If not, delete keys, or recreate the file system with more inodes.",
-					now(byNode, `bottomk(1, clamp_min(estorajed_disk_free_inodes{$nodes} - estorajed_disk_reserve_inodes{$nodes}, 0) / (estorajed_disk_inodes{$nodes} > 0))`)).
-					Decimals(0).Thresholds(from("red", step{0.05, "orange"}, step{0.1, "transparent"})).NoValue("no limit"),
-				named(3, "Slowest disk", units.Seconds,
+					instantQuery(byNode, `bottomk(1, clamp_min(estorajed_disk_free_inodes{$nodes} - estorajed_disk_reserve_inodes{$nodes}, 0) / (estorajed_disk_inodes{$nodes} > 0))`)).
+					Decimals(0).Thresholds(baseColour("red", threshold{0.05, "orange"}, threshold{0.1, "transparent"})).NoValue("no limit"),
+				namedStatPanel(3, "Slowest disk", units.Seconds,
 					"The p99 of journal sync time on the slowest node. Every write waits for a sync on a majority of its replicas. Normal: below 100 ms. If not, the disk is too slow, too busy, or dying.",
-					now(byNode, `topk(1, histogram_quantile(0.99, sum by (instance, le) (rate(estorajed_journal_sync_duration_seconds_bucket{$nodes}[5m]))) > 0)`)).
-					Thresholds(calm(step{0.1, "orange"}, step{0.25, "red"})).NoValue("no writes"),
-				number(4, "Nodes refusing writes", units.Short,
+					instantQuery(byNode, `topk(1, histogram_quantile(0.99, sum by (instance, le) (rate(estorajed_journal_sync_duration_seconds_bucket{$nodes}[5m]))) > 0)`)).
+					Thresholds(warnAt(threshold{0.1, "orange"}, threshold{0.25, "red"})).NoValue("no writes"),
+				statPanel(4, "Nodes refusing writes", units.Short,
 					"Nodes with a full disk or a failed sync. Normal: 0. If the disk is full, free some space; writes resume automatically. If a sync failed, copy the node's data to a good disk, as the runbook describes.",
-					now("", `count(estorajed_disk_full{$nodes} == 1 or estorajed_store_failed{$nodes} == 1)`+orNone)).Thresholds(calm(step{1, "red"})),
-				number(5, "Damaged files, 24h", units.Short,
+					instantQuery("", `count(estorajed_disk_full{$nodes} == 1 or estorajed_store_failed{$nodes} == 1)`+orZero)).Thresholds(warnAt(threshold{1, "red"})),
+				statPanel(5, "Damaged files, 24h", units.Short,
 					"Copies that were found to be damaged. Normal: 0. Damaged copies are repaired from other nodes, but check the disk.",
-					now("", `sum(increase(estorajed_store_damages_total{$nodes}[1d]))`)).Decimals(0).Thresholds(calm(step{1, "orange"})),
-				number(6, "Scrub overdue by", units.Seconds,
+					instantQuery("", `sum(increase(estorajed_store_damages_total{$nodes}[1d]))`)).Decimals(0).Thresholds(warnAt(threshold{1, "orange"})),
+				statPanel(6, "Scrub overdue by", units.Seconds,
 					"The scrub should read every file once per -scrub-period, to find damage in time. This panel shows the longest delay on any node. Normal: 0. If not, the scrub has too much data for its rate limit, or is blocked. If it is blocked, the log says why.",
-					now("", `clamp_min(max(time() - (estorajed_store_scrub_due_timestamp_seconds{$nodes} > 0)), 0)`)).
-					Decimals(0).Thresholds(calm(step{86400, "orange"})).NoValue("not yet"),
+					instantQuery("", `clamp_min(max(time() - (estorajed_store_scrub_due_timestamp_seconds{$nodes} > 0)), 0)`)).
+					Decimals(0).Thresholds(warnAt(threshold{86400, "orange"})).NoValue("not yet"),
 			}},
 			{title: "Capacity", panels: panels{
-				limited(graph(10, "Disk in use", units.PercentUnit,
+				withLimitLine(graph(10, "Disk in use", units.PercentUnit,
 					"Share of the disk that is in use or reserved. At 100 % the node refuses writes. Normal: below 90 %. An alert fires at 95 %, or if the disk will be full within a day.",
 					query(byNode, `1 - clamp_min(estorajed_disk_free_bytes{$nodes} - estorajed_disk_reserve_bytes{$nodes}, 0) / estorajed_disk_size_bytes{$nodes}`)), 0.95).Max(1),
-				limited(graph(11, "Inodes in use", units.PercentUnit,
+				withLimitLine(graph(11, "Inodes in use", units.PercentUnit,
 					"Each key uses one inode. Normal: below 90 %. An alert fires at 95 %, or if the inodes will run out within a day.",
 					query(byNode, `1 - clamp_min(estorajed_disk_free_inodes{$nodes} - estorajed_disk_reserve_inodes{$nodes}, 0) / (estorajed_disk_inodes{$nodes} > 0)`)), 0.95).Max(1),
 				graph(12, "Keys", units.Short,
@@ -44,13 +44,13 @@ func storeAndDisk() board {
 					query(byNode, `sum by (instance) (estorajed_store_keys{$nodes})`)),
 			}},
 			{title: "Writes: the journal", panels: panels{
-				limited(graph(20, "Disk sync latency, p99", units.Seconds,
+				withLimitLine(graph(20, "Disk sync latency, p99", units.Seconds,
 					"Duration of journal syncs. Normal: below 100 ms. An alert fires after half an hour above 100 ms. Dots link to traces.",
-					traced(byNode, p99("estorajed_journal_sync_duration_seconds", "$nodes", "instance"))), 0.1),
+					exemplarQuery(byNode, p99("estorajed_journal_sync_duration_seconds", "$nodes", "instance"))), 0.1),
 				graph(21, "Journal wait time, p99", units.Seconds,
 					"Time that a write waits before its batch is written. Normal: up to the duration of one sync. If not, the journal is full and is waiting for a checkpoint. Dots link to traces.",
-					traced(byNode, p99("estorajed_journal_wait_seconds", "$nodes", "instance"))),
-				limited(graph(22, "Journal in use", units.PercentUnit,
+					exemplarQuery(byNode, p99("estorajed_journal_wait_seconds", "$nodes", "instance"))),
+				withLimitLine(graph(22, "Journal in use", units.PercentUnit,
 					"Size of the journal relative to its limit. At 100 % writes have to wait. Normal: fluctuates, but stays below 75 %. If not, the file system is too slow, or checkpoints are failing.",
 					query(byNode, `estorajed_journal_size_bytes{$nodes} / estorajed_journal_limit_bytes{$nodes}`)), 0.95).Max(1),
 				graph(23, "Syncs", units.OpsPerSecond,
@@ -70,7 +70,7 @@ func storeAndDisk() board {
 					query("{{op}}", rate("estorajed_store_ops_total", "$nodes", "op")+" > 0")).NoValue("none"),
 				graph(31, "Store latency, p99", units.Seconds,
 					"Duration of store operations. A put ends when it is durable, and a read ends when the value is ready to stream. Normal: a put takes about one disk sync, and a read less than 10 ms. Slow reads indicate a busy disk. Dots link to traces.",
-					traced("{{op}}", p99("estorajed_store_op_duration_seconds", "$nodes", "op"))),
+					exemplarQuery("{{op}}", p99("estorajed_store_op_duration_seconds", "$nodes", "op"))),
 				graph(32, "Store errors", units.OpsPerSecond,
 					"Failed store operations. Normal: none. If the result is 'full', free some disk space. If it is 'damaged', check the disk; the copy is repaired automatically. If it is 'error', see the log.",
 					query("{{instance}}: {{result}}", rate("estorajed_store_ops_total", `$nodes,result=~"full|damaged|error"`, "instance", "result")+" > 0")).NoValue("none"),
@@ -106,7 +106,7 @@ func storeAndDisk() board {
 					query(byNode, `sum by (instance) (increase(estorajed_store_scrub_strays_total{$nodes}[1d]))`)),
 				graph(46, "Time since last full scrub", units.Seconds,
 					"Time since the scrub last completed a pass. Normal: up to twice -scrub-period. If not, see the panel 'Scrub overdue by' at the top.",
-					query(byNode, `time() - (estorajed_store_scrub_last_success_timestamp_seconds{$nodes} > 0)`)).Span(columns).NoValue("not yet"),
+					query(byNode, `time() - (estorajed_store_scrub_last_success_timestamp_seconds{$nodes} > 0)`)).Span(gridColumns).NoValue("not yet"),
 			}},
 			{title: "Checkpoints and restarts", collapsed: true, panels: panels{
 				graph(50, "Checkpoints, 1h", units.Short,
@@ -114,7 +114,7 @@ func storeAndDisk() board {
 					query("{{instance}}: {{result}}", `sum by (instance, result) (increase(estorajed_store_checkpoints_total{$nodes}[1h]))`)),
 				graph(51, "Checkpoint duration, p99", units.Seconds,
 					"Normal: a checkpoint finishes before the journal fills up. If not, writes wait.",
-					query(byNode, rare99("estorajed_store_checkpoint_duration_seconds", "$nodes", "instance"))),
+					query(byNode, rareEventP99("estorajed_store_checkpoint_duration_seconds", "$nodes", "instance"))),
 				graph(52, "Age of the last checkpoint", units.Seconds,
 					"Normal: grows while there are no writes. An old checkpoint combined with a long journal makes a restart slower.",
 					query(byNode, `estorajed_store_checkpoint_age_seconds{$nodes}`)),
@@ -149,7 +149,7 @@ func storeAndDisk() board {
 					query(byNode, `estorajed_store_staging_files{$nodes}`)),
 				graph(63, "Disk space used by uploads", units.BytesIEC,
 					"Temporary disk space for uploads. It is freed at most two minutes after an upload. Normal: rises and falls with client traffic. Keep enough disk space free for uploads.",
-					query(byNode, `estorajed_store_staging_bytes{$nodes}`)).Span(columns),
+					query(byNode, `estorajed_store_staging_bytes{$nodes}`)).Span(gridColumns),
 			}},
 		},
 	}

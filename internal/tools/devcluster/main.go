@@ -46,10 +46,10 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	daemon := flags.String("daemon", "bin/estorajed", "the daemon's binary")
 	caddy := flags.String("caddy", "bin/caddy", "Caddy's binary")
 	caddyfile := flags.String("caddyfile", "packaging/Caddyfile", "the balancer's configuration")
-	data := flags.String("data", "data-cluster", "folder for all data and logs")
-	former := flags.String("former", "", "old data folder; if it exists, it is moved to -data")
+	dataDir := flags.String("data", "data-cluster", "folder for all data and logs")
+	oldDataDir := flags.String("former", "", "old data folder; if it exists, it is moved to -data")
 	moveOnly := flags.Bool("move-only", false, "move the -former folder to -data, then exit")
-	first := flags.String("first", "127.0.0.1", "address of the first node of a new cluster; the other nodes get consecutive addresses")
+	firstAddr := flags.String("first", "127.0.0.1", "address of the first node of a new cluster; the other nodes get consecutive addresses")
 	var ports harness.Ports
 	flags.IntVar(&ports.API, "port", 8000, "each node's port for clients")
 	flags.IntVar(&ports.Peer, "peer-port", 9000, "each node's port for the other nodes")
@@ -59,23 +59,23 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	if *former != "" {
-		if err := move(*former, *data); err != nil || *moveOnly {
+	if *oldDataDir != "" {
+		if err := moveDataDir(*oldDataDir, *dataDir); err != nil || *moveOnly {
 			return err
 		}
 	}
-	if err := os.MkdirAll(*data, 0o700); err != nil {
+	if err := os.MkdirAll(*dataDir, 0o700); err != nil {
 		return err
 	}
-	hosts, err := hosts(*data, *first)
+	hosts, err := nodeAddresses(*dataDir, *firstAddr)
 	if err != nil {
 		return err
 	}
 	if err := checkPorts(ctx, hosts, ports, *balancerPort); err != nil {
 		return err
 	}
-	cluster := harness.NewClusterAt(hosts, ports, *daemon, *data)
-	balancer, err := harness.NewBalancer(*caddy, *caddyfile, filepath.Join(*data, "caddy"), *balancerPort, cluster.Addresses()...)
+	cluster := harness.NewClusterAt(hosts, ports, *daemon, *dataDir)
+	balancer, err := harness.NewBalancer(*caddy, *caddyfile, filepath.Join(*dataDir, "caddy"), *balancerPort, cluster.Addresses()...)
 	if err != nil {
 		return err
 	}
@@ -139,12 +139,12 @@ Ctrl-C stops everything; the data stays.
 
 // watch returns when ctx ends, when Caddy exits, or when all nodes have exited.
 func (e *environment) watch(ctx context.Context) error {
-	ended := make(chan int)
+	exited := make(chan int)
 	for i, d := range e.cluster.Nodes {
 		go func() {
 			select {
 			case <-d.Ended():
-				ended <- i
+				exited <- i
 			case <-ctx.Done():
 			}
 		}()
@@ -155,22 +155,22 @@ func (e *environment) watch(ctx context.Context) error {
 			return nil
 		case <-e.balancer.Ended():
 			return fmt.Errorf("caddy has exited:\n%s", e.balancer.LogTail())
-		case i := <-ended:
-			e.reportEnded(i)
+		case i := <-exited:
+			e.reportExit(i)
 		}
 	}
 	return errors.New("all nodes have exited")
 }
 
-// reportEnded prints that a node has exited, and how to restart it.
-func (e *environment) reportEnded(i int) {
+// reportExit prints that a node has exited, and how to restart it.
+func (e *environment) reportExit(i int) {
 	d := e.cluster.Nodes[i]
 	code, err := d.Wait(context.Background()) // does not block: the node has exited
-	how := fmt.Sprintf("with exit code %d, see %s", code, d.LogPath)
+	cause := fmt.Sprintf("with exit code %d, see %s", code, d.LogPath)
 	if code < 0 && err == nil {
-		how = "by a signal"
+		cause = "by a signal"
 	}
-	fmt.Fprintf(e.out, "%s has exited %s. To restart it, run this in another terminal:\n\n  %s\n\n", harness.NodeName(i), how, strings.Join(d.Args(), " "))
+	fmt.Fprintf(e.out, "%s has exited %s. To restart it, run this in another terminal:\n\n  %s\n\n", harness.NodeName(i), cause, strings.Join(d.Args(), " "))
 }
 
 // stop stops the balancer first, so that it sends no request to a node that is gone.

@@ -27,36 +27,36 @@ type output struct {
 	text strings.Builder
 }
 
-func (s *output) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.Write(b)
+func (o *output) Write(b []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(b)
 }
 
-func (s *output) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.text.String()
+func (o *output) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
 }
 
 // waitFor waits until the output matches a pattern, and returns the text of the pattern's last group.
-func (s *output) waitFor(t *testing.T, pattern string) string {
+func (o *output) waitFor(t *testing.T, pattern string) string {
 	t.Helper()
-	var found []string
+	var match []string
 	eventually(t, func() error {
-		if found = regexp.MustCompile(pattern).FindStringSubmatch(s.String()); found == nil {
-			return fmt.Errorf("the output does not match %s:\n%s", pattern, s)
+		if match = regexp.MustCompile(pattern).FindStringSubmatch(o.String()); match == nil {
+			return fmt.Errorf("the output does not match %s:\n%s", pattern, o)
 		}
 		return nil
 	})
-	return found[len(found)-1]
+	return match[len(match)-1]
 }
 
-func eventually(t *testing.T, try func() error) {
+func eventually(t *testing.T, check func() error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	if err := harness.Await(ctx, try); err != nil {
+	if err := harness.Await(ctx, check); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -70,7 +70,7 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	front, err := harness.FreePorts()
+	balancerPorts, err := harness.FreePorts()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,19 +78,19 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	args := []string{
 		"-daemon", daemon, "-caddy", "../../../bin/caddy", "-caddyfile", "../../../packaging/Caddyfile", "-data", data,
 		"-port", strconv.Itoa(ports.API), "-peer-port", strconv.Itoa(ports.Peer), "-etcd-client-port", strconv.Itoa(ports.EtcdClient),
-		"-etcd-peer-port", strconv.Itoa(ports.EtcdPeer), "-balancer-port", strconv.Itoa(front.API),
+		"-etcd-peer-port", strconv.Itoa(ports.EtcdPeer), "-balancer-port", strconv.Itoa(balancerPorts.API),
 	}
-	url := fmt.Sprintf("http://%s:%d/greeting", harness.Host, front.API)
+	url := fmt.Sprintf("http://%s:%d/greeting", harness.Host, balancerPorts.API)
 
-	begin := func() (*output, func() error) {
+	start := func() (*output, func() error) {
 		ctx, cancel := context.WithCancel(t.Context())
-		out, ended := &output{}, make(chan error, 1)
-		go func() { ended <- run(ctx, args, out) }()
-		end := sync.OnceValue(func() error { cancel(); return <-ended })
-		t.Cleanup(func() { _ = end() })
-		return out, end
+		out, done := &output{}, make(chan error, 1)
+		go func() { done <- run(ctx, args, out) }()
+		stop := sync.OnceValue(func() error { cancel(); return <-done })
+		t.Cleanup(func() { _ = stop() })
+		return out, stop
 	}
-	out, end := begin()
+	out, stop := start()
 	victim := out.waitFor(t, `kill -9 (\d+) +# node_2`)
 	out.waitFor(t, "Ctrl-C")
 	if err := request(http.MethodPut, url, "hello"); err != nil {
@@ -103,12 +103,12 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	again := out.waitFor(t, `node_2 has exited by a signal(?s:.*)\n  (.*)\n`)
-	if !strings.Contains(again, "-name=node_2") {
-		t.Errorf("the command that restarts node_2 is %q, want it to contain -name=node_2", again)
+	restartCommand := out.waitFor(t, `node_2 has exited by a signal(?s:.*)\n  (.*)\n`)
+	if !strings.Contains(restartCommand, "-name=node_2") {
+		t.Errorf("the command that restarts node_2 is %q, want it to contain -name=node_2", restartCommand)
 	}
 	eventually(t, func() error { return request(http.MethodGet, url, "") })
-	if err := end(); err != nil {
+	if err := stop(); err != nil {
 		t.Errorf("stop: %v\n%s", err, out)
 	}
 	for _, pid := range regexp.MustCompile(`kill -9 (\d+)`).FindAllStringSubmatch(out.String(), -1) {
@@ -117,12 +117,12 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 		}
 	}
 
-	out, end = begin()
+	out, stop = start()
 	out.waitFor(t, "Ctrl-C")
 	if err := request(http.MethodGet, url, "hello"); err != nil {
 		t.Errorf("after the restart: %v", err)
 	}
-	if err := end(); err != nil {
+	if err := stop(); err != nil {
 		t.Errorf("second stop: %v\n%s", err, out)
 	}
 }

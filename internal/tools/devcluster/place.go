@@ -15,13 +15,13 @@ import (
 // The addresses of the nodes are fixed when the cluster is created. The first node's address is therefore saved in the
 // data folder, so that later runs use the same addresses.
 const (
-	addressFile   = "first-address"
-	formerAddress = "127.0.0.1" // the first node's address if a cluster has data but no addressFile
+	addressFile        = "first-address"
+	legacyFirstAddress = "127.0.0.1" // the first node's address if a cluster has data but no addressFile
 )
 
-// hosts returns the addresses of the nodes whose data is in dataDir. A new cluster gets consecutive addresses,
+// nodeAddresses returns the addresses of the nodes whose data is in dataDir. A new cluster gets consecutive addresses,
 // starting at firstAddr.
-func hosts(dataDir, firstAddr string) ([]string, error) {
+func nodeAddresses(dataDir, firstAddr string) ([]string, error) {
 	file := filepath.Join(dataDir, addressFile)
 	b, err := os.ReadFile(file)
 	switch {
@@ -31,7 +31,7 @@ func hosts(dataDir, firstAddr string) ([]string, error) {
 		return nil, err
 	default:
 		if existing, _ := filepath.Glob(filepath.Join(dataDir, "node_*", "identity")); len(existing) > 0 {
-			firstAddr = formerAddress
+			firstAddr = legacyFirstAddress
 		}
 	}
 	address, err := netip.ParseAddr(firstAddr)
@@ -51,10 +51,10 @@ func hosts(dataDir, firstAddr string) ([]string, error) {
 	return list, nil
 }
 
-// move moves a cluster's data folder to a new location. It returns an error if the cluster is running.
+// moveDataDir moves a cluster's data folder to a new location. It returns an error if the cluster is running.
 // The old location is inside another data folder, which belongs to the standalone node that `make run` starts.
-func move(from, to string) error {
-	if at, err := os.Stat(from); err != nil || !at.IsDir() { // a regular file at this path belongs to the standalone node
+func moveDataDir(from, to string) error {
+	if info, err := os.Stat(from); err != nil || !info.IsDir() { // a regular file at this path belongs to the standalone node
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {

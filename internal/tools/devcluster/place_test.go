@@ -25,21 +25,21 @@ func writeEmpty(t *testing.T, files ...string) {
 
 func TestNodesKeepTheirAddresses(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := hosts(dir, "127.0.0"); err == nil { // an invalid address must not be saved
+	if _, err := nodeAddresses(dir, "127.0.0"); err == nil { // an invalid address must not be saved
 		t.Error("an invalid address was accepted")
 	}
 	for _, first := range []string{"127.0.0.11", "127.0.0.21"} { // the second call must reuse the saved addresses
-		got, err := hosts(dir, first)
+		got, err := nodeAddresses(dir, first)
 		if want := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}; err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, %v; want %v", got, err, want)
 		}
 	}
-	older := t.TempDir()
-	writeEmpty(t, filepath.Join(older, "node_1", "identity"))
-	if got, err := hosts(older, "127.0.0.11"); err != nil || got[0] != "127.0.0.1" {
+	legacyDir := t.TempDir()
+	writeEmpty(t, filepath.Join(legacyDir, "node_1", "identity"))
+	if got, err := nodeAddresses(legacyDir, "127.0.0.11"); err != nil || got[0] != "127.0.0.1" {
 		t.Errorf("a cluster without saved addresses: got %v, %v; want 127.0.0.1 first", got, err)
 	}
-	if _, err := hosts(t.TempDir(), "here"); err == nil || !strings.Contains(err.Error(), "-first") {
+	if _, err := nodeAddresses(t.TempDir(), "here"); err == nil || !strings.Contains(err.Error(), "-first") {
 		t.Errorf("an invalid address: got %v, want an error that names -first", err)
 	}
 }
@@ -48,7 +48,7 @@ func TestClusterDataIsMovedFromItsFormerFolder(t *testing.T) {
 	dir := t.TempDir()
 	from, to := filepath.Join(dir, "data", "cluster"), filepath.Join(dir, "data-cluster")
 	writeEmpty(t, from)
-	if err := move(from, to); err != nil {
+	if err := moveDataDir(from, to); err != nil {
 		t.Errorf("with a regular file at the old path: got %v, want no error", err)
 	}
 	if err := os.Remove(from); err != nil {
@@ -63,18 +63,18 @@ func TestClusterDataIsMovedFromItsFormerFolder(t *testing.T) {
 	if err := exclusive.Lock(f); err != nil {
 		t.Fatal(err)
 	}
-	if err := move(from, to); err == nil || !strings.Contains(err.Error(), "stop the cluster first") {
+	if err := moveDataDir(from, to); err == nil || !strings.Contains(err.Error(), "stop the cluster first") {
 		t.Errorf("moving a running cluster: got %v, want the advice to stop it first", err)
 	}
 	f.Close()
-	if err := move(from, to); err != nil {
+	if err := moveDataDir(from, to); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(to, "node_1", "lock")); err != nil {
 		t.Errorf("the data was not moved: %v", err)
 	}
 	writeEmpty(t, lock)
-	if err := move(from, to); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
+	if err := moveDataDir(from, to); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
 		t.Errorf("with data at both paths: got %v, want an error saying that nothing was changed", err)
 	}
 }

@@ -28,11 +28,11 @@ func checkFree(ctx context.Context, host string, port int) error {
 	address := net.JoinHostPort(host, strconv.Itoa(port))
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", address)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		by := ""
+		heldBy := ""
 		if holder := exclusive.PortHolder(host, port); holder != "" {
-			by = " by " + holder
+			heldBy = " by " + holder
 		}
-		return fmt.Errorf("%s is in use%s: stop the process that listens there, or choose other ports (make cluster ARGS=-help shows how)", address, by)
+		return fmt.Errorf("%s is in use%s: stop the process that listens there, or choose other ports (make cluster ARGS=-help shows how)", address, heldBy)
 	}
 	if err != nil {
 		return err

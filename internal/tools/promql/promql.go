@@ -20,18 +20,18 @@ import (
 // targetLabels returns the labels that Prometheus adds to every series that it scrapes.
 func targetLabels() []string { return []string{"instance", "job"} }
 
-// foreign matches the names of metrics outside the catalogue. They come from etcd, the Go runtime, the process
+// externalMetricRE matches the names of metrics outside the catalogue. They come from etcd, the Go runtime, the process
 // collector, Caddy, and Prometheus itself.
-var foreign = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prometheus)_.+|up|ALERTS)$`)
+var externalMetricRE = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prometheus)_.+|up|ALERTS)$`)
 
-// variable matches Grafana's variables: $name, ${name} and ${name:format}. It does not match a reference to a capture
+// grafanaVariableRE matches Grafana's variables: $name, ${name} and ${name:format}. It does not match a reference to a capture
 // group, such as $1.
-var variable = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
+var grafanaVariableRE = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
 
-// Plain replaces Grafana's variables, so that Prometheus accepts the expression. Duration variables become the given
+// ExpandVariables replaces Grafana's variables, so that Prometheus accepts the expression. Duration variables become the given
 // window, such as "1m". All other variables become the pattern ".+".
-func Plain(expr, window string) string {
-	return variable.ReplaceAllStringFunc(expr, func(name string) string {
+func ExpandVariables(expr, window string) string {
+	return grafanaVariableRE.ReplaceAllStringFunc(expr, func(name string) string {
 		if strings.HasPrefix(name, "$__") || strings.HasPrefix(name, "${__") {
 			return window
 		}
@@ -41,7 +41,7 @@ func Plain(expr, window string) string {
 
 // Parse parses an expression, which may contain Grafana's variables.
 func Parse(expr string) (parser.Expr, error) {
-	return parser.NewParser(parser.Options{}).ParseExpr(Plain(expr, "1m"))
+	return parser.NewParser(parser.Options{}).ParseExpr(ExpandVariables(expr, "1m"))
 }
 
 // Metrics returns the names of all metrics in the expression. Histograms are listed under their name in the catalogue,
@@ -54,7 +54,7 @@ func Metrics(expr string) ([]string, error) {
 	var names []string
 	for _, s := range selectors(tree) {
 		name := s.Name
-		if m, _, known := lookUp(name); known {
+		if m, _, known := lookupMetric(name); known {
 			name = m.FullName()
 		}
 		names = append(names, name)
@@ -71,10 +71,10 @@ func Check(expr string, ruleNames ...string) error {
 		return fmt.Errorf("%w, in %s", err, expr)
 	}
 	for _, s := range selectors(tree) {
-		if foreign.MatchString(s.Name) || slices.Contains(ruleNames, s.Name) {
+		if externalMetricRE.MatchString(s.Name) || slices.Contains(ruleNames, s.Name) {
 			continue
 		}
-		m, suffix, known := lookUp(s.Name)
+		m, suffix, known := lookupMetric(s.Name)
 		if !known {
 			return fmt.Errorf("no node has a metric %q, in %s", s.Name, expr)
 		}
@@ -100,13 +100,13 @@ func selectors(tree parser.Node) (list []*parser.VectorSelector) {
 	return list
 }
 
-// lookUp finds the catalogue entry for a series name. If the series belongs to a histogram, it also returns the suffix:
+// lookupMetric finds the catalogue entry for a series name. If the series belongs to a histogram, it also returns the suffix:
 // _bucket, _sum or _count.
-func lookUp(name string) (m telemetry.Metric, suffix string, known bool) {
+func lookupMetric(name string) (m telemetry.Metric, suffix string, known bool) {
 	for _, m := range observe.Catalogue() {
-		suffix, begins := strings.CutPrefix(name, m.FullName())
+		suffix, hasPrefix := strings.CutPrefix(name, m.FullName())
 		switch {
-		case !begins:
+		case !hasPrefix:
 		case suffix == "":
 			return m, "", true
 		case m.Type() == "histogram" && slices.Contains([]string{"_bucket", "_sum", "_count"}, suffix):
@@ -123,11 +123,11 @@ func checkMatcher(m telemetry.Metric, suffix string, matcher *labels.Matcher) er
 	if matcher.Name == "le" && suffix == "_bucket" {
 		return checkBound(m, matcher)
 	}
-	at := slices.IndexFunc(m.Labels, func(l telemetry.Label) bool { return l.Name == matcher.Name })
-	if at < 0 {
+	i := slices.IndexFunc(m.Labels, func(l telemetry.Label) bool { return l.Name == matcher.Name })
+	if i < 0 {
 		return fmt.Errorf("%s has no label %s", m.FullName(), matcher.Name)
 	}
-	values := m.Labels[at].Values
+	values := m.Labels[i].Values
 	if m.IsPerPeer() || m.Name == "build_info" { // the label values are known only at run time
 		return nil
 	}
@@ -177,19 +177,19 @@ func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 
 // checkGrouping checks the labels by which results are grouped or joined. Each label must exist on a metric in the
 // operands.
-func checkGrouping(tree parser.Expr, recorded []string) (err error) {
+func checkGrouping(tree parser.Expr, ruleNames []string) (err error) {
 	parser.Inspect(tree, func(node parser.Node, _ []parser.Node) error {
-		var wanted []string
+		var groupLabels []string
 		switch node := node.(type) {
 		case *parser.AggregateExpr:
-			wanted = node.Grouping
+			groupLabels = node.Grouping
 		case *parser.BinaryExpr:
 			if node.VectorMatching != nil {
-				wanted = slices.Concat(node.VectorMatching.MatchingLabels, node.VectorMatching.Include)
+				groupLabels = slices.Concat(node.VectorMatching.MatchingLabels, node.VectorMatching.Include)
 			}
 		}
-		for _, label := range wanted {
-			if !carried(node, label, recorded) && err == nil {
+		for _, label := range groupLabels {
+			if !mayHaveLabel(node, label, ruleNames) && err == nil {
 				err = fmt.Errorf("no operand has a label %s to group by", label)
 			}
 		}
@@ -198,28 +198,28 @@ func checkGrouping(tree parser.Expr, recorded []string) (err error) {
 	return err
 }
 
-// carried reports whether a metric in the syntax tree may have the label, or a function in the tree creates the label.
-func carried(tree parser.Node, label string, recorded []string) (found bool) {
+// mayHaveLabel reports whether a metric in the syntax tree may have the label, or a function in the tree creates the label.
+func mayHaveLabel(tree parser.Node, label string, ruleNames []string) (found bool) {
 	if slices.Contains(targetLabels(), label) {
 		return true
 	}
 	parser.Inspect(tree, func(node parser.Node, _ []parser.Node) error {
 		switch node := node.(type) {
 		case *parser.VectorSelector:
-			m, suffix, known := lookUp(node.Name)
-			found = found || !known && (foreign.MatchString(node.Name) || slices.Contains(recorded, node.Name)) ||
+			m, suffix, known := lookupMetric(node.Name)
+			found = found || !known && (externalMetricRE.MatchString(node.Name) || slices.Contains(ruleNames, node.Name)) ||
 				label == "le" && suffix == "_bucket" ||
 				slices.ContainsFunc(m.Labels, func(l telemetry.Label) bool { return l.Name == label })
 		case *parser.Call:
 			if !strings.HasPrefix(node.Func.Name, "label_") {
 				break
 			}
-			if made, ok := node.Args[1].(*parser.StringLiteral); ok {
-				found = found || made.Val == label
+			if lit, ok := node.Args[1].(*parser.StringLiteral); ok {
+				found = found || lit.Val == label
 			}
 		case *parser.AggregateExpr:
-			if made, ok := node.Param.(*parser.StringLiteral); ok {
-				found = found || made.Val == label
+			if lit, ok := node.Param.(*parser.StringLiteral); ok {
+				found = found || lit.Val == label
 			}
 		}
 		return nil

@@ -9,7 +9,7 @@ import (
 )
 
 func TestCheck(t *testing.T) {
-	for _, tc := range []struct{ name, expr, fault string }{
+	for _, tc := range []struct{ name, expr, wantErr string }{
 		{"a metric of the catalogue", `estorajed_ready`, ""},
 		{"Grafana's variables", `sum by (instance) (rate(estorajed_http_requests_total{instance=~"$instance",code=~"5.."}[$__rate_interval]))`, ""},
 		{"a classic histogram", `histogram_quantile(0.99, sum by (le) (rate(estorajed_http_request_duration_seconds_bucket{code_class!="5xx"}[5m])))`, ""},
@@ -35,8 +35,8 @@ func TestCheck(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			err := promql.Check(tc.expr, "estorajed:errors:ratio_rate5m")
-			if tc.fault == "" && err != nil || tc.fault != "" && (err == nil || !strings.Contains(err.Error(), tc.fault)) {
-				t.Errorf("Check returned %v, want %q", err, tc.fault)
+			if tc.wantErr == "" && err != nil || tc.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tc.wantErr)) {
+				t.Errorf("Check returned %v, want %q", err, tc.wantErr)
 			}
 		})
 	}
@@ -50,7 +50,7 @@ func TestMetrics(t *testing.T) {
 }
 
 func TestPlain(t *testing.T) {
-	got := promql.Plain(`rate(x{instance=~"$instance",job=~"${job:regex}"}[$__rate_interval])`, "30s")
+	got := promql.ExpandVariables(`rate(x{instance=~"$instance",job=~"${job:regex}"}[$__rate_interval])`, "30s")
 	if want := `rate(x{instance=~".+",job=~".+"}[30s])`; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
