@@ -33,7 +33,7 @@
 //
 // The package knows nothing about quorums. It retries connection attempts, but never operations.
 //
-// Reading guide: this file has the API. session.go and call.go send operations; requests.go and work.go carry them out.
+// Reading guide: this file has the API. session.go and call.go send operations; requests.go and operation.go carry them out.
 // progress.go detects old copies of data directories.
 package peer
 

@@ -31,7 +31,7 @@
 // 'All File Systems Are Not Created Equal' (OSDI 2014): nothing depends on the order in which unsynced writes, renames
 // and removals reach the disk.
 //
-// To follow a write, read write.go, machine.go, commit.go, writeback.go, place.go and checkpoint.go in this order.
+// To follow a write, read write.go, machine.go, commit.go, writeback.go, keyfile_write.go and checkpoint.go in this order.
 // After a crash, recover.go takes over. doubts.go tracks damaged and lost files, and scrub.go finds them.
 package store
 

@@ -13,7 +13,7 @@
 // timeouts (clients.go, faults.go).
 //
 // Porcupine checks that the clients' history is linearizable. When the faults are over, the cluster must converge:
-// every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle (rest.go). No
+// every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle (converge.go). No
 // goroutine may leak.
 //
 // The random seed determines each client's load, the faults and their times, and each network path's sequence of random

@@ -57,7 +57,7 @@ var mutants = []mutant{
 `)},
 	{"a client disconnect aborts a write even after its Accept messages were sent", oneChange(proposerFile, "	if p.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
 	{"a read returns an already opened value without checking its version", oneChange(readFile, "localCopy.body != nil && localCopy.record.Version == state.Version", "localCopy.body != nil")},
-	{"an interrupted read resumes with the bytes of another version", oneChange("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
+	{"an interrupted read resumes with the bytes of another version", oneChange("coordinator/resuming_body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
 	{"a staged value is removed although a record refers to it", []mutation.Change{
 		{File: stageFile, Old: "	stagedAt  time.Time\n", New: "	stagedAt  time.Time\n	name   string\n"},
 		{File: stageFile, Old: "	delete(s.staged, it.Rec.Value.Stage)\n", New: ""},
