@@ -145,38 +145,52 @@ func (creds *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usag
 }
 
 // Watch reloads the files when they change, until ctx ends. It calls onChange after each change. If the new files are
-// rejected, err says why, and the old files stay in use.
+// rejected, err says why, and the old files stay in use. Watch keeps retrying rejected files, because a certificate may
+// become valid later. It reports such a retry only if the retry succeeds.
 func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Time, err error)) {
 	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()
 	var latest snapshot
-	for reported := (snapshot{files: c.current.Load().files}); ; {
+	reported, rejected := snapshot{files: c.current.Load().files}, false
+	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
 		prev := latest
-		if latest = c.snapshot(); !latest.equal(prev) || latest.equal(reported) {
+		if latest = c.snapshot(); !latest.equal(prev) {
+			continue // the files may be half written
+		}
+		changed := !latest.equal(reported)
+		if !changed && !rejected {
 			continue
 		}
-		reported = latest
-		creds, err := (*credentials)(nil), latest.err
-		if err == nil {
-			creds, err = parseCredentials(latest.files, time.Now())
+		err := c.reload(latest)
+		if changed || err == nil {
+			onChange(c.Expires(), err)
 		}
-		if err == nil && c.hosts != nil {
-			err = creds.checkNode(c.hosts)
-		}
-		if err == nil {
-			c.current.Store(creds)
-			err = c.copyFiles()
-		}
-		onChange(c.Expires(), err)
+		reported, rejected = latest, err != nil
 	}
 }
 
-// A snapshot is a snapshot of the folder's files.
+// reload validates the files of a snapshot and puts them into use.
+func (c *Certificates) reload(s snapshot) error {
+	if s.err != nil {
+		return s.err
+	}
+	creds, err := parseCredentials(s.files, time.Now())
+	if err == nil && c.hosts != nil {
+		err = creds.checkNode(c.hosts)
+	}
+	if err != nil {
+		return err
+	}
+	c.current.Store(creds)
+	return c.copyFiles()
+}
+
+// A snapshot holds the contents of the folder's files, or the error from reading them.
 type snapshot struct {
 	files [3][]byte
 	err   error

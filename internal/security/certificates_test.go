@@ -130,6 +130,32 @@ func TestCertificateRenewedBeforeWatchIsLoaded(t *testing.T) {
 	})
 }
 
+func TestCertificateInstalledEarlyIsLoadedOnceValid(t *testing.T) {
+	current, future := t.TempDir(), t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		mustIssue(t, current, node1)
+		<-time.After(clockSlack + time.Minute)
+		mustIssue(t, future, node1)
+	})
+	synctest.Test(t, func(t *testing.T) { // the clock starts over, so the second certificate becomes valid in a minute
+		folder := filepath.Join(current, "node_1")
+		c := mustOpen(t, folder)
+		first := c.Expires()
+		if err := errors.Join(os.RemoveAll(folder), os.Rename(filepath.Join(future, "node_1"), folder)); err != nil {
+			t.Fatal(err)
+		}
+		reports := make(chan error, 1000)
+		go c.Watch(t.Context(), func(_ time.Time, err error) { reports <- err })
+		<-time.After(2 * time.Minute)
+		if !c.Expires().After(first) {
+			t.Error("the old certificate is still in use")
+		}
+		if len(reports) != 2 || <-reports == nil || <-reports != nil {
+			t.Error("want one report of the rejection, followed by one of the reload")
+		}
+	})
+}
+
 func TestWatchTakesOnlyWhatFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		folder, other := t.TempDir(), t.TempDir()
