@@ -56,10 +56,15 @@ func (c *Cluster) holdLease(ctx context.Context) error {
 			return err
 		}
 	}
-	revokeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTimeout)
-	defer cancel()
-	_, _ = etcd.Revoke(revokeCtx, id)
+	revokeLease(ctx, etcd, id)
 	return ctx.Err()
+}
+
+// revokeLease tries to revoke a lease, even if ctx has ended. A failure is harmless, because the lease expires anyway.
+func revokeLease(ctx context.Context, etcd clientv3.Lease, id clientv3.LeaseID) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTimeout)
+	defer cancel()
+	_, _ = etcd.Revoke(ctx, id)
 }
 
 // renewBefore renews a lease that expires at the given time, and returns the new time of expiry. It tries again until

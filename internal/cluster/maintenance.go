@@ -63,7 +63,7 @@ func (c *Cluster) defragment(ctx context.Context, embedded *embed.Etcd) {
 	if err != nil {
 		return
 	}
-	defer func() { _, _ = etcd.Revoke(context.WithoutCancel(ctx), lease.ID) }()
+	defer revokeLease(ctx, etcd, lease.ID)
 	r, err := etcd.Txn(ctx).If(absent(defragKey)).Then(clientv3.OpPut(defragKey, c.config.Name, clientv3.WithLease(lease.ID))).Commit()
 	if err != nil || !r.Succeeded {
 		return
@@ -134,8 +134,24 @@ func (c *Cluster) reclaimSpace(ctx context.Context) error {
 			return fmt.Errorf("defragment %s: %w", url, err)
 		}
 	}
-	_, err = etcd.AlarmDisarm(ctx, &clientv3.AlarmMember{}) // all alarms
-	return err
+	return clearQuotaAlarms(ctx, etcd)
+}
+
+// clearQuotaAlarms clears the NOSPACE alarms of all voters. Other alarms stay, because free space does not fix them.
+func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
+	list, err := etcd.AlarmList(ctx)
+	if err != nil {
+		return err
+	}
+	for _, alarm := range list.Alarms {
+		if alarm.Alarm != pb.AlarmType_NOSPACE {
+			continue
+		}
+		if _, err := etcd.AlarmDisarm(ctx, (*clientv3.AlarmMember)(alarm)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitCompaction waits until all voters have dropped the old revisions; before that, defragmentation cannot shrink
