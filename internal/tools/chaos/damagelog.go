@@ -138,17 +138,17 @@ func (t *targets) checkRepaired(loc fileLocation, d *fileDamage) error {
 	if intact {
 		return nil
 	}
-	holders := 0
-	for _, m := range t.members {
-		names, err := filesOfKey(m.DataPath, loc.name)
+	otherHolders := 0
+	for i, m := range t.members {
+		files, err := filesOfKey(m.DataPath, loc.name)
 		if err != nil {
 			return err
 		}
-		if len(names) > 0 {
-			holders++
+		if i != loc.node && len(files) > 0 {
+			otherHolders++
 		}
 	}
-	if holders > 0 && holders < replicationFactor {
+	if purged := len(names) == 0 && otherHolders == 0; !purged && otherHolders < replicationFactor {
 		return errCopyMissing
 	}
 	return nil

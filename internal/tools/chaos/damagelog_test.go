@@ -79,7 +79,7 @@ func TestCheckRepaired(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name        string
-		other       testRecord // what the other node has
+		other       testRecord // what the other nodes have
 		damageFiles func(t *testing.T, path string)
 		rewritten   testRecord // what the node writes afterwards
 		suspects    int
@@ -106,7 +106,8 @@ func TestCheckRepaired(t *testing.T) {
 			}
 			tc.damageFiles(t, filepath.Join(m.DataPath, found[0].name))
 			m.writeRecord(t, tc.rewritten)
-			tg := &targets{members: []*member{m, other}, damage: newDamageLog()}
+			third := newMemberWithRecord(t, 2, tc.other, &noSuspects)
+			tg := &targets{members: []*member{m, other, third}, damage: newDamageLog()}
 			tg.damage.add(0, found[0], "damaged", time.Now())
 
 			if err := tg.checkAllRepaired(t.Context()); (err == nil) != tc.want {

@@ -78,6 +78,9 @@ func parseFlags(args []string) (o options, err error) {
 	if o.nodes < minNodes {
 		return o, fmt.Errorf("-nodes is %d, but must be at least %d", o.nodes, minNodes)
 	}
+	if o.only != "" && o.part.Of > 1 {
+		return o, errors.New("-only and -part both select steps; use one of them")
+	}
 	kinds := append(toleratedKinds(), safetyOnlyKinds()...)
 	if !slices.ContainsFunc(kinds, func(k faultKind) bool { return strings.Contains(string(k), o.only) }) {
 		return o, fmt.Errorf("-only %q matches no kind of fault; the kinds are %q", o.only, kinds)

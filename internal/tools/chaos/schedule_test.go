@@ -141,3 +141,9 @@ func TestScheduleWithOnlyOneKind(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAndPartExcludeEachOther(t *testing.T) {
+	if _, err := parseFlags([]string{"-part=2/3", "-only=" + string(linkCut)}); err == nil {
+		t.Error("-only was accepted with -part, although that part may have no matching step")
+	}
+}
