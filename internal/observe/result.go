@@ -82,7 +82,7 @@ func endSpan(span telemetry.Span, result int, err error, attributes ...attribute
 // backdateSpan creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace
 // is not sampled, or if the lookup was quick and did not fail.
 func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
-	if !o.tracer.IsSampled(ctx) || took <= o.quickThreshold && !isNodeFault(result) {
+	if took <= o.quickThreshold && !isNodeFault(result) || !o.tracer.IsSampled(ctx) {
 		return telemetry.Span{}
 	}
 	_, span := o.tracer.StartWithOptions(ctx, name, telemetry.SpanOptions{Kind: kind, At: time.Now().Add(-start.elapsed())})

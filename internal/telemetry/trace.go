@@ -19,7 +19,6 @@ type Trace struct {
 	Span    trace.SpanID // this node's current span, if it records one; otherwise the caller's span or a random id
 	Sampled bool         // this node or another service keeps the trace
 	Flags   byte         // the caller's trace flags without the sampled bit; propagated unchanged
-	State   string       // the caller's tracestate; propagated unchanged
 }
 
 // IsZero reports whether t has no trace id.

@@ -66,8 +66,8 @@ func TestEveryRequestHasATrace(t *testing.T) {
 			if got.IsZero() || !got.Span.IsValid() || len(got.Traceparent()) != traceparentLength {
 				t.Fatalf("the trace is %+v, want valid ids", got)
 			}
-			if valid := tc.header == testTraceparent; valid && (got.Traceparent() != testTraceparent || got.State != "a=b") {
-				t.Errorf("%q, state %q; want %q, a=b", got.Traceparent(), got.State, testTraceparent)
+			if valid := tc.header == testTraceparent; valid && got.Traceparent() != testTraceparent {
+				t.Errorf("got %q, want %q", got.Traceparent(), testTraceparent)
 			}
 			if got.Sampled {
 				t.Error("the trace is marked as sampled; want it unsampled")

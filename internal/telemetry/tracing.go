@@ -146,9 +146,7 @@ func (t *Tracer) Continue(ctx context.Context, traceparent string) context.Conte
 // the rate limit.
 func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, allowSampling func() bool) context.Context {
 	tr, fromCaller := parseTraceparent(traceparent)
-	if fromCaller {
-		tr.State = tracestate
-	} else {
+	if !fromCaller {
 		tr = randomTrace()
 	}
 	if t.queue == nil {
@@ -156,8 +154,8 @@ func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, allo
 	}
 	tr.Sampled = t.sampler.Load().shouldSample(tr, fromCaller && (!tr.Sampled || allowSampling()))
 	c := &traceContext{Context: ctx, trace: tr, callerSpan: fromCaller}
-	if tr.Sampled && tracestate != "" {
-		c.state, _ = trace.ParseTraceState(tr.State) // a malformed tracestate is discarded (W3C Trace Context, section 3.3)
+	if tr.Sampled && fromCaller && tracestate != "" {
+		c.state, _ = trace.ParseTraceState(tracestate) // a malformed tracestate is discarded (W3C Trace Context, section 3.3)
 	}
 	return c
 }
