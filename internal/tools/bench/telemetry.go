@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
@@ -20,9 +22,14 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	noTelemetry := *b
-	if noTelemetry.binary, err = harness.Build(dir, "-tags=unobserved"); err != nil {
+	unobserved, err := harness.Build(dir, "-tags=unobserved")
+	if err != nil {
 		return err
+	}
+	variants := []struct{ name, binary, flag string }{
+		{"without", unobserved, "-trace-sample=0"},
+		{"unsampled", b.binary, "-trace-sample=0"},
+		{"sampled", b.binary, "-trace-sample=1"},
 	}
 	collector, err := b.startWatch(ctx)
 	if err != nil {
@@ -40,18 +47,13 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 	defer stop()
 	for repetition := range b.rounds {
 		stop()
-		for _, variant := range []struct {
-			name, flag string
-			build      *bench
-		}{{"without", "-trace-sample=0", &noTelemetry}, {"unsampled", "-trace-sample=0", b}, {"sampled", "-trace-sample=1", b}} {
-			ports, err := harness.FreePorts()
-			if err != nil {
-				return err
-			}
-			s := &side{name: fmt.Sprint(variant.name, "-", repetition)}
-			sides = append(sides, s)
-			if err := variant.build.startCluster(ctx, s, ports, collector.url, variant.flag); err != nil {
-				return fmt.Errorf("%s: %w", s.name, err)
+		for _, v := range variants {
+			sides = append(sides, &side{name: fmt.Sprint(v.name, "-", repetition)})
+		}
+		for n := range variants {
+			i := (n + repetition) % len(variants) // each repetition starts the clusters in a different order
+			if err := b.startFromCopy(ctx, sides[i], variants[i].binary, collector.url, variants[i].flag); err != nil {
+				return fmt.Errorf("%s: %w", sides[i].name, err)
 			}
 		}
 		if err := b.compareTelemetry(ctx, sides, results); err != nil {
@@ -66,6 +68,25 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 	}
 	fmt.Println("\n| scrape | time, ms | bytes |\n| --- | ---: | ---: |")
 	return b.measureScrapes(ctx, sides[1])
+}
+
+// startFromCopy starts a cluster from its own copy of a binary. Two files with the same bytes can differ in speed by a
+// few percent. If all repetitions ran the same file, pooling them would not average out that difference.
+func (b *bench) startFromCopy(ctx context.Context, s *side, binary, collectorURL string, flags ...string) error {
+	program, err := os.ReadFile(binary)
+	if err != nil {
+		return err
+	}
+	withCopy := *b
+	withCopy.binary = filepath.Join(b.dir, s.name+".bin")
+	if err := os.WriteFile(withCopy.binary, program, 0o700); err != nil {
+		return err
+	}
+	ports, err := harness.FreePorts()
+	if err != nil {
+		return err
+	}
+	return withCopy.startCluster(ctx, s, ports, collectorURL, flags...)
 }
 
 // The number of rounds in each repetition.
