@@ -22,6 +22,9 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 	}))
 	t.Cleanup(s.Close)
 	port := fmt.Sprint(s.Listener.Addr().(*net.TCPAddr).Port)
+	api := httptest.NewServer(http.NotFoundHandler()) // the commands first ask the API for the cluster's name
+	t.Cleanup(api.Close)
+	apiPort := fmt.Sprint(api.Listener.Addr().(*net.TCPAddr).Port)
 	for _, tc := range []struct {
 		args, request, output string
 		code                  int
@@ -29,7 +32,7 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		{"drain node_1 -admin-port " + port, "POST /_cluster/drain/node_1", "so be it [2J", exitSuccess},
 		{"drain -admin-port " + port + " node_1", "POST /_cluster/drain/node_1", "so be it", exitSuccess},
 		{"drain a/b?c -admin-port=" + port, "POST /_cluster/drain/a%2Fb%3Fc", "so be it", exitSuccess},
-		{"undrain node_1 -host 10.0.0.1 -admin-port " + port, "POST /_cluster/undrain/node_1", "so be it", exitSuccess},
+		{"undrain node_1 -host 10.0.0.1 -bind 127.0.0.1 -admin-port " + port, "POST /_cluster/undrain/node_1", "so be it", exitSuccess},
 		{"weight node_1 1.5 -admin-port " + port, "POST /_cluster/weight/node_1?weight=1.5", "so be it", exitSuccess},
 		{"weight node_1 -1 -admin-port " + port, "POST /_cluster/weight/node_1?weight=-1", "so be it", exitSuccess},
 		{"forget -yes node_1 -admin-port " + port, "POST /_cluster/forget/node_1?yes=true", "so be it", exitSuccess},
@@ -46,7 +49,7 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 	} {
 		request = ""
 		var out strings.Builder
-		if code := run(t.Context(), strings.Fields(tc.args), nil, &out, &out); code != tc.code || request != tc.request || !strings.Contains(out.String(), tc.output) {
+		if code := run(t.Context(), strings.Fields(tc.args+" -port "+apiPort), nil, &out, &out); code != tc.code || request != tc.request || !strings.Contains(out.String(), tc.output) {
 			t.Errorf("%s: exit code %d, request %q, output %q; want %d, %q, %q", tc.args, code, request, out.String(), tc.code, tc.request, tc.output)
 		}
 	}

@@ -87,20 +87,19 @@ func TestBurstOnOneKeyIsCoordinatedByOneNode(t *testing.T) {
 
 func TestAWriteGoesToTheFirstLiveReplica(t *testing.T) {
 	for _, tc := range []struct {
-		name           string
-		nodes, entry   int
-		down           []int // indexes of nodes that are known to be down
-		refusing       []int // indexes of nodes that are down without the others knowing
-		want           string
-		wantRead       string
-		coordinatesPut int // index of the node that coordinates the put
+		name         string
+		nodes, entry int
+		down         []int // indexes of nodes that are known to be down
+		refusing     []int // indexes of nodes that are down without the others knowing
+		want         string
+		wantRead     string
 	}{
-		{"the entry node is the first replica", 3, 0, nil, nil, "", "", 0},
-		{"another node is the first replica", 3, 2, nil, nil, "preferred n1", "", 0},
-		{"the entry node has no copy", 5, 4, nil, nil, "no_copy n1", "no_copy n1", 0},
-		{"the first replica is known to be down", 5, 3, []int{0}, nil, "no_copy n2", "no_copy n2", 1},
-		{"the first replica turns out to be down", 5, 3, nil, []int{0}, "no_copy n1, n1 to n2", "no_copy n1, n1 to n2", 1},
-		{"the entry node prefers itself to the second replica", 3, 2, nil, []int{0}, "preferred n1, n1 to n3", "", 2},
+		{"the entry node is the first replica", 3, 0, nil, nil, "", ""},
+		{"another node is the first replica", 3, 2, nil, nil, "preferred n1", ""},
+		{"the entry node has no copy", 5, 4, nil, nil, "no_copy n1", "no_copy n1"},
+		{"the first replica is known to be down", 5, 3, []int{0}, nil, "no_copy n2", "no_copy n2"},
+		{"the first replica turns out to be down", 5, 3, nil, []int{0}, "no_copy n1, n1 to n2", "no_copy n1, n1 to n2"},
+		{"the entry node prefers itself to the second replica", 3, 2, nil, []int{0}, "preferred n1, n1 to n3", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -121,7 +121,7 @@ func TestErrorNamesTheFaultOfAPath(t *testing.T) {
 func TestErrorStaysShortForALongReservedName(t *testing.T) {
 	_, err := key.FromPath("/_" + strings.Repeat("%FF", 1000))
 	if err == nil || len(err.Error()) > 300 {
-		t.Errorf("the error text is %d bytes, want at most 300: %v", len(err.Error()), err)
+		t.Errorf("got %v, want an error of at most 300 bytes", err)
 	}
 }
 

@@ -207,6 +207,9 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 	if s := peer.status(); s.Node != 2 || s.Start != 1 || s.Release != "test" || s.Cause != nil || time.Since(s.Since) > testTimeout {
 		t.Errorf("unexpected peer status %+v", s)
 	}
+	if got := clock.Load(); got != uint64(fakeClockTime) {
+		t.Errorf("the peer's clock is %d, want %d", got, fakeClockTime)
+	}
 }
 
 func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {

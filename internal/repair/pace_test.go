@@ -203,6 +203,7 @@ func TestBusyNodeRepairsKeysInGroups(t *testing.T) {
 func TestKeyCancelledBeforeItsGroupReturnsItsReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Busy: func() bool { return true }})
+		time.Sleep(pauseDuration) // skip the governor's pause at the start of virtual time
 		// The timeout fires after the key was charged to the rate limit, but before the next group of keys starts.
 		ctx, cancel := context.WithTimeout(t.Context(), groupInterval*3/5)
 		defer cancel()

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	outageClients    = 4 // clients per remaining node
-	outageKeys       = 64
+	outageClients    = 4                      // clients per remaining node
+	outageKeys       = 61                     // a prime, so that mixedOperation applies every method to every key
 	beforeOutage     = time.Second / 2        // duration of the load before the outage, for baseline latencies
 	duringOutage     = 5 * time.Second / 2    // duration of the load while the node is down
 	detectionTime    = time.Second            // time to detect a dead node; later requests must not wait for it

@@ -50,7 +50,8 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	if err := s.Ready(ctx); err != nil {
 		t.Fatalf("after the shortage: %v", err)
 	}
-	load.writers = load.writers[:writerCount] // few enough to stay within the descriptor limit
+	allWriters := load.writers
+	load.writers = allWriters[:writerCount] // few enough to stay within the descriptor limit
 	if runDespiteFailures(t, load) == 0 {
 		t.Error("no write is acknowledged after the shortage")
 	}
@@ -58,6 +59,7 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 		t.Error("the shortage was mistaken for a broken disk")
 	}
 	s.Kill()
+	s.Wrap, load.writers = nil, allWriters // without the limit, all writers can check their keys at once
 	s.start()
 	if err := load.audit(t.Context()); err != nil {
 		t.Fatal(err)
