@@ -21,6 +21,7 @@ const elasticPartitions = 32
 // by a node with an empty disk, and later restarted. Finally, three nodes leave. No request may fail, and all histories
 // must be linearizable. No key may be lost, and no deleted key may reappear.
 func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
+	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
 		const initialNodes, maxNodes = 3, 6
 		ports, err := freeport.Free(1, harness.Hosts(maxNodes)...)

@@ -42,6 +42,7 @@ func forEachRelease(t *testing.T, fn func(t *testing.T, released string)) {
 // TestUpgradeNodeByNode upgrades three nodes from a released version to the current build, under load through the
 // balancer. One node is then downgraded and upgraded again. No request may fail, and no key may be lost.
 func TestUpgradeNodeByNode(t *testing.T) {
+	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
 		seed := newSeed(t)
 		c := newTestCluster(t, 3, "-drain-delay="+rollingDrainDelay.String())
