@@ -58,11 +58,11 @@ func localAddr(port int) string { return net.JoinHostPort(harness.Host, strconv.
 // mallocsMetric is the metric in which the Prometheus Go client counts allocated objects.
 const mallocsMetric = "go_memstats_mallocs_total"
 
-// A bareServer is a running bare server.
+// A bareServer is a running 'bench bare' process.
 type bareServer struct {
 	*process
 	port       int
-	metricsURL string // URL of the server's metrics
+	metricsURL string
 }
 
 // startBare starts a bare server with the given number of keys, one file each.

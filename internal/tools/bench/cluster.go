@@ -16,7 +16,7 @@ type operation struct {
 	title          string
 	method         string
 	eventual       bool
-	etcdRoundTrips float64 // mean round trips per request in etcd, derived from its design
+	etcdRoundTrips float64 // mean per request; derived from etcd's design, not measured
 }
 
 // operations returns the kinds of request to measure.

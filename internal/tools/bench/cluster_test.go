@@ -41,7 +41,7 @@ func TestClusterRows(t *testing.T) {
 	}
 	for _, tc := range []struct{ name, got, want string }{
 		{"speeds", speedCells(results), "3000 | 500 | 1000 | **0.38** | **2.00** | 15, 15, 15 | 35, 35, 35 | 15, 20, 20 | 60, 60, 60"},
-		{"prices", costCells(results), "0.050, 0.400, 0.200 | 25, 100, 50 | -, 3000, 2000 | -, 0.250, 0.100 | -, 1.67, 1.33"},
+		{"costs", costCells(results), "0.050, 0.400, 0.200 | 25, 100, 50 | -, 3000, 2000 | -, 0.250, 0.100 | -, 1.67, 1.33"},
 	} {
 		if tc.got != tc.want {
 			t.Errorf("%s: %s, want %s", tc.name, tc.got, tc.want)

@@ -90,7 +90,7 @@ func (b *bench) compareWithBare(ctx context.Context, l load, bare *bareServer, d
 		syncs, 100*median(bareRounds.busy), 100*median(daemonRounds.busy)), nil
 }
 
-// rounds holds the results of one server.
+// A rounds value collects one server's results over all rounds of a measurement.
 type rounds struct {
 	rates, p50s, p99s, busy []float64 // one element per round; latencies are in microseconds
 	requests                int       // total of all rounds

@@ -18,11 +18,11 @@ type cpuComparison struct {
 // sources of error:
 //
 //   - The machine's speed drifts. So only measurements from the same round are compared.
-//   - Some work is periodic, such as checkpoints. So all sides get the same number of requests, and do that
-//     work in the same rounds.
+//   - Some work is periodic, such as checkpoints. So all sides get the same number of requests, which makes that
+//     work fall into the same rounds on every side.
 //   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
-//     Its idle CPU use between two loads is subtracted. Including that would pull all ratios towards 1.
-//     The parameter idle is the result of idleCost.
+//
+// A side also uses some CPU time while it merely waits for its next load. That time is subtracted, because it would add the same amount to every side and so pull all ratios towards 1. The parameter idle gives it in milliseconds per second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
@@ -61,8 +61,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idl
 	return c, nil
 }
 
-// idleSeconds is how long idleCost observes a side. Work left over from a load finishes in less than half of that time,
-// so it does not distort the median.
+// idleSeconds is how long idleCost observes a side. idleCost takes one sample per second and returns the median. Work left over from a load affects fewer than half of the samples, so it does not distort the result.
 const idleSeconds = 9
 
 // idleCost returns the CPU time that a side uses without requests, in milliseconds per second.
@@ -98,7 +97,7 @@ func (c *cpuComparison) add(other cpuComparison) {
 }
 
 // formatRatio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval, and then
-// the ratio of the totals. The median resists disturbances, but only the totals include costs that hit few rounds.
+// the ratio of the totals. The median ignores outliers, but also misses real costs that occur in only a few rounds. The totals include those costs.
 func (c cpuComparison) formatRatio(side int) string {
 	ratios := make([]float64, len(c.costs[side]))
 	var total, baselineTotal float64

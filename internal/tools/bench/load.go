@@ -103,7 +103,7 @@ const (
 	maxResponseBytes    = 64 << 10         // largest response in bytes, headers included
 	responseHeaderBytes = 4 << 10          // buffer space for the headers or for an error response
 	responseTimeout     = 30 * time.Second // the load fails if no response arrives for this long
-	initialLatencyCap   = 1 << 20          // initial capacity for latencies
+	initialLatencyCap   = 1 << 20          // initial capacity of generator.latencies
 )
 
 // keyName returns the n-th key. All keys have the same length.
@@ -113,7 +113,7 @@ func keyName(n int) string { return fmt.Sprintf("k%0*d", keyDigits, n) }
 // that it uses less CPU time than the servers that it measures.
 type generator struct {
 	load
-	request      []byte // template; send fills in the key's digits
+	request      []byte // template; generator.send fills in the key's digits
 	digitsOffset int    // offset of the key's digits in the template
 	rng          *rand.Rand
 	sent         int
@@ -121,7 +121,7 @@ type generator struct {
 	latencies    []time.Duration
 	start        time.Time
 	conns        map[int32]*connection // by file descriptor
-	epollFD      int                   // the epoll descriptor
+	epollFD      int
 }
 
 // A connection has at most one request in flight.

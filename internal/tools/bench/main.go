@@ -77,7 +77,7 @@ type bench struct {
 	manyKeysValueSize int // value size in bytes for the 'keys' benchmark
 	dir               string
 	binary            string // path of the daemon
-	profilePath       string // path for a CPU profile; if set, no part is run
+	profilePath       string // if set, write a CPU profile to this path instead of running the parts
 	selfPath          string
 }
 

@@ -58,7 +58,7 @@ func (b *bench) measureManyKeys(ctx context.Context) error {
 	return b.measureCrashRestarts(ctx, d)
 }
 
-// writeManyKeys writes the keys.
+// writeManyKeys writes b.manyKeysCount keys, and prints the write rate and the daemon's memory use.
 func (b *bench) writeManyKeys(ctx context.Context, d *harness.Daemon) error {
 	r, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: manyKeysConns, Count: b.manyKeysCount, Value: b.manyKeysValueSize})
 	if err != nil {

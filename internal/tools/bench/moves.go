@@ -29,7 +29,7 @@ const (
 type mover struct {
 	*side
 	*bench
-	fourthID    *struct{ previous, current int }       // previous and current ID of the fourth node; each join changes it
+	fourthID    *struct{ previous, current int }       // the fourth node gets a new ID each time it joins
 	admin       string                                 // the -admin-port flag, with its value
 	joinCommand func(i int, name, dir string) []string // command line of a node that joins
 }
@@ -50,7 +50,7 @@ func events() []event {
 }
 
 // measureMoves measures client latency while partitions move. A cluster with many keys is compared with one that has almost
-// nothing to move. The comparison separates the cost of copying from the cost of starting a process.
+// nothing to move. Both clusters pay for starting the fourth node's process, so the difference between them is the cost of copying.
 func (b *bench) measureMoves(ctx context.Context) error {
 	var movers []mover
 	for _, keys := range []int{largeClusterKeys, hotKeys} {

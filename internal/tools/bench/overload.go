@@ -13,7 +13,7 @@ const (
 	goodputTarget       = 0.8              // fraction of the peak rate that must remain under overload
 	minOverloadDuration = 10 * time.Second // minimum duration of an overload; allows time for all clients to connect
 	recoveryDuration    = 2 * time.Second  // how long recovery is measured after an overload
-	optimalConns        = 128              // optimal number of clients: it brings three nodes on one core near peak rate
+	optimalConns        = 128              // clients that bring three nodes on one core close to their peak rate
 )
 
 // overloadConns returns the connection counts that overload the cluster. The larger one exceeds the number of requests that

@@ -23,7 +23,7 @@ func TestComplete(t *testing.T) {
 	} {
 		whole, err := responseComplete([]byte(tc.in), tc.method, 3)
 		if whole != tc.whole || (err != nil) != tc.wantErr {
-			t.Errorf("%s: complete = %v, %v; want %v, error: %v", tc.name, whole, err, tc.whole, tc.wantErr)
+			t.Errorf("%s: responseComplete = %v, %v; want %v, error: %v", tc.name, whole, err, tc.whole, tc.wantErr)
 		}
 	}
 }
@@ -39,7 +39,7 @@ func TestTurnedAway(t *testing.T) {
 		"HTTP/1.1 504 Gateway Timeout\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n":     false,
 	} {
 		if got := isOverloadResponse([]byte(in)); got != want {
-			t.Errorf("turnedAway(%q) = %v, want %v", in, got, want)
+			t.Errorf("isOverloadResponse(%q) = %v, want %v", in, got, want)
 		}
 	}
 }
@@ -72,7 +72,7 @@ mallocs 12
 		{"bytes", "", 0, false},
 	} {
 		if got, found, err := sumSeries(text, tc.name, tc.label); got != tc.want || found != tc.found || err != nil {
-			t.Errorf("total(%s{%s}) = %v, %v, %v; want %v, %v", tc.name, tc.label, got, found, err, tc.want, tc.found)
+			t.Errorf("sumSeries(%s{%s}) = %v, %v, %v; want %v, %v", tc.name, tc.label, got, found, err, tc.want, tc.found)
 		}
 	}
 	if _, _, err := sumSeries("mallocs many\n", "mallocs", ""); err == nil {

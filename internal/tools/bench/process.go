@@ -63,7 +63,7 @@ func (p *process) awaitServing(ctx context.Context, url string) error {
 	return nil
 }
 
-const logTailBytes = 2 << 10 // size of the log tail in an error message, in bytes
+const logTailBytes = 2 << 10 // how much of a process's log an error message includes
 
 // cpuMillis returns the processor time that the process has used so far, in user and kernel mode.
 func (p *process) cpuMillis() (float64, error) {

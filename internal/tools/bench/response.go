@@ -9,7 +9,7 @@ import (
 // statusOffset is the offset of the status code in a response.
 const statusOffset = len("HTTP/1.1 ")
 
-// anyMethod can be passed to [complete] in place of an HTTP method. It disables the checks of status and value size.
+// anyMethod can be passed to [responseComplete] in place of an HTTP method. It disables the checks of status and value size.
 const anyMethod = ""
 
 // isOverloadResponse reports whether buf holds the start of a response that refuses a request for overload: 429 or 503 with

@@ -45,7 +45,7 @@ type side struct {
 // A server is one process of a side.
 type server struct {
 	*process
-	metricsURL string // URL of the server's metrics
+	metricsURL string
 }
 
 // A series selects a metric by name and label. Each cost is the sum of one or more series.

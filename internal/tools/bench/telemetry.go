@@ -15,7 +15,7 @@ import (
 // measureTelemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn. The first
 // is built without telemetry, the second samples no traces, and the third samples all traces.
 //
-// Two clusters of the same build can differ by a few percent for as long as they run. So the measurement is repeated
+// Two clusters of the same build can differ in speed by a few percent, and the difference lasts as long as they run. So the measurement is repeated
 // with new clusters, and the rounds of all repetitions are pooled.
 func (b *bench) measureTelemetry(ctx context.Context) error {
 	dir, err := b.makeFolder("unobserved")

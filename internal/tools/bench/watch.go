@@ -52,7 +52,7 @@ const (
 	scrapesMetric   = "scrapes_total"
 )
 
-// A watcher value represents a running 'bench watch' process.
+// A watcher is a running 'bench watch' process.
 type watcher struct {
 	*process
 	url string // base URL of the process

@@ -24,7 +24,7 @@ import (
 // recovery) uses new hot keys. The remaining clients, called ledger clients, each own many keys that they rarely write.
 // A ledger client checks each answer against its own writes.
 const (
-	hotKeysPerStep  = 8 // hot keys per step
+	hotKeysPerStep  = 8
 	directClients   = 1 // hot-key clients connected directly to each node
 	balancerClients = 5 // hot-key clients connected to the balancer
 	ledgerClients   = 3
@@ -122,7 +122,7 @@ func (c *campaign) start(ctx context.Context) error {
 	return nil
 }
 
-// filterViolation adds a [violation] to the report and returns nil. It returns any other error unchanged.
+// filterViolation separates failures of the product from failures of this tool. If err is a [violation], filterViolation adds it to the report and returns nil. Any other error is returned unchanged.
 func (c *campaign) filterViolation(err error) error {
 	if v := (violation{}); errors.As(err, &v) {
 		c.recordViolation(err)
@@ -153,7 +153,7 @@ func (c *campaign) printf(format string, args ...any) {
 }
 
 // requestRecorder returns a callback that counts a client's requests in the report. If the client uses the hot keys,
-// the callback also appends the requests to c.requests.
+// the callback also appends the requests to c.requests. The parameter unaffected says that the step's faults spare the client's server.
 func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 	return func(r harness.Request) {
 		c.mu.Lock()
@@ -165,7 +165,7 @@ func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 	}
 }
 
-// A stepHistory is the record of what the clients of one step did. Each era has its own keys.
+// A stepHistory is the record of what the clients of one step did. Each step has its own keys.
 type stepHistory struct {
 	number   int
 	history  *harness.Recorder
@@ -219,14 +219,14 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	return nil
 }
 
-// checkLinearizable checks that an era's history, including later reads of its keys, is linearizable.
+// checkLinearizable checks that a step's history, including later reads of its keys, is linearizable.
 func (c *campaign) checkLinearizable(h stepHistory) {
 	if err := h.history.CheckLinearizable(c.dir); err != nil {
 		c.recordViolation(fmt.Errorf("step %d: %w; list of requests: %s", h.number, err, c.dumpRequests(h.number, h.requests)))
 	}
 }
 
-// dumpRequests writes all requests of an era to a file, including failed ones. It returns the file's name, or the reason why no
+// dumpRequests writes all requests of step n to a file, including failed ones. It returns the file's name, or the reason why no
 // file was written.
 func (c *campaign) dumpRequests(n int, requests []clientRequest) string {
 	if len(requests) == 0 {
@@ -245,7 +245,7 @@ func (c *campaign) dumpRequests(n int, requests []clientRequest) string {
 	return name
 }
 
-// readHotKeys reads the era's keys from each node. The reads become part of the era's history.
+// readHotKeys reads a step's hot keys from each node. The reads become part of that step's history.
 func (c *campaign) readHotKeys(ctx context.Context, h stepHistory) error {
 	for _, m := range c.members {
 		readCtx, cancel := context.WithTimeout(ctx, readTimeout)

@@ -21,7 +21,7 @@ import (
 // maxDamagedPerStep limits how many files one step damages.
 const maxDamagedPerStep = 12
 
-// A keyFile is an intact key file.
+// A keyFile describes a key's file that passed verification.
 type keyFile struct {
 	name   string // relative to the data directory
 	key    key.Key
@@ -31,7 +31,7 @@ type keyFile struct {
 // keepDamageAtOneNode makes sure that only one node has damaged files at a time. While a node has unrepaired damage,
 // any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable,
 // even if it hits different keys. One missing file makes a node distrust its copies of all keys in the same digest
-// leaf. If two of three replicas distrust a key, that key cannot be served.
+// leaf. So two nodes that lose different files of one leaf distrust the same keys. With only one trusted copy out of three, those keys cannot be served.
 func (t *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := t.damage.lastNode; (f.kind == filesDamaged || f.kind == diskLost) && last != noNode && f.nodes[0] != last && t.checkAllRepaired(ctx) != nil {
@@ -155,7 +155,7 @@ func flipBit(path string, offset int64, rng *rand.Rand) (desc string, err error)
 	return fmt.Sprintf("a bit of byte %d flipped", offset), err
 }
 
-// examineAll examines all key files of a data directory. It skips files that are deleted during the scan.
+// examineAll verifies all key files of a data directory. It returns the intact files, and an error for each damaged one. It skips files that are deleted during the scan.
 func examineAll(dataPath string) (intact []keyFile, bad map[string]error, err error) {
 	bad = map[string]error{}
 	fsys, err := disk.Open(dataPath)

@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// The type filed describes the record in a test node's key file.
+// A testRecord describes the record in a test node's key file.
 type testRecord struct {
 	ballot    int // 0 if there is no record
 	tombstone bool

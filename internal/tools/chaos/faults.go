@@ -23,7 +23,7 @@ const (
 	rollbackAge          = 2 * time.Second // how long a node runs between the backup and the rollback of its directory
 )
 
-// targets holds everything that faults act on.
+// The targets struct holds everything that faults act on.
 type targets struct {
 	members  []*member
 	balancer *harness.Balancer

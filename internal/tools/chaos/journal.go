@@ -14,11 +14,10 @@ import (
 )
 
 // A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost.
-// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut. The
-// other nodes detect that case: they remember that the node's directory once had a newer state. A flipped bit can also
+// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut. The node then drops the batch. The other nodes detect the loss, because they remember how far the node's journal had advanced. A flipped bit can also
 // be harmless: it may lie in the padding after an entry, or in a segment that a checkpoint has made obsolete.
 
-// journalDamage records the damage to journals.
+// A journalDamage records how this tool last damaged a journal, and how nodes have reacted to such damage.
 type journalDamage struct {
 	desc            string // describes the most recent damage
 	refused, served int    // how often a node with a damaged journal refused to start, and how often it served

@@ -51,12 +51,12 @@ func TestOnlyWrittenSegmentsAreListed(t *testing.T) {
 	}
 	write("0000000000000001", "")
 	if _, err := writtenSegments(dir); !errors.Is(err, errEmptyJournal) {
-		t.Errorf("with only an empty segment: got %v, want errUnwritten", err)
+		t.Errorf("with only an empty segment: got %v, want errEmptyJournal", err)
 	}
 	write("0000000000000002", "a\x00b")
 	write("0000000000000003", "c")
 	want := []segment{{"journal/0000000000000002", 3}, {"journal/0000000000000003", 1}}
 	if got, err := writtenSegments(dir); err != nil || !slices.Equal(got, want) {
-		t.Errorf("segments = %v, %v; want %v", got, err, want)
+		t.Errorf("writtenSegments = %v, %v; want %v", got, err, want)
 	}
 }

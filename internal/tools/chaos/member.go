@@ -24,7 +24,7 @@ const imageBytes = 2 << 30
 type member struct {
 	*harness.Daemon
 	disk      harness.Image
-	index     int    // zero-based index
+	index     int    // position among the nodes, counting from 0
 	skewPath  string // path of the file that holds the node's clock skew, in seconds
 	logOffset int64  // how many bytes of its log were checked
 }

@@ -29,7 +29,7 @@ func runInNamespaces(args []string) (int, error) {
 	child.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID,
 		Pdeathsig:  syscall.SIGKILL,
-		Setpgid:    true, // runInNamespaces forwards signals to the child
+		Setpgid:    true, // keep Ctrl-C from reaching the child directly; signals are forwarded below
 	}
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
@@ -151,7 +151,7 @@ func runNft(i int, command string) error {
 // cutLink drops the packets that node 'from' sends to node 'to'. Packets in the other direction still arrive.
 func cutLink(from, to int) error { return runNft(to, "add element ip chaos deaf { "+nodeIP(from)+" }") }
 
-// restoreLinks reverses the effect of cut(): node i receives packets from all nodes again.
+// restoreLinks undoes cutLink: node i receives packets from all nodes again.
 func restoreLinks(i int) error { return runNft(i, "flush set ip chaos deaf") }
 
 // runCommand runs an external command. If the command fails, the error includes its output.

@@ -18,8 +18,7 @@ type clientRequest struct {
 	unaffected bool // sent to a server (a node or the balancer) that the fault did not affect
 }
 
-// longestOutage returns the longest time within [from, to] that any one key went without a successful request. Only
-// requests to unaffected servers count. The clients request all keys continuously, so a long gap means that the key was
+// longestOutage returns the longest time within [from, to] that any one key went without a successful request. A failed precondition (412) counts as a success. Requests to servers that the fault affected are ignored. The clients request all keys continuously, so a long gap means that the key was
 // unavailable.
 func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
 	lastSuccess := map[string]time.Time{} // time of each key's last success, indexed by path.Dir(key); see below
@@ -68,7 +67,7 @@ type report struct {
 	seed       uint64
 	nodes      int
 	duration   time.Duration
-	requests   map[string]*[harness.NumResults]int // by kind
+	requests   map[string]*[harness.NumResults]int // number of requests, by kind of request and by result
 	causes     map[string]int                      // failed requests by cause
 	faults     map[string]*faultStats              // by name of the fault
 	notes      []string                            // results of the final checks
@@ -79,7 +78,7 @@ func newReport(seed uint64, nodes int) *report {
 	return &report{seed: seed, nodes: nodes, requests: map[string]*[harness.NumResults]int{}, causes: map[string]int{}, faults: map[string]*faultStats{}}
 }
 
-// addRequest adds a request.
+// addRequest counts a request by its result and, if it failed, by the cause.
 func (r *report) addRequest(req harness.Request) {
 	row := r.requests[req.Kind]
 	if row == nil {

@@ -45,7 +45,7 @@ func TestLongestPause(t *testing.T) {
 				list = append(list, clientRequest{harness.Request{Key: s.key, Ended: timeAt(s.ended), Result: s.result}, s.unaffected})
 			}
 			if got := longestOutage(list, timeAt(from), timeAt(to)); got != time.Duration(tc.want*float64(time.Second)) {
-				t.Errorf("longestPause = %v, want %v s", got, tc.want)
+				t.Errorf("longestOutage = %v, want %v s", got, tc.want)
 			}
 		})
 	}

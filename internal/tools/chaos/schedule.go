@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rotation"
 )
 
-// A faultKind is a type of fault.
+// A faultKind identifies a type of fault by the name that the report shows.
 type faultKind string
 
 // Kinds of fault that the product must tolerate. The cluster can still answer every request, because each key loses at
@@ -54,7 +54,7 @@ func toleratedKinds() []faultKind {
 	return append(commonKinds(), restarted, outboundCut, linkCut, oneWayCut, powerCut, rolledBack, journalFlipped, restartedWithSkew, diskLost, drained, removed, balancerKilled)
 }
 
-// commonKinds returns the subset of single() that even a three-minute campaign must include.
+// commonKinds returns the subset of toleratedKinds that even a three-minute campaign must include.
 func commonKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, diskFull, syncFailed, filesDamaged, wiped, skewed}
 }
@@ -143,8 +143,7 @@ const (
 	minFaultDuration = 2 * time.Second
 	maxFaultDuration = 5 * time.Second
 	maxCooldown      = time.Second
-	// maxSkew is the largest clock skew, forwards or backwards. Any two clocks must stay less than a day apart, or the
-	// nodes would refuse each other's messages.
+	// maxSkew is the largest clock skew, forwards or backwards. Nodes refuse each other's messages if their clocks are a day apart. Two clocks that are skewed in opposite directions must stay within that limit.
 	maxSkew = 10 * time.Hour
 )
 

@@ -95,7 +95,7 @@ func TestUnmarkedStepsKeepAQuorum(t *testing.T) {
 				}
 			}
 			if st.duration < minFaultDuration || st.duration > maxFaultDuration || st.warmup > maxWarmup || st.cooldown > maxCooldown {
-				t.Errorf("seed %d: %v has a duration out of range: lead %v, length %v, rest %v", seed, st, st.warmup, st.duration, st.cooldown)
+				t.Errorf("seed %d: %v has a duration out of range: warmup %v, duration %v, cooldown %v", seed, st, st.warmup, st.duration, st.cooldown)
 			}
 		}
 	}

@@ -97,7 +97,7 @@ func (b board) layoutPanels() []dashboard.PanelOrRowPanel {
 	return all
 }
 
-// finalizePanel fills in the fields that Grafana's editor would set: the names of the panel's queries, and its data source.
+// finalizePanel fills in the fields that Grafana's editor would set: the names of the panel's queries, and its data source. It also expands $nodes and $cluster in the queries.
 func finalizePanel(p dashboard.Panel) dashboard.Panel {
 	source := datasourceRef()
 	p.Datasource = &source

@@ -22,7 +22,7 @@ const (
 )
 
 // nodeStateExpr returns an expression that encodes the state of each node as a number. A node that is down reports nothing,
-// so its state comes from the other nodes.
+// so its state comes from the other nodes: the expression maps their estorajed_peer_up of 0 to stateDown, and 1 to stateNoMetrics.
 func nodeStateExpr() string {
 	var selfReported []string
 	for i, state := range observe.States.Values {
@@ -47,10 +47,10 @@ func nodeStateMapping() dashboard.ValueMapping {
 	return textMapping(byValue)
 }
 
-// A column is a column of a nodeTable. It shows one value for each node.
+// A column shows one value for each node in a nodeTable.
 type column struct {
 	title, unit, expr string
-	thresholds        []threshold             // thresholds for the cell's background colour
+	thresholds        []threshold             // determine the cell's background colour
 	states            *dashboard.ValueMapping // maps values to the coloured text that the cell shows
 }
 

@@ -49,13 +49,13 @@ func query(legend, expr string) target {
 // exemplarQuery returns a range query that also shows exemplars, which are dots that link to traces in Jaeger.
 func exemplarQuery(legend, expr string) target { return query(legend, expr).Exemplar(true) }
 
-// instantQuery returns an instant query, evaluated at the end of the time range.
+// instantQuery returns a query that is evaluated only once, at the end of the dashboard's time range.
 func instantQuery(legend, expr string) target {
 	return prometheus.NewDataqueryBuilder().Expr(expr).LegendFormat(legend).Instant()
 }
 
 // rate returns an expression for a counter's per-second rate, summed by the given labels.
-// The matchers must include $nodes or $cluster.
+// The matchers must select a job or an instance, usually with $nodes or $cluster (see expandMatchers).
 func rate(counter, matchers string, by ...string) string {
 	return fmt.Sprintf("%s(rate(%s{%s}[$__rate_interval]))", sumBy(by), counter, matchers)
 }
@@ -105,7 +105,7 @@ func statPanel(id uint32, title, unit, description string, t target) *stat.Panel
 		NoValue("no data")
 }
 
-// namedStatPanel is like number(), but also shows which node the value belongs to.
+// namedStatPanel is like statPanel, but also shows which node the value belongs to.
 func namedStatPanel(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
 	return statPanel(id, title, unit, description, t).TextMode(common.BigValueTextModeValueAndName)
 }
@@ -177,7 +177,7 @@ func timeline(id uint32, title, description string, states dashboard.ValueMappin
 	return p
 }
 
-// A threshold is a threshold: its colour applies to values at or above the threshold.
+// A threshold gives its colour to all values at or above its own value.
 type threshold struct {
 	value  float64
 	colour string
@@ -196,7 +196,7 @@ func baseColour(base string, steps ...threshold) cog.Builder[dashboard.Threshold
 	return dashboard.NewThresholdsConfigBuilder().Mode(dashboard.ThresholdsModeAbsolute).Steps(all)
 }
 
-// A colouredText is the coloured text that a panel shows instead of a value.
+// A colouredText is what a panel shows in place of a number, such as a red "down".
 type colouredText struct{ text, colour string }
 
 // textMapping returns a mapping that displays each given value as coloured text.

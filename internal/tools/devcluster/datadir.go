@@ -52,7 +52,7 @@ func nodeAddresses(dataDir, firstAddr string) ([]string, error) {
 }
 
 // moveDataDir moves a cluster's data folder to a new location. It returns an error if the cluster is running.
-// The old location is inside another data folder, which belongs to the standalone node that `make run` starts.
+// The old location is inside the data folder of the standalone node that `make run` starts.
 func moveDataDir(from, to string) error {
 	if info, err := os.Stat(from); err != nil || !info.IsDir() { // a regular file at this path belongs to the standalone node
 		return nil
