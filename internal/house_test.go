@@ -10,13 +10,13 @@ import (
 
 const module = "github.com/estorajed/estorajed"
 
-// anyPackage is a wildcard in the lists that layers returns: it allows any import from internal/.
+// anyPackage is a wildcard for the import lists in layers(). It allows any import from internal/.
 const anyPackage = "*"
 
 // layers maps each package under internal/ to the internal packages that it may import. Imports point downwards. The
-// bottom layer has the pure packages, which import only each other. Above them are the mechanisms and the services.
+// bottom layer has the pure packages, which import only each other. Above them are the mechanisms (such as store and peer) and the services (such as coordinator and repair).
 // These two groups import pure packages, but neither group imports the other. The top layer, called the edge, wires
-// them together.
+// the two groups together.
 func layers() map[string][]string {
 	return map[string][]string{
 		// pure: no network or disk access
@@ -38,7 +38,7 @@ func layers() map[string][]string {
 		"datadir":       {"exclusive", "ring"},
 		"exclusive":     {},
 		"security":      {},
-		// services: the logic, which reaches the mechanisms only through interfaces that it declares
+		// services: the logic; each service reaches the mechanisms only through interfaces of its own
 		"replica":     {"key", "ring", "register"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory"},
@@ -49,7 +49,7 @@ func layers() map[string][]string {
 		"telemetry": {},
 		"observe":   {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
 		"node":      {anyPackage},
-		// for tests and tools: no other package may import these
+		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},
 		"testing/simulation":  {anyPackage},

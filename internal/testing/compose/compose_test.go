@@ -235,7 +235,7 @@ func (s *stack) checkNodeFailure() {
 	}
 }
 
-// checkBalancerFailure kills Caddy. Its name then vanishes from the DNS, and Prometheus drops the target. The alert
+// checkBalancerFailure kills Caddy. Its name then vanishes from the DNS, and Prometheus drops the target. The alert EstorajedBalancerDown
 // must become pending nevertheless.
 func (s *stack) checkBalancerFailure() {
 	s.t.Helper()

@@ -152,7 +152,7 @@ func TestPrometheusAndCaddyListTheSameNodes(t *testing.T) {
 		}
 	}
 	all := services(t)
-	balanced := map[string]bool{"alone": true, "caddy": false} // alone: a node outside the cluster; caddy: scraped, but not a node
+	balanced := map[string]bool{"alone": true, "caddy": false} // true marks a node; "alone" is the single node outside the cluster
 	for address := range strings.FieldsSeq(all["caddy"].Environment["BALANCER_NODES"]) {
 		balanced[strings.TrimSuffix(address, ":8000")] = true
 	}

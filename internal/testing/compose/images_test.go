@@ -140,7 +140,7 @@ func addProgram(archive *tar.Writer, name, file string) error {
 
 // netBindService is the file capability that caddy has in the official image, encoded as in capability.h (version 2,
 // effective and permitted). The kernel refuses to run such a binary in a container that lacks the capability. The
-// stand-in sets it too, so that the test catches that failure.
+// stand-in has the same file capability, so the test fails if docker-compose.yml does not grant it.
 const netBindService = "\x01\x00\x00\x02\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 
 func addFile(archive *tar.Writer, name string, size int64, content io.Reader) error {

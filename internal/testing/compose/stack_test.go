@@ -30,7 +30,7 @@ const (
 type stack struct {
 	t                                  *testing.T
 	environment                        []string
-	storeURL, prometheusURL, jaegerURL string // URLs
+	storeURL, prometheusURL, jaegerURL string
 }
 
 // newStack builds the images. The stack and its images are removed after the test.
@@ -84,7 +84,7 @@ func (s *stack) tryRun(name string, args ...string) (string, error) {
 	return string(out), err
 }
 
-// run is like try, but the command must succeed.
+// run is like tryRun, but the command must succeed.
 func (s *stack) run(name string, args ...string) string {
 	s.t.Helper()
 	out, err := s.tryRun(name, args...)

@@ -54,7 +54,7 @@ type Operation struct {
 	Key      string
 	Kind     Kind
 	Value    uint64 // for a put: the number of the value to write
-	Expected uint64 // for If-Match: the number of the expected value; an unused number matches nothing
+	Expected uint64 // for If-Match: the number of the expected value; a number that no put wrote matches nothing
 	Result   Result
 	Got      uint64 // for a successful read: the number of the value returned
 	Created  bool   // the write succeeded, and the key is known to have had no value before
@@ -81,7 +81,7 @@ func (o *Operation) String() string {
 // apply reports whether the operation's result is possible, given the key's current value. It also returns the key's
 // value after the operation.
 func (o *Operation) apply(current uint64) (possible bool, next uint64) {
-	holds := true // the condition holds
+	holds := true // whether the operation's condition holds
 	switch o.Kind {
 	case Get:
 		return o.Got == current, current
@@ -95,7 +95,7 @@ func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	case Done:
 		// A delete may succeed even if the key has no value. A coordinator that takes over a delete cannot safely
 		// answer 'nothing there', because the earlier attempt might still take effect. So the coordinator may write a
-		// tombstone instead.
+		// tombstone and report success instead.
 		return holds && (current == 0 || !o.Created) && (current != 0 || !o.Replaced), next
 	case Absent:
 		return holds && current == 0, current

@@ -11,7 +11,7 @@ import (
 // never is the return time of an operation whose outcome is unknown.
 const never = math.MaxInt64
 
-// Judge must accept linearizable histories and reject all others.
+// Check must accept linearizable histories and reject all others.
 func TestJudge(t *testing.T) {
 	op := func(call, ret int64, o Operation) porcupine.Operation {
 		o.Key = "k"
@@ -66,7 +66,7 @@ func TestJudge(t *testing.T) {
 		},
 	} {
 		if err := Check(tc.ops, time.Minute); (err == nil) != tc.linearizable {
-			t.Errorf("%s: Judge returned %v; want linearizable: %v", tc.name, err, tc.linearizable)
+			t.Errorf("%s: Check returned %v; want linearizable: %v", tc.name, err, tc.linearizable)
 		}
 	}
 }
@@ -78,6 +78,6 @@ func TestJudgeTreatsKeysSeparately(t *testing.T) {
 		{Input: Operation{Key: "b", Kind: Get, Result: Done}, Call: 3, Return: 4},
 	}
 	if err := Check(ops, time.Minute); err != nil {
-		t.Errorf("Judge returned %v; want nil, because a write of one key does not affect another", err)
+		t.Errorf("Check returned %v; want nil, because a write of one key does not affect another", err)
 	}
 }

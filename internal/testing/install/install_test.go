@@ -28,7 +28,7 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 		t.Fatalf("go install: %v\n%s", err, out)
 	}
 	binary := filepath.Join(bin, "estorajed")
-	short := revision[:12] // as in a pseudo-version
+	short := revision[:12] // a Go pseudo-version contains this much of the commit hash
 	if out := run(t, binary, "-version"); !strings.HasPrefix(out, "estorajed v0.0.0-") || !strings.Contains(out, "-"+short+" (revision "+short+",") {
 		t.Errorf("-version says %q, want version and revision of commit %s", out, short)
 	}
@@ -83,12 +83,12 @@ func TestUninstallableModuleIsDetected(t *testing.T) {
 	}
 }
 
-// clone clones this repository without its tags, because a tagged commit would be installed under its tag.
+// clone clones this repository without its tags, because the test expects a pseudo-version. Go would use a commit's tag as its version.
 func clone(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	run(t, "git", "clone", "-q", "--no-tags", run(t, "git", "rev-parse", "--show-toplevel"), dir)
-	run(t, "git", "-C", dir, "checkout", "-q", "-B", "installed") // Go looks for commits on branches
+	run(t, "git", "-C", dir, "checkout", "-q", "-B", "installed") // Go finds an untagged commit only if it is on a branch
 	return dir
 }
 

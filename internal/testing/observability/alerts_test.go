@@ -23,12 +23,12 @@ const (
 	// 2 hours, which becomes 2 minutes.
 	fireTimeout    = 3 * time.Minute
 	resolveTimeout = 3 * time.Minute
-	// healthyPeriod is longer than every shortened 'for' clause, except those that were originally an hour or more.
+	// healthyPeriod is how long the healthy cluster is watched for false alerts. It is longer than every shortened 'for' clause, except those that were originally an hour or more.
 	healthyPeriod = 35 * time.Second
 )
 
-// firingAlertsQuery is a query for the firing alerts. It leaves out the two alerts that depend on how full the test machine's
-// disk is. It also leaves out the latency alert, whose three-day window covers the whole test, including all faults and
+// firingAlertsQuery leaves out the two alerts that depend on how full the test machine's
+// disk is. It also leaves out the latency alert. Even when shortened, that alert's three-day window covers the whole test, including all faults and
 // the slow start of the nodes.
 const firingAlertsQuery = `count by (alertname) (ALERTS{alertstate="firing",alertname!~"EstorajedDiskLow|EstorajedInodesLow|EstorajedLatencyAboveTarget"})`
 
@@ -99,7 +99,7 @@ func (r *rig) checkAlerts(t *testing.T) {
 	r.damageCopy(t, 1)
 	r.awaitFiring(t, "EstorajedKeysUnavailable", "EstorajedErrorsHigh", "EstorajedEtcdNoQuorum")
 
-	r.launch(t, 1) // repairing this node's copy needs both other nodes, and one is down
+	r.launch(t, 1) // node 1's copy stays damaged: a repair needs both other nodes, and node 2 is down
 	r.readDamagedKey(t, 1)
 	r.awaitFiring(t, "EstorajedCopiesDamaged", "EstorajedRepairBlocked")
 
@@ -149,7 +149,7 @@ func (r *rig) launch(t *testing.T, node int) {
 	}
 }
 
-// damageCopy stops a node, so that all its files are written, and flips a bit in its file for the key "damaged".
+// damageCopy flips a bit in a node's file for the key "damaged". It stops the node first, so that all key files are written.
 func (r *rig) damageCopy(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]

@@ -14,7 +14,7 @@ import (
 // writeTestConfig writes test versions of the shipped Prometheus configuration and rules to dir, and returns the path of the
 // configuration. It changes only the targets and the durations. Labels and relabelling rules stay the same.
 //
-// The map targets holds the addresses to scrape, indexed by job name and then by target name.
+// The argument 'targets' holds the addresses to scrape, indexed by job name and then by target name.
 func writeTestConfig(shippedDir, dir string, targets map[string]map[string]string) (string, error) {
 	rules, err := os.ReadFile(filepath.Join(shippedDir, "rules.yml"))
 	if err != nil {

@@ -4,5 +4,5 @@
 // programs.
 //
 // The rules use time windows of minutes or hours, but the test runs for only a few minutes. So Prometheus reads the
-// rules with all durations divided by a constant factor (see [haste]). Nothing else in an expression changes.
+// rules with all durations divided by a constant factor (see [speedup]). Nothing else in an expression changes.
 package observability

@@ -51,7 +51,7 @@ type Annotation struct {
 
 // A Query is an expression and its location in a dashboard or rule.
 type Query struct {
-	Place  string // "estorajed-store, panel 12 A", or the rule's name
+	Place  string // for example "estorajed-store, panel 12 A", or the rule's name
 	Title  string // the panel's title
 	Expr   string
 	Single bool // the panel shows only the latest value of each series

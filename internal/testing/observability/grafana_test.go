@@ -54,6 +54,6 @@ func TestAllQueriesOfADashboardAreFound(t *testing.T) {
 		t.Errorf("Source returned label %q, selector %q, %v, %v; want the arguments of label_values, true and no error", label, selector, isQuery, err)
 	}
 	if all := v.ExpandAll([]string{"a.b", "c"}); all != `(a\.b|c)` {
-		t.Errorf("All = %s, want a regular expression with both values escaped", all)
+		t.Errorf("ExpandAll = %s, want a regular expression with both values escaped", all)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 const (
 	clients         = 4
-	alertClients    = 30                    // enough clients to trigger an alert even if each error takes seconds
+	alertClients    = 30                    // enough clients to trigger an alert even if each failing request takes seconds
 	requestInterval = 50 * time.Millisecond // per client
 	keysInUse       = 200
 	largeValueSize  = 256 << 10 // too large to be stored in the journal

@@ -60,9 +60,9 @@ func (r *rig) checkQueries(t *testing.T) {
 		}
 	}
 	for place := range exemptions {
-		t.Errorf("%s is listed in withoutData, but there is no such query", place)
+		t.Errorf("%s is listed in queriesWithoutData, but there is no such query", place)
 	}
-	eventually(t, dataTimeout, func(context.Context) error { // ignore the deadline: hundreds of queries may outlast it
+	eventually(t, dataTimeout, func(context.Context) error { // the queries ignore this context: one pass over hundreds of them may outlast its deadline
 		var errs []error
 		pending = slices.DeleteFunc(pending, func(q Query) bool {
 			err := r.checkHasData(t.Context(), q)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// speedup is the speed-up factor. The test divides the time windows and waiting periods of the shipped rules by it.
+	// speedup is the factor by which the test divides the time windows and waiting periods of the shipped rules.
 	speedup = 60
 	// scrapeInterval replaces the shipped scrape interval and rule evaluation interval.
 	scrapeInterval = time.Second
@@ -85,8 +85,8 @@ func parse(expr string) (parser.Expr, error) {
 	return tree, nil
 }
 
-// conditions splits an alert's expression into its conditions. It rewrites comparisons to return 0 or 1 instead of
-// dropping series. So each condition yields data, whether it is true or not.
+// conditions splits an alert's expression into its conditions. A PromQL comparison normally drops the series for which it is false.
+// Here comparisons are rewritten to return 0 or 1, so each condition yields data even when it is false.
 func conditions(expr string) ([]string, error) {
 	tree, err := parse(expr)
 	if err != nil {

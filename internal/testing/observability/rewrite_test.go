@@ -37,7 +37,7 @@ func TestOnlyDurationsOfRulesAreShortened(t *testing.T) {
           labels: {severity: page}
 `
 	if got, err := speedUpRules([]byte(shipped)); string(got) != want || err != nil {
-		t.Errorf("hastenRules returned the error %v and:\n%s\nwant:\n%s", err, got, want)
+		t.Errorf("speedUpRules returned the error %v and:\n%s\nwant:\n%s", err, got, want)
 	}
 }
 

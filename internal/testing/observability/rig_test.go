@@ -129,7 +129,7 @@ func (r *rig) startCluster(nodes int, flags ...string) {
 		if _, err := security.Issue(certs, []security.Holder{{Name: name, Hosts: []string{d.Host}}}); err != nil {
 			r.t.Fatal(err)
 		}
-		// The test uses plain text. The nodes get certificates only so that the certificate metric has data.
+		// The test does not use TLS. The nodes get certificates only so that the certificate metric has data.
 		d.Flags = append(d.Flags, "-certs="+filepath.Join(certs, name), "-tls=optional")
 	}
 	for i, d := range c.Nodes {
@@ -186,7 +186,7 @@ func (r *rig) startPrometheus(address string, balancers map[string]string) {
 	r.promAPI = prometheus.NewAPI(client)
 }
 
-// eventually calls try until it returns nil, and fails the test if the timeout expires first.
+// eventually calls check until it returns nil, and fails the test if the timeout expires first.
 func eventually(t *testing.T, timeout time.Duration, check func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
@@ -198,8 +198,7 @@ func eventually(t *testing.T, timeout time.Duration, check func(context.Context)
 
 const pollInterval = 200 * time.Millisecond
 
-// await calls try until it returns nil, or ctx ends. If ctx ends first, await returns the last error that ctx did not
-// cause.
+// await calls check until it returns nil, or ctx ends. If ctx ends first, await returns the last error from before that moment, if there is one. A later error might only say that ctx has ended.
 func await(ctx context.Context, check func() error) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

@@ -27,7 +27,7 @@ type machine struct {
 	rootDir   string // root directory, on a tmpfs
 	cgroups   []string
 	container *exec.Cmd
-	initPID   int // PID in the test's namespace
+	initPID   int // the PID of the machine's systemd, as seen from the test's namespace
 
 	background sync.WaitGroup // commands running in the background; cutPower waits for them
 }
@@ -150,7 +150,7 @@ func (m *machine) boot() {
 	})
 }
 
-// cutPower simulates a power failure. The link goes down first, so that the peers get no RST.
+// cutPower simulates a power failure. The network link goes down first, because a machine without power sends no TCP resets to its peers.
 func (m *machine) cutPower() {
 	if m.initPID == 0 {
 		return
@@ -178,7 +178,7 @@ func (m *machine) tryRun(args ...string) (string, error) {
 	return strings.TrimRight(string(out), "\n"), err
 }
 
-// run is like try, but the command must succeed.
+// run is like tryRun, but the command must succeed.
 func (m *machine) run(args ...string) string {
 	m.t.Helper()
 	out, err := m.tryRun(args...)

@@ -40,7 +40,7 @@ func TestLintianReportsNothing(t *testing.T) {
 func TestPackageIsReproducible(t *testing.T) {
 	t.Parallel()
 	rebuildDir := t.TempDir()
-	mustRun(t, repoRoot+"packaging/deb/build.sh", runtime.GOARCH, "v0-"+newVersion, rebuildDir) // reuses the last binary built, the newer one
+	mustRun(t, repoRoot+"packaging/deb/build.sh", runtime.GOARCH, "v0-"+newVersion, rebuildDir) // build.sh packs the binary that was built last, which is newVersion
 	mustRun(t, "cmp", packageFile(newVersion), filepath.Join(rebuildDir, filepath.Base(packageFile(newVersion))))
 }
 
@@ -103,8 +103,7 @@ func (c cluster) testInstall() {
 	}
 }
 
-// enable starts a node with the command that the package prints. The command runs in the background because it returns
-// only when the node is ready.
+// enable enables and starts a node's unit. The command runs in the background, because without --no-block it returns only when the node is ready.
 func (m *machine) enable() {
 	m.background.Go(func() {
 		if out, err := m.tryRun("systemctl", "enable", "--now", "estorajed"); err != nil {
@@ -127,7 +126,7 @@ func (c cluster) testFormation() {
 	first.enable()
 	second.testFailedStart(func() { second.configure("port", "none") }, func() { second.configure("port", "8000") })
 	first.waitForStatusNaming(last.name())
-	if out := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(out, "not ready yet: ") { // returns before the one-minute readiness timeout
+	if out := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(out, "not ready yet: ") { // dpkg does not wait for a node that was already unready
 		c.t.Errorf("dpkg does not report that the node is not ready:\n%s", out)
 	}
 	first.waitForStatusNaming(last.name())
@@ -146,7 +145,7 @@ func (c cluster) testFormation() {
 	if err := last.expect("greeting", "hello"); err != nil {
 		c.t.Fatal(err)
 	}
-	// Unprivileged users can run the command without flags.
+	// Unprivileged users can run 'estorajed status' without flags.
 	if status := first.run("setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "estorajed", "status"); !strings.Contains(status, last.name()) {
 		c.t.Errorf("estorajed status does not list %s:\n%s", last.name(), status)
 	}
@@ -163,7 +162,7 @@ func (m *machine) testFailedStart(breakIt, repair func()) {
 	repair()
 }
 
-// waitForStatusNaming waits until 'systemctl status' names the node that is missing.
+// waitForStatusNaming waits until 'systemctl status' names the other node, which this node is waiting for.
 func (m *machine) waitForStatusNaming(other string) {
 	m.t.Helper()
 	m.eventually(func() error {
@@ -180,7 +179,7 @@ func (c cluster) testConfinement() {
 	if out := m.run("systemd-analyze", "verify", "--man=no", "estorajed.service"); out != "" {
 		c.t.Errorf("systemd-analyze verify: %s", out)
 	}
-	if out, err := m.tryRun("systemd-analyze", "security", "--no-pager", "--threshold=15", "estorajed.service"); err != nil { // the threshold is in tenths
+	if out, err := m.tryRun("systemd-analyze", "security", "--no-pager", "--threshold=15", "estorajed.service"); err != nil { // 15 means an exposure score of at most 1.5
 		c.t.Errorf("systemd-analyze security: %v\n%s", err, out)
 	}
 	_, metrics, err := m.request(http.MethodGet, "metrics", nil)
@@ -318,8 +317,7 @@ func (c cluster) testUpgrade() {
 	}
 }
 
-// testUpgradeWithoutMajority upgrades a node that has no majority, so apt waits a minute for it. During that minute the
-// watchdog must restart a node that hangs, and the third machine removes and reinstalls the package.
+// testUpgradeWithoutMajority upgrades a node that cannot reach a majority, so apt waits a minute for it to become ready. The test uses that minute for two more checks. On the second machine, systemd's watchdog must restart a node that hangs. On the third machine, the removed package is installed again.
 func (c cluster) testUpgradeWithoutMajority() {
 	upgraded, hanging, removed := c.machines[0], c.machines[1], c.machines[2]
 	removed.run("apt-get", "remove", "-q", "-y", "estorajed")

@@ -54,8 +54,7 @@ func (w *world) beginAbsence(n *node, crashes, clockStops bool) {
 	}
 }
 
-// skipTime advances wall-clock time by d without running events. Each node's clock jumps after a short random delay.
-// Until its clock has jumped, a node sees the others' timestamps as too far in the future.
+// skipTime advances the wall clocks by d, while simulated time stands still. Each node's clock jumps after a short random delay. Until then, the node sees the timestamps of nodes that have already jumped as too far in the future.
 func (w *world) skipTime(d time.Duration) {
 	w.skipped += d
 	w.logf("wall clocks skip %v", d)

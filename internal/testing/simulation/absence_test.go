@@ -20,15 +20,14 @@ type absence struct {
 	twice       bool          // it goes away once more before its copies are repaired
 }
 
-// A firstContact is the first operation that touches the node's copies after the node returns.
+// A firstContact is the first operation that touches an absent node's copies after the node returns.
 type firstContact struct {
 	name string
 	run  func(s *script)
 }
 
-// TestDeletedKeysStayDeletedAfterAYearsAbsence checks that a returned node cannot bring back what was deleted
-// meanwhile. All traces of a deleted key must disappear from every disk, but its tombstone must stay until the node is
-// back.
+// TestDeletedKeysStayDeletedAfterAYearsAbsence checks that a node cannot bring back keys that were deleted
+// while it was away. Each tombstone must stay until the node is back. After that, all traces of the deleted key must disappear from every disk.
 func TestDeletedKeysStayDeletedAfterAYearsAbsence(t *testing.T) {
 	absences := []absence{
 		{name: "crashed", crashes: true},
@@ -142,7 +141,7 @@ func (s *script) repairAndPurge(nodes []*node) {
 	}
 }
 
-// bringBack brings the node back with its old copies.
+// bringBack brings the absent node back with its old copies.
 func (s *script) bringBack(abs absence) {
 	s.returnNode(abs)
 	if abs.twice {
@@ -165,7 +164,7 @@ func (s *script) bringBack(abs absence) {
 	}
 }
 
-// returnNode ends the absence, with the given error of the wall clock.
+// returnNode ends the absence, and shifts the node's wall clock by abs.clockOffset.
 func (s *script) returnNode(abs absence) {
 	s.absentNode.clockOffset += abs.clockOffset
 	s.endAbsence(s.absentNode)
@@ -251,8 +250,7 @@ func (s *script) checkListings() {
 	}
 }
 
-// purgeAll purges all tombstones, which can take hours of simulated time. A wall clock that was ahead has also advanced
-// the other nodes' hybrid clocks. Those clocks then stand still until the wall clocks catch up.
+// purgeAll purges all tombstones, which can take hours on the wall clocks. A purge waits for the nodes' hybrid clocks to advance. But a wall clock that was ahead has pulled all hybrid clocks forward, and they stand still until the other wall clocks catch up.
 func (s *script) purgeAll() {
 	s.t.Helper()
 	const rounds = 10

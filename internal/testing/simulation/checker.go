@@ -28,12 +28,12 @@ type checker struct {
 	namedParent map[register.Stamp]register.Stamp   // by version: the predecessor that the record itself names
 	parent      map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
 	tombstones  []register.Record                   // the proven tombstones, sorted by ballot
-	// holders records which nodes durably held each ballot in each epoch, with one bit per node.
+	// holders records which nodes durably held each ballot's record in each epoch, with one bit per node.
 	holders        map[epochBallot]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
 	newestReturned register.Stamp                    // the newest version returned to any client
-	knownVersions  []register.Stamp                  // versions returned to clients with a value; used for If-Match
+	knownVersions  []register.Stamp                  // the versions of all values that clients have seen; If-Match picks from these
 	values         []string                          // contents by value number; number 0 means no value
 	versions       map[int32]register.Stamp          // by value number: the version returned with the value
 	damaged        uint16                            // bitmask of the nodes whose copy was damaged
@@ -186,8 +186,7 @@ func (w *world) checkStoreValue(n *node, c *checker, r *register.Record, bytes [
 	}
 }
 
-// noteProof notes that a replica accepted a tombstone as proven. The tombstone may now be purged, so an answer of 'no
-// record' may stand for it.
+// noteProof notes that a replica accepted a tombstone as proven. The tombstone may now be purged, so a later answer of 'no record' may really mean this tombstone.
 func (w *world) noteProof(n *node, c *checker, req *register.Request, a *register.Answer) {
 	if req.Message.Phase != register.Purge || a.Reply != register.Accepted {
 		return
@@ -218,7 +217,7 @@ func (c *checker) realParent(r *register.Record) (version register.Stamp) {
 
 // resolveVersion maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands for.
 // Other versions are returned unchanged. newestSeen is the newest version returned to any client before the operation
-// began. The answer cannot be older than that, so resolve picks the first proven tombstone that equals newestSeen or
+// began. The answer cannot be older than newestSeen, so resolveVersion picks the first proven tombstone that equals newestSeen or
 // descends from it.
 func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.Stamp {
 	if !version.IsZero() || newestSeen.IsZero() {
@@ -232,8 +231,7 @@ func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.St
 	return version
 }
 
-// newestTombstone returns the version of the newest proven tombstone if r is 'no record'. In all other cases it returns
-// r.Version.
+// newestTombstone returns the version that r stands for, normally r.Version. But 'no record' stands for the newest proven tombstone, if there is one.
 func (c *checker) newestTombstone(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version
@@ -261,7 +259,7 @@ func (w *world) checkRecovered(n *node) {
 	}
 }
 
-// noteCopyLost notes that a node has lost its copy. What was chosen stays chosen.
+// noteCopyLost notes that a node has lost its copy, which then no longer counts towards a quorum. Records that were already chosen stay chosen.
 func (w *world) noteCopyLost(n *node, c *checker) {
 	for eb, nodes := range c.holders {
 		if !w.isQuorum(c, eb.epoch, nodes) {
@@ -270,7 +268,7 @@ func (w *world) noteCopyLost(n *node, c *checker) {
 	}
 }
 
-// checkStillChosen fails the run if a majority of the replicas hold neither the chosen state nor a successor of it.
+// checkStillChosen fails the run if a majority of the replicas lack the chosen state. Holding a successor counts as holding that state.
 func (w *world) checkStillChosen(c *checker) {
 	missing := 0
 	for _, id := range c.members {
@@ -326,9 +324,7 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 	return true
 }
 
-// isConsistentWith reports whether the record that a node's store returns is consistent with the given version. That is
-// the case if the record has that version or descends from it. It is also the case if a blind write has replaced that
-// version, even if the blind write is not chosen yet.
+// isConsistentWith reports whether rec, a record from a node's store, has the given version or descends from it. It also returns true if a blind write has replaced that version, even if the blind write is not chosen yet.
 func (c *checker) isConsistentWith(version, ballot register.Stamp, rec *register.Record) bool {
 	newest := c.newestTombstone(rec)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)

@@ -167,7 +167,7 @@ func (w *world) finishAppliedWrite(e *entryWrite, r register.Report) {
 		return
 	}
 	w.checkReturned(c, op.newestSeen, op.version, op.kind.String())
-	op.replaced, op.replacedKnown = r.Outcome.Replaced, e.delegation.Assignments() == 1 && !c.blindWrites[op.version] // a.replaced is unreliable after a takeover, or if the old value was unreadable
+	op.replaced, op.replacedKnown = r.Outcome.Replaced, e.delegation.Assignments() == 1 && !c.blindWrites[op.version] // op.replaced is unreliable after a takeover, or if the old value was unreadable
 	if op.kind != del && op.kind != delIfMatch {
 		w.noteVersion(op, op.version, op.value)
 	}
@@ -194,7 +194,7 @@ func (w *world) writeColdKeys() {
 	w.healed = false
 }
 
-// readEverywhere reads every key at every node. All reads must succeed.
+// readEverywhere reads every key at every node. Each read must succeed, unless the node's clock is too far ahead.
 func (w *world) readEverywhere(phase string) {
 	if w.violation != "" {
 		return
@@ -217,7 +217,7 @@ func (w *world) readEverywhere(phase string) {
 	}
 }
 
-// readUntilAnswered reads a key until the read succeeds.
+// readUntilAnswered retries a read until it succeeds or the deadline passes.
 func (w *world) readUntilAnswered(n *node, op *clientOp, deadline time.Duration) {
 	w.get(n, op.checker, func(res readResult) {
 		if !res.ok && w.now < deadline {

@@ -32,7 +32,7 @@ type Counts struct {
 
 func (c *Counts) addFault(f fault) { c.faults[f]++ }
 
-// addAnswer updates FinalReads or Late when a client gets its answer.
+// addAnswer counts an answer that belongs to a final read, or that came after its client had disconnected (Late).
 func (c *Counts) addAnswer(w *world, op *clientOp) {
 	if op.final {
 		c.FinalReads++

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A handOverID identifies one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
+// A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
 // once, and ignores hand-overs that were sent before its last restart.
 type handOverID struct {
 	operation  register.Stamp
@@ -18,8 +18,7 @@ type handOverID struct {
 	life       int
 }
 
-// An entryWrite tracks a write at its entry node, the node that the client contacted. It exists from when the write gets its
-// ID until the client gets its answer.
+// An entryWrite tracks a write at its entry node, the node that the client contacted. Tracking starts when the write gets its ID, and ends when the client gets its answer.
 type entryWrite struct {
 	*world
 	n             *node
@@ -240,7 +239,7 @@ func (e *entryWrite) finish() {
 	e.finishWrite(e, e.delegation.Report())
 }
 
-// beginHandedOver starts a write that another node handed over, at most once.
+// beginHandedOver starts a write that another node handed over. It ignores a duplicate of the same hand-over.
 func (w *world) beginHandedOver(n *node, c *checker, id handOverID, order register.Order, report func(register.Report)) {
 	if id.life != n.life || n.begunHandOvers[id] {
 		w.counts.addFault(handOverRepeated)

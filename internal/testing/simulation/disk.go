@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// storeJobs tracks the pending jobs of a node's store. In the product, the goroutines of store.Run execute these jobs.
+// storeJobs tracks the pending jobs of a node's store. In the product, the goroutines of Store.Run execute these jobs.
 type storeJobs struct {
 	batchScheduled      bool // a journal batch is running or scheduled
 	backgroundScheduled bool // background work is scheduled
@@ -83,7 +83,7 @@ func (w *world) backgroundStep(n *node) bool {
 		if fn() {
 			w.counts.Checkpoints++
 		}
-		w.scheduleBatch(n) // the journal may have room again
+		w.scheduleBatch(n) // the checkpoint may have freed journal space for waiting writes
 		return true
 	}
 	if t, ok := n.store.MarkDamage(); ok {

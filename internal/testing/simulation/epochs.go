@@ -8,7 +8,7 @@ import (
 )
 
 // The ring's table says which nodes hold which partition. The simulation publishes tables with new epochs, and nodes
-// receive them after a delay. In most runs the replica sets stay the same, as if each move had been cancelled. See
+// receive them after a delay. In most runs a new epoch keeps the same replicas, as if each move had been cancelled. See
 // moves.go for runs in which the sets change.
 
 // firstTable makes the table with which a run begins.
@@ -26,7 +26,7 @@ func (w *world) firstTable() *ring.Table {
 
 func (w *world) newestTable() *ring.Table { return w.tables[len(w.tables)-1] }
 
-// bumpEpoch publishes a table in which one partition's set has a new epoch.
+// bumpEpoch publishes a table in which one partition's replica set has a new epoch.
 func (w *world) bumpEpoch() {
 	if len(w.tables) > epochsMax {
 		return
@@ -59,7 +59,7 @@ func (w *world) fetchTable(n *node) {
 	}
 	n.fetchingTable = true
 	w.scheduleOn(n, w.randDuration(20*time.Millisecond), func() {
-		if n.away || w.chance(100) { // the node that was asked did not answer
+		if n.away || w.chance(100) { // simulate a request for the table that gets no answer
 			n.fetchingTable = false
 			return
 		}
@@ -90,7 +90,7 @@ func (w *world) checkEpoch(n *node, part int, epoch uint64) {
 	n.answeredEpoch[part] = epoch
 }
 
-// isReplica reports whether a node has a copy of a key, according to the newest table.
+// isReplica reports whether a node should hold a copy of a key, according to the newest table.
 func (w *world) isReplica(n *node, c *checker) bool { return slices.Contains(c.members, n.id) }
 
 // tableOf returns the table that a node uses.

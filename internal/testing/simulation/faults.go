@@ -34,7 +34,7 @@ const (
 	copyRolledBack
 	diskWiped
 	diskRolledBack
-	// world.scheduleFaults draws the following kinds from the profile's list.
+	// world.scheduleFaults draws the following kinds from profile.faultMix.
 	crashNode
 	crashAll
 	crashInDiskCall
@@ -149,10 +149,9 @@ func (w *world) resume(n *node) {
 	n.parked = nil
 }
 
-// jumpClock moves a node's wall clock. In some runs a few nodes are 'skewed': their clocks are so far ahead that the other
-// nodes refuse their messages. In these runs the other clocks must stay close together. Otherwise the normal node whose
-// clock is furthest ahead could accept a skewed timestamp and pass it on to the rest. The skewed nodes must also remain
-// a minority.
+// jumpClock moves a node's wall clock. In some runs a few nodes are 'skewed': their clocks are so far ahead that the normal nodes refuse their messages. The skewed nodes must remain a minority.
+//
+// In these runs the normal clocks must stay close together. Each node judges a timestamp against its own clock. So a normal node with a fast clock could accept a skewed timestamp, and pass it on to the rest.
 func (w *world) jumpClock(n *node) fault {
 	skewed := 0
 	for _, n := range w.nodes {
@@ -174,8 +173,7 @@ func (w *world) jumpClock(n *node) fault {
 }
 
 // damageCopy damages a copy of a key on disk. Usually at most a minority of the copies is damaged, but some runs exceed
-// that limit. Runs with tampering (tamper.go) never exceed it, because the other keys in the same leaf would stay
-// untrusted forever.
+// that limit. Runs with tampering (tamper.go) never exceed it. Damage can make the key's whole leaf suspect, and a leaf is trusted again only once all its keys are repaired. So one key beyond repair would leave the leaf's other keys untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
 	tolerable := w.canLoseLeaf(n, c)
 	if !tolerable && (w.profile.tamperRate > 0 || !w.chance(w.profile.majorityDamageRate)) {

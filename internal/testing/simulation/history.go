@@ -61,7 +61,7 @@ type clientOp struct {
 	ended         int64
 	result        opResult
 	got           int32          // for a read: the ID of the returned value, or 0 if the key was absent
-	replaced      bool           // for a successful put: it replaced a value
+	replaced      bool           // for a successful put: whether it replaced a value
 	replacedKnown bool           // whether clientOp.replaced is reliable
 	final         bool           // true for a read issued after all faults have stopped
 	disconnected  bool           // the client had disconnected before the answer
@@ -107,11 +107,9 @@ func (w *world) checkHistory() {
 // historyOf returns what the clients of a key saw. It leaves out operations that surely had no effect, and reads
 // without an answer.
 //
-// A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
-// too slow, so historyOf uses the checker's list of chosen states. An unanswered write that was never chosen is left
-// out, so porcupine cannot use it to explain what other clients saw. An unanswered write that was chosen has a known
-// position in that list. historyOf sets its call and return times to the earliest time consistent with this position.
-// By that time the write itself must have started, and so must every operation that saw an earlier state.
+// A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search too slow. So historyOf looks up each unanswered write in the checker's sequence of chosen states.
+//
+// A write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw. For a chosen write, the call and return times are both set to the earliest moment at which it can have taken effect. By that moment the write itself must have started, and so must every operation that saw an earlier state.
 func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	earliest := w.earliestEffectTimes(c)
 	for i, op := range w.history {
@@ -125,7 +123,7 @@ func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 			if !applied {
 				continue
 			}
-			histOp.Call, histOp.Return, histOp.ClientId = t, t, 100+i // the client has gone on to other operations
+			histOp.Call, histOp.Return, histOp.ClientId = t, t, 100+i // use a new client ID, because the real client has gone on to other operations
 		}
 		ops = append(ops, histOp)
 	}

@@ -16,7 +16,7 @@ import (
 
 const (
 	entriesMax        = 3                // maximum number of entries in one listing
-	listTimeout       = 2 * time.Second  // time limit for the listings of other replicas
+	listTimeout       = 2 * time.Second  // time limit for other replicas to list their keys
 	leafRepairTimeout = 30 * time.Second // time limit for repairing all of a leaf's keys
 )
 
@@ -115,9 +115,9 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 	})
 }
 
-// forgetLostCopies tells the invariant checkers that a node has lost the copies in a suspect leaf, although it had
+// forgetLostCopies tells the invariant checkers that a node has lost its copies in a suspect leaf, although it had
 // acknowledged them. By the time the leaf is ready for repair, all operations that relied on these acknowledgements
-// have ended. So a lost copy must not count towards a quorum, even if other nodes later store the record it held.
+// have ended. So a lost copy must not count towards a quorum, even if other nodes later store the same record.
 func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
 	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -193,7 +193,7 @@ func (w *world) mendKeys(n *node, keys []key.Key, onDone func(failed int)) {
 	}
 }
 
-// raiseFloor durably raises a node's floor to the value that other nodes reported. A node refuses any ballot whose
+// raiseFloor durably raises a node's floor to a floor that another node reported. A node refuses any ballot whose
 // timestamp is at or below its floor.
 func (w *world) raiseFloor(n *node, floor register.Time, onDone func(error)) {
 	if err := n.clock.Merge(floor, w.wallClock(n)); err != nil {
@@ -264,8 +264,7 @@ func (w *world) noteClearedBeforeCrash(n *node) {
 	}
 }
 
-// checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect
-// could be too late, because the store runs the callbacks of one batch in any order.
+// checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect could be too late. The store runs the callbacks of one journal batch in any order, so another callback may read the leaf first.
 func (w *world) checkCleared(n *node, suspect inventory.Suspect) {
 	if n.clearing[suspect] && !n.store.Doubted(suspect) {
 		n.clearing[suspect] = false

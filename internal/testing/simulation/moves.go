@@ -58,7 +58,7 @@ func (w *world) advanceRing(n *node) {
 	}
 	w.scheduleOn(n, w.randDuration(reportTimeout), func() {
 		next := ring.Advance(current, target, p, maxConcurrentMoves)
-		if next == current || w.newestTable() != current { // only one successor of a table is ever published
+		if next == current || w.newestTable() != current { // nothing changed, or a newer table has already been published
 			w.fetchTable(n)
 			return
 		}
@@ -285,7 +285,7 @@ func (w *world) finishMoves() {
 		return
 	}
 	if len(w.profile.setSizes) > 1 {
-		w.mutedNode = 0 // every node must answer now: with two replicas, a majority needs both
+		w.mutedNode = 0 // every node must answer now: in a set of two replicas, a majority needs both
 	}
 	finished, deadline := false, w.now+convergeTimeout
 	var poll func()

@@ -39,12 +39,12 @@ type node struct {
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
 	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
-	clearing     map[inventory.Suspect]bool  // leaves with a pending ClearSuspect, which may have taken effect
+	clearing     map[inventory.Suspect]bool  // leaves with a ClearSuspect call that is pending, but may already have taken effect
 	away         bool                        // it reaches no node, and no node reaches it
 	clockStopped bool                        // its wall clock does not jump with the others during an absence
 	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards
 	cutTo        [nodesMax + 1]bool
-	slowTo       [nodesMax + 1]bool // by destination: messages are lost (cut) or delayed (slow)
+	slowTo       [nodesMax + 1]bool // by destination: messages are lost (cutTo) or delayed (slowTo)
 
 	// In-memory state.
 	stalledUntil   time.Duration // it does nothing until then
@@ -56,7 +56,7 @@ type node struct {
 	raisingCeiling bool
 	ceilingWaiters []raise               // callers that wait for a higher ceiling; see type raise
 	awaitingTurn   map[*checker][]func() // requests that wait for a key's turn (its lock)
-	turns          map[*checker]*turn    // writes that this node coordinates
+	turns          map[*checker]*turn    // by key: the lock and queue of the writes that this node coordinates
 	lineage        *coordinator.Lineage
 	begunHandOvers map[handOverID]bool // forwarded writes that it has already started
 	tableEpoch     int                 // the epoch of the ring table that it uses
@@ -75,7 +75,7 @@ type node struct {
 	purgeRetries   repair.PurgeRetries
 }
 
-// A raise is a caller that waits for the node's ceiling to exceed the given time. The ceiling is a durable upper bound
+// A raise represents a caller that waits for the node's ceiling to exceed the given time. The ceiling is a durable upper bound
 // on the stamps that the node issues, promises or accepts.
 type raise struct {
 	time   register.Time
@@ -226,7 +226,7 @@ func (w *world) diskError(n *node, op, name string) error {
 }
 
 // readError makes the read of a key file fail once. If the read is part of a write, the copy is then treated as
-// damaged. For that reason, readError injects errors into at most a minority of a key's copies.
+// damaged. A key needs a majority of intact copies, so readError injects errors into at most a minority.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tamperRate > 0 || n.readFailed[name] {
@@ -254,7 +254,7 @@ func (w *world) periodicWork(n *node) {
 		w.raise(n, now.Add(ceilingLead), func(error) {})
 	}
 	if n.store.Failed() != nil && w.percent(20) {
-		w.crashAndRestart(n) // an operator has restarted the node
+		w.crashAndRestart(n) // simulate an operator who restarts a node whose store has failed
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 type profile struct {
 	name string
 
-	// keys is the number of keys that the clients use. cold is the number of extra keys, which are written only once,
+	// keys is the number of keys that the clients use. coldKeys is the number of extra keys, which are written only once,
 	// before the faults start.
 	nodes, replicas, keys, coldKeys int
 	clients, operations             int           // the number of clients; the number of operations per client
@@ -26,7 +26,7 @@ type profile struct {
 	maxSync, maxSlowSync              time.Duration // the maximum durations of a normal sync and of a slow sync
 	slowSyncRate                      int           // rate of slow syncs
 	roundTimeout                      time.Duration
-	// A node raises its ceiling (the durable upper bound on its ballots) to its current time plus ahead.
+	// A node raises its ceiling (the durable upper bound on its ballots) to its current time plus ceilingAhead.
 	ceilingAhead   time.Duration
 	segmentEntries int64 // entries in a journal segment
 	// stageRate is the rate of values that are staged at the replicas instead of being sent with the accept.
@@ -34,7 +34,7 @@ type profile struct {
 	// maxAssignments is the maximum number of coordinators that one write is offered to. randomCoordinatorPct is the chance, in
 	// percent, that a random node is picked as coordinator instead of the first live replica.
 	maxAssignments, randomCoordinatorPct int
-	handOverTimeout                      time.Duration // the longest wait for a coordinator
+	handOverTimeout                      time.Duration // the longest wait for the report on a forwarded write
 	interruptRate                        int           // rate of proposals during which the coordinator crashes or stalls
 	crashSoonRate                        int           // rate of crashes shortly after a node has promised or stored something
 	faultInterval                        time.Duration // average time between two faults; 0 disables them
@@ -43,12 +43,12 @@ type profile struct {
 	maxClockJump                         time.Duration // the largest jump of a wall clock
 	skewedClocks                         bool          // some clocks jump so far ahead that other nodes reject their timestamps
 	repairInterval                       time.Duration // average time between two repairs of stale copies; 0 disables them
-	// purgeInterval is the average time between two attempts to purge a tombstone. mends is the average time between two
+	// purgeInterval is the average time between two attempts to purge a tombstone. mendInterval is the average time between two
 	// repairs of damaged copies. A value of 0 disables that activity.
 	purgeInterval, mendInterval time.Duration
 	repairStallRate             int // rate of repairs and purges that stall before they act
 	// floorLag is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor.
-	// The lag is at most register.PromiseWindow. If window is 0, the lag equals register.PromiseWindow.
+	// The lag is at most register.PromiseWindow, and a value of 0 selects that maximum.
 	floorLag      time.Duration
 	wipeRate      int           // rate of crashes after which the disk is wiped or rolled back
 	moveInterval  time.Duration // average time between two steps of partition moves; 0 disables moves
@@ -59,7 +59,7 @@ type profile struct {
 	tamperRate         int
 	leaves             int // number of digest leaves that the keys share; if 0, each key has its own
 	damageRate         int // chance, every 30 ms, that a copy is damaged
-	majorityDamageRate int // chance of allowing damage that leaves a key without a majority of intact copies
+	majorityDamageRate int // chance that a copy may be damaged even if its key then lacks a majority of intact copies
 	diskErrorRate      int // rate of failing disk calls
 	// Most downtimes after a crash last at most shortDowntime. The others last at most maxDowntime.
 	shortDowntime, maxDowntime time.Duration
@@ -87,7 +87,7 @@ func defaultProfile(r *rand.Rand) profile {
 		floorLag:      pick[time.Duration](r, 0, 0, 60, 150, 400) * ms,
 		shortDowntime: 30 * ms, maxDowntime: pick(r, 300*ms, 4*time.Second),
 	}
-	p.replicas = min(p.replicas, p.nodes-1+p.nodes%2) // must be odd
+	p.replicas = min(p.replicas, p.nodes-1+p.nodes%2) // the number of replicas must be odd
 	return p
 }
 

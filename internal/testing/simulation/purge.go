@@ -9,7 +9,7 @@ import (
 // This file purges tombstones that all replicas are known to hold, and replaces damaged copies (a 'mend'). It mirrors
 // packages replica and coordinator.
 
-// purgeDue removes node n's tombstones that are ready to be purged (see register.Acceptor.Due).
+// purgeDue removes node n's tombstones that are ready to be purged (see register.Acceptor.DueUnlinks).
 func (w *world) purgeDue(n *node) {
 	for _, req := range n.acceptor.DueUnlinks(register.MaxProven) {
 		c := w.checkerOf(req.Key)

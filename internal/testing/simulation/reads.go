@@ -96,7 +96,7 @@ func (w *world) coordinateRead(n *node, c *checker, attempts int, onDone func(re
 		}
 		w.fetch(n, c, sources, state.Version, func(bytes []byte) {
 			if bytes == nil {
-				w.coordinateRead(n, c, attempts-1, onDone) // the state was replaced meanwhile
+				w.coordinateRead(n, c, attempts-1, onDone) // a newer write may have replaced this version, so read again
 				return
 			}
 			onDone(readResult{state.Version, true, string(bytes), true})

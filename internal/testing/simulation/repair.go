@@ -21,7 +21,7 @@ const (
 	askTimeout    = 10 * time.Second // time limit for the answers of all replicas, as in package repair
 )
 
-// schedulePeriodicJobs schedules repairs, new epochs and damage.
+// schedulePeriodicJobs schedules the recurring events of a run: new epochs, moves, repairs, purges, scrubs and damage.
 func (w *world) schedulePeriodicJobs() {
 	every := func(d time.Duration, fn func()) {
 		if d == 0 {

@@ -27,8 +27,8 @@ type script struct {
 	absentNode *node
 	others     []*node
 	want       [numScriptKeys]int32           // the number of each key's expected value; 0 if the key has no value
-	oldRecords [numScriptKeys]register.Record // what the lost node held when it went away
-	began      register.Time                  // a time just before the absence; the Evidence of late Learn messages
+	oldRecords [numScriptKeys]register.Record // what the absent node held when it went away
+	began      register.Time                  // a time just before the absence; late Learn messages carry it as their Evidence
 }
 
 func newScript(t *testing.T, seed uint64, absentIndex int) *script {

@@ -61,7 +61,7 @@ func profileArgument() string {
 func searchSeeds(base uint64, deadline time.Time) (*Counts, uint64) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // runs are short and leave much garbage
 	var (
-		mu         sync.Mutex // guards total and failed
+		mu         sync.Mutex // guards total and failedSeed
 		total      = &Counts{}
 		failedSeed uint64
 		next       atomic.Uint64

@@ -121,8 +121,7 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 	n.maybeSuspect[n.store.Leaf(c.key)] = true
 }
 
-// tamperWhileDown tampers with files of a node that is down. On restart, the node rewrites the files of the records
-// that its journal still holds.
+// tamperWhileDown tampers with files of a node that is down. The restart may undo the tampering, because the node rewrites the file of each record that is still in its journal.
 func (w *world) tamperWhileDown(n *node) {
 	if n.excluded || !w.chance(w.profile.tamperRate) {
 		return
@@ -144,7 +143,7 @@ func (w *world) keysInSameLeaf(n *node, c *checker) (list []*checker) {
 	return list
 }
 
-// canLoseLeaf reports whether the cluster can afford to lose n's copies of all keys in the same leaf as c.
+// canLoseLeaf reports whether each key in c's leaf would keep a majority of trusted copies if n lost that leaf.
 func (w *world) canLoseLeaf(n *node, c *checker) bool {
 	for _, other := range w.keysInSameLeaf(n, c) {
 		if w.countLost(other, n) > (len(other.members)-1)/2 {
@@ -168,7 +167,7 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 		}
 	}
 	// If a record's key file is not written yet, its staged bytes may be lost without the store knowing. The store
-	// finds out only when it writes the file.
+	// finds out only when it writes the file. Until then, rely on n.maybeSuspect instead of asking the store.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}
@@ -205,7 +204,7 @@ func (w *world) scrub(n *node) {
 		return
 	}
 	n.scrubbing, n.scrubAgain = true, false
-	// This map holds the ballot of each tampered key at the moment when the scrub reaches its partition. A key that is
+	// startBallots holds the ballot of each tampered key at the moment when the scrub reaches its partition. A key that is
 	// written after that moment has to wait for the next scrub.
 	var startBallots map[*checker]register.Stamp
 	w.runTask(n, n.store.Scrub(func(part int) {

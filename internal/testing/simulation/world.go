@@ -17,7 +17,7 @@ const (
 	finalReadTimeout = 30 * time.Second // time limit for a read once faults have ended
 	workInterval     = 1 * time.Second  // interval of a node's periodic work
 	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. Like package
-	// replica, periodicWork keeps the ceiling ahead of the clock. reserve is the size of that lead.
+	// replica, periodicWork keeps the ceiling ahead of the clock. ceilingLead is the size of that lead.
 	ceilingLead   = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
 	startUnixTime = 1_000_000_000 // start of simulated time, in Unix seconds
@@ -186,7 +186,7 @@ func (w *world) describe() string {
 	return fmt.Sprintf("profile %q, %d nodes, %d keys (%d of them cold), partitions at %v\n%+v", p.name, p.nodes, p.keys+p.coldKeys, p.coldKeys, w.tables[0].Sets, *p)
 }
 
-// schedulePeriodicWork schedules the periodic work of replica.Run on every node. Each node raises its ceiling ahead of
+// schedulePeriodicWork schedules on every node the periodic work that Replica.Run does in the product. Each node raises its ceiling ahead of
 // time. It also raises its floor, the time up to which it refuses all ballots.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {

@@ -67,7 +67,7 @@ func (r *remoteBody) Close() error {
 	return r.body.Close()
 }
 
-// Stage implements coordinator.Replica. The value streams in pieces, as fast as the other node takes them. If the
+// Stage implements coordinator.Replica. The value streams in chunks, as fast as the other node takes them. If the
 // stream hangs, so does Stage, until one side gives up.
 func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	chunks := make(chan []byte)
@@ -98,7 +98,7 @@ func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size
 			sendChunk(callCtx, chunks, b[:n])
 		}
 	}
-	sendChunk(callCtx, chunks, nil) // the end of the value
+	sendChunk(callCtx, chunks, nil) // an empty chunk marks the end of the value
 	<-done
 	if err == nil {
 		err = toWireError(got.err)

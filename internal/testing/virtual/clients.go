@@ -101,7 +101,7 @@ func (c *client) runOp(ctx context.Context, n *life, slot int, kind history.Kind
 		c.seen[k] = observation{op.Value, out.Version}
 	}
 	if answered && op.Result == history.Unknown && !isUnknownOutcome(err) {
-		return // the node says that the write had no effect; the history check will expose a false claim
+		return // leave it out of the history: the node says it had no effect, so any read of its result fails the check
 	}
 	ended := c.logicalClock.Add(1)
 	if op.Result == history.Unknown {
@@ -137,7 +137,7 @@ func isUnknownOutcome(err error) bool {
 	return ok
 }
 
-// recordOutcome updates op with the node's response to a write. told is false if the node died before responding.
+// recordOutcome updates op with the node's response to a write. The argument 'answered' is false if the node died before responding.
 func (c *client) recordOutcome(op *history.Operation, n *life, out register.Outcome, answered bool, err error) {
 	c.counts.inc("operations")
 	switch {
@@ -201,7 +201,7 @@ func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (go
 	case <-n.ctx.Done():
 		return 0, version, errDied
 	}
-	if n.ended.Load() { // a crash sets this flag before it cancels n.ctx
+	if n.ended.Load() { // n.ctx alone is not enough: a crash sets this flag before it cancels n.ctx
 		return 0, version, errors.Join(a.err, errDied)
 	}
 	if a.err != nil {
@@ -249,7 +249,7 @@ type upload struct {
 	*client
 	rest       []byte
 	maxPause   time.Duration // the longest pause before each Read
-	abortAfter int           // bytes left until the upload is aborted, or -1 if it is not to be aborted
+	abortAfter int           // bytes left until the upload is aborted, or -1 for an upload that completes
 }
 
 func (c *client) upload(b []byte) io.Reader {

@@ -36,8 +36,7 @@ func (w *world) checkConvergence() {
 	w.waitUntilResolved(convergeTimeout, w.describeBusy)
 }
 
-// waitUntilResolved polls problem(), which describes a remaining problem or returns "" if there is none. Polling stops at the first
-// "". The run fails if a problem remains for longer than limit.
+// waitUntilResolved polls problem() until it returns "". Any other result describes what is still wrong. The run fails if the timeout expires first.
 func (w *world) waitUntilResolved(timeout time.Duration, problem func() string) {
 	began := time.Now()
 	for {

@@ -20,8 +20,8 @@
 // numbers. It does not determine the order in which goroutines run and draw these numbers. So a seed that failed once
 // is likely, but not certain, to fail again.
 //
-// Two things differ from a real node. First, a frozen node blocks only when it uses its disk, clock, network or
-// clients. Until then its goroutines keep running, and its timers still fire. Second, a starting node does not ask a
+// Two things differ from a real node. First, a goroutine of a frozen node blocks only when it uses the disk, clock, network or
+// clients. Until then it keeps running, and the node's timers still fire. Second, a starting node does not ask a
 // majority whether its data directory is up to date. That check, made by package node, is not needed here, because no
 // disk is ever replaced by an older one.
 package virtual

@@ -13,12 +13,12 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A frozen node delays other nodes' requests by a second at most. Once the other nodes have detected that it is down,
-// it causes no further delay.
+// A frozen node delays other nodes' requests by a second at most. Once the other nodes have detected the freeze,
+// their requests are no longer delayed.
 func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 	const (
 		delayedLimit  = time.Second
-		normalLimit   = 50 * ms // limit for an undelayed request, if a message takes 2 ms and a sync 1 ms
+		normalLimit   = 50 * ms // limit for an undelayed request, given that a message takes up to 2 ms and a sync up to 1 ms
 		detectionTime = downAfter + 2*heartbeatInterval
 	)
 	for _, frozen := range []int{0, 1, 2} {

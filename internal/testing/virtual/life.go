@@ -209,7 +209,7 @@ func (l *life) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 	return rec, body, err
 }
 
-// A clock is the node's clock. Stamp blocks while the node is frozen.
+// A clock wraps the replica's hybrid clock, so that Stamp blocks while the node is frozen.
 type clock struct {
 	*replica.Replica
 	life *life

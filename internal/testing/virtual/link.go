@@ -32,9 +32,7 @@ func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
 
-// exchange runs handler at the other node and waits for the answer. The boolean result reports whether the request was
-// sent. If sent is true, handler may have started even when err is not nil. If mayDuplicate is true, the request may
-// arrive twice. An answer that is lost or no longer awaited is passed to discard, which may be nil.
+// exchange runs handler at the other node and waits for the answer. The result 'sent' reports whether the request left this node. If it did, handler may have started even when err is not nil. If mayDuplicate is true, the request may arrive twice. An answer that is lost or no longer awaited is passed to the optional discard function.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.waitWhileFrozen(ctx)
 	s := l.currentSession()
@@ -153,8 +151,7 @@ func stripForWire(a register.Answer) register.Answer {
 }
 
 // toWireError converts a remote node's error to the form in which the real network would deliver it. The result no longer
-// matches register.ErrUnreachable. A remote ErrUnreachable refers to a third node, which the caller may still be able
-// to reach.
+// matches register.ErrUnreachable. That error would suggest that the caller cannot reach a node. In fact the remote node could not reach a third node, which the caller may still be able to reach.
 func toWireError(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err
@@ -211,7 +208,7 @@ func (l link) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekC
 // readResult holds the result of a remote read: a record and its bytes.
 type readResult struct {
 	rec  register.Record
-	body *remoteBody // nil unless the record is Present
+	body *remoteBody // nil if the key has no value
 	err  error
 }
 

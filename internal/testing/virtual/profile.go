@@ -18,8 +18,8 @@ type profile struct {
 
 	maxDelay, maxLateDelay            time.Duration // the maximum delays of a normal message and of a late message
 	lateRate, dropRate, duplicateRate int           // rates of late, lost and duplicated messages
-	streamBreakRate                   int           // rate at which a value's stream breaks, per chunk
-	resetRate                         int           // rate of connection loss, per forwarded write
+	streamBreakRate                   int           // chance, for each chunk, that a value's stream breaks
+	resetRate                         int           // chance, for each forwarded write, that the connection is lost
 	maxSync, maxSlowSync              time.Duration // the maximum durations of a normal sync and of a slow sync
 	slowSyncRate                      int
 

@@ -31,7 +31,7 @@ func locate(k key.Key) (uint64, int) {
 	return h, ring.Partition(h, partitions)
 }
 
-// A world holds the state of one run: the nodes (see [machine]), the network paths (see [way]) and the clients'
+// A world holds the state of one run: the nodes (see [machine]), the network paths (see [netPath]) and the clients'
 // history.
 type world struct {
 	seed            uint64

@@ -8,7 +8,7 @@ service:
 extensions:
   jaeger_query:
     storage: {traces: memory}
-    enable_tracing: false # or it looks for another Jaeger
+    enable_tracing: false # otherwise Jaeger tries to send its own traces to another Jaeger
     http: {endpoint: "${env:QUERY}"}
     grpc: {endpoint: "127.0.0.1:0"}
   jaeger_storage:
