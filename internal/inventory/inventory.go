@@ -31,7 +31,7 @@ type Suspect struct {
 //
 //   - 0: each place is a partition. The answer has one digest per partition.
 //   - 1: each place is a partition. The answer has one digest per group of leaves in that partition.
-//   - 2: each place is a group of leaves; group g of partition p has the number p*Fan+g. The answer has one digest per
+//   - 2: each place is a group of leaves; group g of partition p has the number p*Fanout+g. The answer has one digest per
 //     leaf.
 //
 // If Places is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if the
@@ -45,10 +45,10 @@ type Inquiry struct {
 // Fanout is the number of groups into which the leaves of a partition are divided.
 const Fanout = 16
 
-// Digests answer an Inquiry.
+// Digests is the answer to an Inquiry.
 type Digests struct {
 	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if it rejects the Inquiry's epoch
-	Values []uint64 // in the order of the places
+	Values []uint64 // the digests, in the order of Inquiry.Places
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
 	// Catching is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if the
 	// responder is not catching up.
@@ -79,7 +79,7 @@ type Listing struct {
 	Slice, Slices uint32 // index and number of slices; Slices == 0 asks for all entries
 }
 
-// Entries answer a Listing.
+// Entries is the answer to a Listing.
 type Entries struct {
 	Epoch uint64 // the Listing's epoch, or the responder's table epoch if it rejects the Listing
 	List  []Entry
@@ -105,7 +105,7 @@ func (l Listing) Halves() [2]Listing {
 }
 
 // SliceShift is the position of the lowest hash bit that selects a key's slice. The position lies above the bits that
-// choose the leaf, and below those that choose the partition.
+// choose the leaf, and below those that choose the partition. The keys of one leaf all share those bits, so those bits could not split the leaf.
 const SliceShift = 16
 
 // InSlice reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's

@@ -32,8 +32,7 @@ func (s *session) deliver(e *wire.Envelope) {
 	c.done <- callResult{answer: e}
 }
 
-// do sends an operation and waits for its answer. The boolean result reports whether the other node may have started
-// the operation; it is always true on success.
+// do sends an operation and waits for its answer. The result "sent" is true if the other node may have started the operation. It is always true on success.
 func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	c := &call{outboxItem: outboxItem{envelope: e}, done: make(chan callResult, 1)}
 	c.deadline, _ = ctx.Deadline()
@@ -89,7 +88,7 @@ func (s *session) nextID() uint64 {
 	return s.lastID
 }
 
-// unregisterCall unregisters the call. It returns false if the call was already unregistered. In that case, c.done has a result
+// unregisterCall removes c from s.calls. It returns false if another goroutine removed c first. In that case, c.done has a result
 // or will soon get one.
 func (s *session) unregisterCall(c *call) bool {
 	s.mu.Lock()

@@ -88,7 +88,7 @@ func TestUnsuitableAnswerIsAnError(t *testing.T) {
 	} {
 		reply = tc.reply
 		if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: tc.phase}); errors.Is(err, errMalformed) == tc.fits {
-			t.Errorf("reply %v to %v: got %v; want errBroken exactly if the reply does not fit the phase", tc.reply, tc.phase, err)
+			t.Errorf("reply %v to %v: got %v; want errMalformed exactly if the reply does not fit the phase", tc.reply, tc.phase, err)
 		}
 	}
 }
@@ -230,7 +230,7 @@ func TestExcessRequestsAreRefused(t *testing.T) {
 	for range 10 {
 		err := ask(timeoutCtx)
 		if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrOverload) {
-			t.Errorf("a request over the limit returned %v, want a NothingError with ErrOverload", err)
+			t.Errorf("a request over the limit returned %v, want a NotWrittenError with ErrOverload", err)
 		}
 	}
 	if n := overloads.Load(); n != 10 {

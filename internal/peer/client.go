@@ -12,7 +12,7 @@ import (
 )
 
 // do runs one operation on the peer. It may return a *DownError, register.ErrOverload, a context error, or an error
-// sent by the peer. If sent is false, the peer did not start the operation.
+// sent by the peer. If the result "sent" is false, the peer did not start the operation.
 func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, false, err
@@ -29,8 +29,7 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 }
 
 // Ask sends m to the peer's replica of k and returns the answer. It may instead fail with a *DownError,
-// register.ErrOverload, a context error, or an error from that replica. If a Paxos accept fails and it is certain that
-// the peer will never write the record, the error is wrapped in a *register.NotWrittenError.
+// register.ErrOverload, a context error, or an error from that replica. A failed Paxos accept may still take effect. If the peer will certainly never write the record, the error is wrapped in a *register.NotWrittenError.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
 	if err != nil {
@@ -124,7 +123,7 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 }
 
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
-	// The peer may restart before the envelope is sent. The request carries the peer's current start number, so a
+	// The peer may restart before the request is sent. The request carries the peer's current start number, so a
 	// restarted peer refuses the write.
 	wantStart := p.link.Load().start
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, wantStart)})

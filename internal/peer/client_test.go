@@ -84,7 +84,7 @@ func TestOperationsRoundTrip(t *testing.T) {
 	}
 }
 
-// The server answers a request inline if Prompt predicts that it will not block. A request that blocks must not delay
+// The server answers a request on the goroutine that reads the stream if CanAnswerNow predicts that the request will not block. A request that blocks must not delay
 // later requests.
 func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 	server, peer := startPair(t, nil)
@@ -114,13 +114,13 @@ func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 		server.local.prompt.Store(prompt)
 		a, err := peer.Ask(t.Context(), "k", register.Message{To: 2, Phase: register.Prepare, Ballot: stampAt(5, 1)})
 		if err != nil || a.Reply != register.Promised || a.Record.Version.IsZero() {
-			t.Errorf("prompt %v: %+v, %v", prompt, a, err)
+			t.Errorf("CanAnswerNow %v: %+v, %v", prompt, a, err)
 		}
 		if _, err = peer.Ask(t.Context(), "damaged", register.Message{To: 2, Phase: register.Look}); !isDamage(err) {
-			t.Errorf("prompt %v: %v, want a DamageError", prompt, err)
+			t.Errorf("CanAnswerNow %v: %v, want a DamageError", prompt, err)
 		}
 	}
-	// Even if Prompt is wrong and the request blocks, the next request is not delayed.
+	// Even if CanAnswerNow is wrong and the request blocks, the next request is not delayed.
 	go func() {
 		_, err := peer.Ask(t.Context(), "busy", register.Message{To: 2, Phase: register.Look})
 		slow <- err
@@ -226,7 +226,7 @@ func TestErrorsOfPeerAreReturned(t *testing.T) {
 	}
 	_, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look})
 	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrUnreachable) {
-		t.Errorf("Ask returned %v, want a NothingError with ErrFull", err)
+		t.Errorf("Ask returned %v, want a NotWrittenError with ErrFull", err)
 	}
 	_, _, err = peer.Read(t.Context(), "k")
 	if got, ok := errors.AsType[*register.DamageError](err); !ok || *got != *damage {

@@ -44,10 +44,9 @@ const (
 // Events holds callbacks that report what happens in this package. Nil callbacks are skipped. Callbacks run
 // synchronously, so they must return quickly. No locks are held during the calls.
 type Events struct {
-	// Message is called for each request or answer. The boolean is true for outgoing messages, and false for incoming
-	// ones.
+	// Message is called for each request or answer. The argument "out" is true if this node is the sender.
 	Message func(kind Kind, out bool)
-	// Frame is called with the size of each gRPC message. The boolean is true for outgoing messages.
+	// Frame is called with the size of each gRPC message. The argument "out" is true if this node is the sender.
 	Frame func(out bool, bytes int)
 	// Refused is called when a connection or stream is refused, or a message cannot be decoded. The sender argument is
 	// a node ID or a network address, and text describes the problem.

@@ -14,9 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// fetch returns the peer's own copy of k. If coordinated is true, it returns the result of a linearizable read instead.
-// The value is streamed as the caller reads it, and later writes to the key do not affect it. ctx limits this call
-// only; the stream lasts until the body is closed.
+// fetch returns the peer's own copy of k. If the "coordinated" argument is true, fetch returns the result of a linearizable read instead.
+// The value is streamed as the caller reads it, and later writes to the key do not affect it. The context limits only this call: the stream lasts until the returned reader is closed.
 func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register.Record, io.ReadSeekCloser, error) {
 	s, err := p.beginTransfer()
 	if err != nil {
@@ -46,7 +45,7 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	return *rec, f, nil
 }
 
-// fetchReader is a reader that streams a value from a peer on demand. The peer sends nothing before the first Read. After a
+// A fetchReader streams a value from a peer on demand, in chunks called pieces. The peer sends nothing before the first Read. After a
 // Seek, it sends from the new offset on.
 type fetchReader struct {
 	session    *session
@@ -216,7 +215,7 @@ type valueSender struct {
 	requests chan *wire.Wanted // holds only the latest request; closed when no more requests can arrive
 }
 
-// receiveRequests keeps the latest request in g.requests, and drops earlier ones.
+// receiveRequests keeps the latest request in vs.requests, and drops earlier ones.
 func (vs *valueSender) receiveRequests() {
 	defer close(vs.requests)
 	for {

@@ -41,7 +41,7 @@ type refusal struct {
 func (r *refusal) Error() string { return "refused: " + r.text }
 
 // GRPCStatus converts the refusal to the gRPC status that the refused node receives. Some reasons have codes of their
-// own, because the other end acts on them: see Peer.reportOutdated, ErrForeign and ErrExpelled.
+// own, because the refused node reacts to them specially: see Peer.reportOutdated, ErrForeign and ErrExpelled.
 func (r *refusal) GRPCStatus() *status.Status {
 	switch r.reason {
 	case ReasonStale:

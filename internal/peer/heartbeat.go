@@ -21,9 +21,8 @@ type sentTimes [32]atomic.Int64
 // Each tick adds the elapsed time, capped at 1.5*silenceCheckInterval, to the measured silence. Without this cap, a
 // suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
 //
-// Under load, scheduling delays heartbeats, so watch allows more silence. A heartbeat passes through several goroutines
-// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that watch
-// measures on this node, and with the round-trip time of earlier heartbeats.
+// Under load, heartbeats are slower. A heartbeat passes through several goroutines
+// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that this loop measures on this node, and with the round-trip time of earlier heartbeats.
 func (s *session) heartbeatLoop() {
 	ticker := time.NewTicker(silenceCheckInterval)
 	defer ticker.Stop()
@@ -84,7 +83,7 @@ func (s *session) receiveHeartbeats() {
 	}
 }
 
-// rttSmoothing smooths the round-trip time: each new sample has a weight of 1/rttSmoothing in the moving average.
+// In the moving average of the round-trip time, each new sample has a weight of 1/rttSmoothing.
 const rttSmoothing = 4
 
 // recordPeerState records the state that the other node reports.

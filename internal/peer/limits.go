@@ -19,7 +19,7 @@ const (
 const (
 	connectTimeoutMin = 300 * time.Millisecond // timeout of the first connection attempt, including the handshake
 	connectTimeoutMax = 1200 * time.Millisecond
-	connectBackoffMin = 25 * time.Millisecond // pause after the first attempt
+	connectBackoffMin = 25 * time.Millisecond // pause after the first failed attempt; doubles each time
 	connectBackoffMax = 200 * time.Millisecond
 	handshakeTimeout  = 5 * time.Second // timeout for a new client's HTTP/2 handshake
 	drainTimeout      = 5 * time.Second // how long a stopping server waits for running operations
@@ -48,7 +48,7 @@ const (
 	streamWindow      = 256 << 10
 	digestsMax        = 16 << 10  // digests in one answer
 	entriesMax        = 8 << 10   // entries in one answer
-	leavesMax         = 4 << 10   // leaves in one Listing
+	leavesMax         = 4 << 10   // digest leaves in one inventory.Listing
 	unsentBytesMax    = 128 << 10 // bytes that may wait in the kernel to be sent
 	connectionWindow  = 4 << 20   // flow-control window of a whole connection
 )

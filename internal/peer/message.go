@@ -101,8 +101,7 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	return m, nil
 }
 
-// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. For a Look message that did not ask
-// for the replica's clock, it also omits the record's history and metadata.
+// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. An answer to a Look also omits the record's history and metadata, unless the Look asked for the replica's clock. Repair's surveys ask for the clock.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Rests.Time), RestsNode: uint32(a.Rests.Node), Epoch: a.Epoch,
@@ -110,7 +109,7 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 	}
 	if a.Record.Kind != register.None || !a.Record.Ballot.IsZero() {
 		record := a.Record
-		// The sender of such a Look only compares ballots. If it then reads the value, it also gets the full record.
+		// The sender of a Look that did not ask for the clock only compares ballots. If it then reads the value, it also gets the full record.
 		if a.Reply == register.Shown && a.Clock == 0 {
 			record.History, record.Metadata = nil, nil
 		}
@@ -138,7 +137,7 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 }
 
 // encodeOrder encodes a write that is forwarded to a coordinator. The coordinator refuses the write unless its start
-// number equals wantStart. The change is encoded as a record without a ballot.
+// number equals wantStart. The put or delete itself is encoded as a record without a ballot.
 func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{
 		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Entry.Last.Time), LastNode: uint32(o.Entry.Last.Node), Taker: o.Entry.SentBefore,

@@ -194,7 +194,7 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		"an entry of unknown kind": errOf(decodeEntries(&wire.Entries{Entries: []*wire.Entry{{Key: []byte("k"), Kind: 3}}})),
 	} {
 		if !errors.Is(err, errMalformed) {
-			t.Errorf("%s: got %v, want errBroken", name, err)
+			t.Errorf("%s: got %v, want errMalformed", name, err)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func (op *inboundOperation) tryInline() bool {
 	return true
 }
 
-// run carries out the operation and puts the answer into the outbox.
+// run carries out the operation and queues the answer in the stream's outbox.
 func (op *inboundOperation) run() {
 	stack.Grow()
 	defer op.operations.Done()
@@ -158,8 +158,7 @@ func (op *inboundOperation) do() (*wire.Envelope, error) {
 	return op.buildReadAnswer(local.Read(op.ctx, k))
 }
 
-// buildReadAnswer builds the answer to a read: a record and its value. If the value is long, or the outbox already
-// holds more than answerBytesMax, the answer only says that the caller must fetch the value.
+// buildReadAnswer builds the answer to a read: a record and its value. For a long value, the answer only tells the other node to fetch the value on a separate stream. The same goes for short values while the queued answers exceed answerBytesMax.
 func (op *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
 	if err != nil {
 		return nil, err

@@ -19,13 +19,13 @@ type outboxItem struct {
 	deadline  time.Time // zero if there is no deadline
 	size      int       // encoded size in bytes
 	taken     bool      // the item was put in a batch, and can no longer be withdrawn
-	withdrawn bool      // withdrawn before it was taken
+	withdrawn bool      // the item was cancelled while queued, and will not be sent
 }
 
-// An outbox holds the envelopes that are waiting to be sent on one stream. push never blocks. One goroutine drains the
+// An outbox holds the envelopes that are waiting to be sent on one stream. Adding an envelope never blocks. One goroutine drains the
 // outbox, taking as many envelopes as fit in a batch.
 type outbox struct {
-	wake chan struct{} // wakes pump when the outbox changes; capacity 1
+	wake chan struct{} // wakes sendLoop when the outbox changes; capacity 1
 
 	mu       sync.Mutex    // guards the fields below
 	queue    []*outboxItem // includes withdrawn items; push limits its length to queuedMax
@@ -101,7 +101,7 @@ func (o *outbox) announceStopping() {
 	o.signal()
 }
 
-// seal makes the outbox ignore new items. pump returns once all queued items are sent.
+// seal makes the outbox ignore new items. sendLoop returns once all queued items are sent.
 func (o *outbox) seal() {
 	o.mu.Lock()
 	defer o.mu.Unlock()

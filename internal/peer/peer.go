@@ -26,8 +26,7 @@
 //
 // For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress consists
 // of the start number, a random name for that life, the journal's log sequence number, and the ring table's epoch.
-// Every batch and every answer to a heartbeat carries the log sequence number. If a node's data directory is behind the
-// remembered progress, the other nodes refuse the node and tell it why. At startup, a node asks the others what
+// Every batch and every answer to a heartbeat carries the log sequence number. A data directory that is behind the remembered progress must be an old copy. The other nodes refuse a node that runs from such a copy, and tell it why. At startup, a node asks the others what
 // progress they remember for it (Recall). A node answers Recall even while it is starting; it serves other requests
 // only after Begin is called.
 //
@@ -69,7 +68,7 @@ type Local interface {
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	Unstage(v register.Value)
-	// CanAnswerNow reports whether Ask is likely to answer m without blocking. If withValue is set, Prompt returns true only
+	// CanAnswerNow reports whether Ask is likely to answer m without blocking. If withValue is set, it returns true only
 	// if the value can also be read without blocking.
 	CanAnswerNow(k key.Key, m register.Message, withValue bool) bool
 	// Execute coordinates a write that entered the cluster at another node. ctx ends when that node gives up, or when
@@ -108,7 +107,7 @@ type Config struct {
 	Local   Local
 	LSN     func() uint64 // current log sequence number of the store; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into this
-	// node's clock. Otherwise a coordinator whose clock is ahead could treat a write forwarded by this node as expired.
+	// node's clock. This node's clock sets the deadline of each write that this node forwards. Without the merge, a coordinator whose clock is ahead could treat such a write as expired.
 	// May be nil.
 	OnPeerState func(State)
 	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
@@ -127,8 +126,8 @@ type Config struct {
 // Peers holds a client for each other node, and the server that answers those nodes.
 type Peers struct {
 	config       Config
-	stallTimeout time.Duration // stallTimeout; shorter in tests
-	drainTimeout time.Duration // drainTimeout; shorter in tests
+	stallTimeout time.Duration // the constant of the same name; tests shorten it
+	drainTimeout time.Duration // the constant of the same name; tests shorten it
 
 	ctx      context.Context // parent context of all sessions
 	cancel   context.CancelFunc
@@ -245,7 +244,7 @@ func (p *Peers) Status() []Status {
 	return list
 }
 
-// inject encodes ctx's trace.
+// inject returns ctx's trace as a traceparent string, or "" if the trace is not being recorded.
 func (p *Peers) inject(ctx context.Context) string {
 	if p.config.Inject == nil {
 		return ""

@@ -27,7 +27,7 @@ const (
 	testTimeout   = 20 * time.Second
 )
 
-// A fakeLocal is a fake Local whose methods call its func fields. If a field is nil, the method succeeds with a default
+// A fakeLocal implements Local by calling its func fields. If a field is nil, the method succeeds with a default
 // result.
 type fakeLocal struct {
 	ask     func(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
@@ -106,7 +106,7 @@ func (f *fakeLocal) State() State {
 	return State{Ready: f.ready.Load(), Epoch: f.epoch.Load(), Clock: fakeClockTime}
 }
 
-// fakeClockTime is the clock reading that every double reports.
+// fakeClockTime is the clock reading that every fakeLocal reports.
 const fakeClockTime = 4711
 
 func (f *fakeLocal) Table() []byte { return f.table }

@@ -23,7 +23,7 @@ import (
 type Progress struct {
 	Start uint64 `json:"start"` // start number of the last life that served from this directory
 	Life  string `json:"life"`  // random ID of that life; empty if the node was running an older release
-	LSN   uint64 `json:"mark"`  // log sequence number of the store: it only grows
+	LSN   uint64 `json:"mark"`  // log sequence number: the position in the store's journal, which only grows
 	Epoch uint64 `json:"epoch"` // epoch of the ring table in the directory
 }
 
@@ -35,7 +35,7 @@ type KnownProgress struct {
 	At    int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
-// DescribeLead describes how h is ahead of a data directory with progress p. It returns "" if h is not ahead. A directory
+// DescribeLead describes how k is ahead of a data directory with progress p. It returns "" if k is not ahead. A directory
 // that is behind is an old copy, and lacks writes that the node has acknowledged.
 func (k KnownProgress) DescribeLead(p Progress) string {
 	switch {
@@ -51,7 +51,7 @@ func (k KnownProgress) DescribeLead(p Progress) string {
 	return ""
 }
 
-// The method "and" merges two progress reports about the same node. Normally the later life wins. But if the LSN went
+// merge combines two progress reports about the same node. Normally the later life wins. But if the LSN went
 // backwards between the two lives, the later life must have run from an old copy of the directory. In that case the
 // earlier life's progress is kept.
 func (k KnownProgress) merge(other KnownProgress) KnownProgress {
@@ -101,8 +101,7 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// checkProgress checks that the handshake h comes from the sender's newest life, and not from an old copy of its
-// directory. If so, checkProgress records that life and returns "". Otherwise it returns the reason for refusal.
+// checkProgress checks that the handshake h comes from the sender's newest life. That life must not run from an old copy of the data directory. If h passes, checkProgress records that life and returns "". Otherwise it returns the reason for refusal.
 // knownStart is the sender's highest known start number, from Config.Started. The caller holds mu.
 func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) {
 	past := h.GetPast()
@@ -131,9 +130,8 @@ var ErrForeign = errors.New("it belongs to another cluster")
 // ErrExpelled means that this node was removed from the cluster, or replaced.
 var ErrExpelled = errors.New("this node is no longer a member")
 
-// Recall asks the node at address what it knows about the progress of other nodes. Neither node needs to have called
-// Begin. If the other node's release does not track progress, the result is empty. A rejected request returns
-// ErrForeign or ErrExpelled. Treat any other error as no answer.
+// Recall asks the node at address what it knows about the progress of other nodes. It works while either node is still starting, that is, before Peers.Begin. If the other node's release does not track progress, the result is empty. A rejected request returns
+// ErrForeign or ErrExpelled. After any other error, the caller should act as if the node had not answered.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
 	if err != nil {

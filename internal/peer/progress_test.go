@@ -32,7 +32,7 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := progress.DescribeLead(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
-				t.Errorf("Beyond says %q, want %q", got, tc.want)
+				t.Errorf("DescribeLead returned %q, want %q", got, tc.want)
 			}
 		})
 	}

@@ -148,7 +148,7 @@ func (rs *requestStream) receive() error {
 	}
 }
 
-// applyBackpressure applies backpressure: it blocks while too many answers are queued for the caller. Refusing
+// applyBackpressure blocks while too many answers are queued for the caller. Refusing
 // operations would not bound the queue, because refusals are answers too. So the server stops reading new operations
 // instead.
 func (rs *requestStream) applyBackpressure() error {
@@ -216,7 +216,7 @@ func (rs *requestStream) admit() error {
 	return nil
 }
 
-// trackOperation adds w to t.running. It fails if the stream is stopping, too many operations are running, or w's ID is
+// trackOperation adds op to rs.running. It fails if the stream is stopping, too many operations are running, or op's ID is
 // in use.
 func (rs *requestStream) trackOperation(op *inboundOperation) error {
 	rs.mu.Lock()

@@ -30,7 +30,7 @@ type session struct {
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when the session has ended
 
-	rtt       atomic.Int64 // nanoseconds, smoothed
+	rtt       atomic.Int64 // smoothed round-trip time of heartbeats, in nanoseconds
 	ready     atomic.Bool
 	stateName atomic.Value // string: the peer's State.Name
 	epoch     atomic.Uint64
@@ -73,7 +73,7 @@ func (s *session) close() {
 	s.bulkConn.Close()
 }
 
-// sendRequests sends the envelopes in the outbox.
+// sendRequests sends the requests that are queued in the outbox.
 func (s *session) sendRequests() {
 	err := s.outbox.sendLoop(s.done, func(b *wire.Batch) error {
 		for _, e := range b.GetEnvelopes() {
@@ -113,8 +113,7 @@ func (s *session) receiveAnswers() {
 	}
 }
 
-// awaitTransfers waits until no long value is in transfer. A peer that is shutting down still finishes these transfers,
-// and the peer limits how long they may take.
+// awaitTransfers waits until no long value is in transfer. A peer that is shutting down still finishes these transfers. This wait needs no timeout, because the peer ends them after drainTimeout.
 func (s *session) awaitTransfers() {
 	for {
 		if _, streams := s.countInFlight(); streams == 0 {
@@ -219,8 +218,7 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// endIfRestarted ends the session if start exceeds the start number in the session's handshake, which means that the
-// peer has restarted. Answers from the peer's previous process must be ignored from then on.
+// endIfRestarted ends the session if the peer has restarted. That is the case if the given start number exceeds the one in the session's handshake. Answers from the peer's previous process must be ignored from then on.
 func (p *Peer) endIfRestarted(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)

@@ -97,7 +97,7 @@ func (u *upload) keepAlive(done <-chan struct{}) {
 		select {
 		case <-ticker.C:
 			if u.send(nil, false) != nil {
-				return // run gets the same error when it sends the next piece
+				return // upload.run gets the same error when it sends the next piece
 			}
 		case <-done:
 			return
@@ -143,7 +143,7 @@ func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Stage
 		}
 		v, err := s.peers.config.Local.Stage(ctx, decodeStamp(staging.GetTime(), staging.GetNode()), body, staging.GetSize())
 		if body.streamErr != nil {
-			return body.streamErr // the caller is gone
+			return body.streamErr // the stream has failed, so no answer can be sent
 		}
 		s.peers.config.Events.reportMessage(KindStage, true)
 		if err != nil {

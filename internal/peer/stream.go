@@ -47,8 +47,7 @@ func (s *session) transferError(ctx context.Context, err error) error {
 	return stripGRPC(err)
 }
 
-// runWithWatchdog runs a stream's work in a goroutine of its own, and returns early if the work stalls. Returning from the
-// gRPC handler ends the stream, which is the only way to unblock a pending Send or Recv.
+// runWithWatchdog runs a stream's work in a goroutine of its own, so that the gRPC handler can return if the work stalls. Returning from the handler ends the stream, which is the only way to unblock a pending Send or Recv.
 func (s *server) runWithWatchdog(work func(*watchdog) error) error {
 	stalled := make(chan struct{})
 	stallTimer := newWatchdog(s.peers.stallTimeout, func() { close(stalled) })
@@ -62,5 +61,5 @@ func (s *server) runWithWatchdog(work func(*watchdog) error) error {
 	}
 }
 
-// piecePool is a pool of buffers, each pieceBytes long.
+// piecePool holds buffers for the pieces in which a long value is sent.
 var piecePool = sync.Pool{New: func() any { return new([pieceBytes]byte) }}

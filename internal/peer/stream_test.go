@@ -24,7 +24,7 @@ type patternReader struct {
 	closed   atomic.Bool
 	finalErr error // returned at the end instead of io.EOF
 	release  chan struct{}
-	blockAt  int64 // from this offset on, Read blocks until the wait channel (if any) is closed
+	blockAt  int64 // from this offset on, Read blocks until the release channel (if any) is closed
 }
 
 func (p *patternReader) Read(b []byte) (int, error) {
@@ -56,7 +56,7 @@ func (p *patternReader) Close() error {
 	return nil
 }
 
-// patternBytes returns the bytes of a pattern between two offsets.
+// patternBytes returns the bytes that a patternReader generates between two offsets.
 func patternBytes(from, to int64) []byte {
 	p := &patternReader{length: to}
 	p.offset.Store(from)
@@ -279,7 +279,7 @@ func TestUploadThatFailedDuringAPauseStopsReading(t *testing.T) {
 	}
 }
 
-// The server's callback closes a channel, so a second call would crash the node.
+// On the server, the watchdog's callback closes a channel. Closing it twice panics, so a second call would crash the node.
 func TestWatchdogFiresOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int64

@@ -66,7 +66,7 @@ func (l *prefaceListener) Accept() (net.Conn, error) {
 // preface is what every HTTP/2 client sends first (RFC 9113, section 3.4).
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// A prefaceConn checks that the client starts with the HTTP/2 preface. If the client sends anything else, conn calls
+// A prefaceConn checks that the client starts with the HTTP/2 preface. If the client sends anything else, Read calls
 // Events.Refused, and gRPC then closes the connection.
 type prefaceConn struct {
 	net.Conn

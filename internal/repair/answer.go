@@ -93,7 +93,7 @@ func (r *Repairer) localEntries(ctx context.Context, l inventory.Listing) (inven
 		e.List = append(e.List, entry)
 		return nil
 	})
-	for leaf := range wanted { // check only now, because Store.List may have detected missing files
+	for leaf := range wanted { // check after Store.List, which may find files missing and mark a leaf as suspect
 		e.Doubted = e.Doubted || r.config.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.config.Clock.Floor()

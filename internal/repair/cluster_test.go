@@ -168,7 +168,7 @@ func (c *cluster) converged() bool {
 	return true
 }
 
-// sleep sleeps for d of virtual time.
+// sleep lets virtual time advance by d.
 func (c *cluster) sleep(d time.Duration) { time.Sleep(d) }
 
 // waitUntil polls ok until it returns true, and returns how long that took. It fails the test after d of virtual time.

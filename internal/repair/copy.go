@@ -28,7 +28,7 @@ var (
 // the repair waits until the rate limit grants that many bytes. If the survey expires during the wait, the survey is
 // repeated, and the state is then sent immediately.
 type CopyRepair struct {
-	node    ring.NodeID // holder of the copy
+	node    ring.NodeID // node whose copy is being repaired
 	askLast ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
 
 	survey    *register.Survey // nil if a new survey must be started
@@ -56,10 +56,10 @@ type CopyStep uint8
 
 const (
 	BeginSurvey  CopyStep = iota // look up the replica set, get a timestamp, and call Begin
-	AskReplicas                  // send Questions(), call Deliver for each answer, then call Asked
+	AskReplicas                  // send Requests(), call Deliver for each answer, then call Asked
 	SettleKey                    // settle the key in a Paxos round, and call Settled
-	ReserveBytes                 // wait until the rate limit grants Lacking() bytes, and call Reserved
-	ReadValue                    // read the value from a replica in Update().Sources, and call Provide
+	ReserveBytes                 // wait until the rate limit grants BytesToReserve() bytes, and call Reserved
+	ReadValue                    // read the value from a replica in Update().Sources, and call SetValue
 	SendUpdate                   // send Update(), and call Answered
 	CopyDone
 )
@@ -96,7 +96,7 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 }
 
 // Begin starts a survey of the given replica set. The stamp is sent with the update, so that the receiver can tell how
-// old the survey is. The caller must read the wall-clock time (now) before it generates the stamp.
+// old the survey is. The caller must read the wall-clock time (now) before it generates the stamp, so that Step never underestimates the stamp's age.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -122,13 +122,13 @@ func (c *CopyRepair) Requests() []register.Message { return c.requests }
 // Deliver records an answer. It reports whether a state is now known to be chosen, so that further answers are not
 // needed.
 func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (chosen bool) {
-	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // c.stale is set only if the replica's epoch is newer than this node's
+	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // the replica knows a newer replica set
 	c.survey.Deliver(from, a)
 	verdict, _ := c.survey.Verdict()
 	return verdict == ring.Won
 }
 
-// Asked evaluates the answers to Questions(). Call it when no more answers are expected.
+// Asked evaluates the answers to Requests(). Call it when no more answers are expected.
 func (c *CopyRepair) Asked() {
 	verdict, _ := c.survey.Verdict()
 	if verdict == ring.Won {
@@ -176,7 +176,7 @@ func (c *CopyRepair) BytesToReserve() int64 {
 	return max(c.update.Record.Value.Length-c.reserved, 0)
 }
 
-// Reserved notes that the rate limit has granted the bytes that Lacking asked for.
+// Reserved notes that the rate limit has granted the bytes that BytesToReserve asked for.
 func (c *CopyRepair) Reserved() { c.reserved += c.BytesToReserve() }
 
 // SetValue supplies the bytes of a short value. The receiving replica fetches longer values itself.

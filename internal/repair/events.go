@@ -17,8 +17,8 @@ type Cause string
 const (
 	CauseHint    Cause = "hint"    // a replica missed a write
 	CauseRound   Cause = "round"   // digests differed
-	CauseDamage  Cause = "damage"  // the copy here was damaged
-	CauseSuspect Cause = "suspect" // the copy here was in a leaf that did not match its digest
+	CauseDamage  Cause = "damage"  // this node's copy was damaged
+	CauseSuspect Cause = "suspect" // the key's digest leaf did not match this node's files
 )
 
 // Result is the outcome of the work on one key.
@@ -33,7 +33,7 @@ const (
 	Failed  Result = "error"
 )
 
-// Obstacle is the reason why a damaged copy cannot be repaired. It lasts until an operator acts or other nodes come
+// Obstacle is the reason why a damaged copy cannot be repaired. An obstacle lasts until an operator acts or other nodes come
 // back.
 type Obstacle string
 
@@ -57,8 +57,7 @@ func ObstacleOf(err error) Obstacle {
 // Events are callbacks that report what a repairer does. Each may be nil. They run outside of all locks,
 // and must be quick.
 type Events struct {
-	// Hinted is called when a replica misses a write. The key is normally queued as a hint, to be replayed later. The
-	// argument kept is false if the hint was dropped because the queue is full.
+	// Hinted is called when a replica misses a write. The key is normally queued as a hint, to be replayed later. The argument "kept" is false if the hint was dropped because the queue is full.
 	Hinted func(node ring.NodeID, kept bool)
 	// Drained is called when no hints are left for a replica.
 	Drained func(d ReplayResult)

@@ -24,19 +24,18 @@ type p99s [2]time.Duration
 // clients' baseline p99. Between pauses, it raises the rate while the p99 stays near the baseline, and otherwise halves
 // the rate.
 //
-// All nodes pause at the same wall-clock time, so that no node's repair distorts another's measurement. Without a
+// All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort their measurements. Without a
 // measurement, the governor stays at the base limits for a busy node, which are low enough that few clients notice.
 type governor struct {
 	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
 	speed      float64                              // multiplier for a busy node's base limits; 0 is treated as 1
-	baseline   p99s                                 // baseline: the lower of the p99s measured in the last two pauses
+	baseline   p99s                                 // the lower of the p99s measured in the last two pauses
 	latest     p99s                                 // latency measured in the latest pause
 	adjustedAt time.Time                            // when speed was last set
 	pausedAt   time.Time                            // when the baseline measurement began; zero outside a pause
 }
 
-// limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The
-// caller sets throttled if the limits have recently delayed any repair.
+// limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The argument "throttled" is true if the limits have recently delayed any repair.
 func (g *governor) limits(now time.Time, throttled bool) (_ rateLimits, wait time.Duration) {
 	if g.idle(now) { // the earlier measurements are out of date
 		*g = governor{p99: g.p99, adjustedAt: now}

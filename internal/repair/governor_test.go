@@ -73,7 +73,7 @@ func TestBusyNodeRepairsFasterUntilClientsNotice(t *testing.T) {
 				t.Errorf("the mean speed is %.2f, want %v to %v", speed, tc.minSpeed, tc.maxSpeed)
 			}
 			if longest > pauseDuration {
-				t.Errorf("repair paused for %v, want at most pauseFor", longest)
+				t.Errorf("repair paused for %v, want at most pauseDuration", longest)
 			}
 		})
 	}

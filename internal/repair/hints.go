@@ -22,7 +22,7 @@ type hintQueue struct {
 	queued   map[key.Key]bool
 	bytes    int
 	inFlight int             // keys that are being replayed
-	tries    map[key.Key]int // refused or late updates so far, for each key that is queued or being replayed
+	tries    map[key.Key]int // for each pending key, how many of its updates were refused or came too late
 	began    time.Time       // when the replay began
 	result   ReplayResult    // the result so far
 }
@@ -70,8 +70,9 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTriesMax attempts.
-//   - Anything else: the hint is dropped, and a repair round will find the key. If the key's Paxos round found no
-//     quorum, the caller must pause too. A failed Paxos round creates new hints, so the replay would otherwise spin.
+//   - Anything else: the hint is dropped, and a repair round will find the key. If the replay ran a Paxos round that found no
+//     quorum, the caller must pause too. That failed round creates new hints for the key. Without a pause, they would
+//     be replayed at once and fail again.
 func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:
@@ -96,7 +97,7 @@ func (h *hints) markDelivered(node ring.NodeID, k key.Key, bytes int64) {
 	q.result.Bytes += bytes
 }
 
-// drop drops the hint. A later repair round will find the key.
+// drop gives up on a hint that was being replayed. A later repair round will find the key.
 func (h *hints) drop(node ring.NodeID, k key.Key) {
 	q := h.queues[node]
 	delete(q.tries, k)
@@ -104,7 +105,7 @@ func (h *hints) drop(node ring.NodeID, k key.Key) {
 	q.result.Left++
 }
 
-// requeue requeues the hint when the replica could not be reached. It returns false if there is no space for the hint.
+// requeue puts a hint back into the queue after a failed replay. It returns false if there is no space for the hint.
 func (h *hints) requeue(node ring.NodeID, k key.Key) bool {
 	if !h.add(node, k) {
 		h.drop(node, k)

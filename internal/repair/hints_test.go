@@ -45,7 +45,7 @@ func TestHintsAreUniqueAndOrdered(t *testing.T) {
 	}
 	h.markDelivered(2, "b", 300)
 	if q := h.removeIfEmpty(2); q == nil || q.result != (ReplayResult{Keys: 3, Left: 1, Bytes: 321}) {
-		t.Errorf("drained returned %+v, want 3 keys replayed, 1 left and 321 bytes", q)
+		t.Errorf("removeIfEmpty returned %+v, want 3 keys replayed, 1 left and 321 bytes", q)
 	}
 	if h.countPending(2) != 0 || len(h.queues) != 0 || h.take(2, 1) != nil {
 		t.Errorf("hints remain after the queue was drained: %+v", h.queues)
@@ -90,7 +90,7 @@ func TestRefusedHintIsRetriedAFewTimes(t *testing.T) {
 		if keys := h.take(2, 2); !slices.Contains(keys, "k") {
 			t.Fatalf("attempt %d: take returned %q, want it to include k", try, keys)
 		}
-		h.requeue(2, "other") // an unreachable replica does not count as an attempt
+		h.requeue(2, "other") // as if the replica were unreachable, which does not count towards hintTriesMax
 		if kept := h.retryOrDrop(2, "k"); kept != (try < hintTriesMax) {
 			t.Errorf("after refusal %d of %d: kept is %v; want the hint dropped only at the last refusal", try, hintTriesMax, kept)
 		}

@@ -13,8 +13,8 @@ import (
 // if this node's files do not match it. The result is the union of the keys listed by this node and by the other
 // replicas.
 //
-// The other replicas that answer must intersect every quorum that included this node. So if this node acknowledged a
-// key and then lost it, at least one of them lists that key. A replica whose own leaf is suspect does not help to meet
+// Enough of the other replicas must answer: every quorum that included this node must also include one of them. So if this node acknowledged a
+// key and then lost it, at least one answer lists that key. A replica whose own leaf is suspect does not help to meet
 // this condition, because it may have lost the same keys. However, listings from all replicas are always enough: if no
 // replica lists a key, there is no copy left to restore it from.
 type KeyUnion struct {
@@ -62,11 +62,10 @@ func (u *KeyUnion) AddListing(from ring.NodeID, e inventory.Entries) error {
 }
 
 // Floor returns the highest floor among the listings. A node refuses ballots at or below its floor, and may have purged
-// tombstones up to that time. This node must raise its own floor to the returned time before it answers 'no record' for
-// a key.
+// tombstones up to that time. This node must raise its own floor to the returned time before it answers 'no record' for a key. Otherwise it could accept a delayed write, and so bring a deleted value back.
 func (u *KeyUnion) Floor() register.Time { return u.floor }
 
-// Keys returns the keys, sorted, once enough nodes have listed theirs. If truncated is true, a listing did not fit in
+// Keys returns the keys, sorted, once enough nodes have listed theirs. If the result "truncated" is true, a listing did not fit in
 // one answer, so keys are missing.
 func (u *KeyUnion) Keys() (keys []key.Key, truncated, enough bool) {
 	if hasQuorum := u.votes.Verdict() == ring.Won; u.alone || !u.selfListed || !hasQuorum && len(u.pendingNodes) > 0 {

@@ -36,8 +36,8 @@ type LeafRepair struct {
 type LeafStep uint8
 
 const (
-	ListKeys   LeafStep = iota // run Listing() on every replica, call Take for each answer, then call Listed
-	RepairKeys                 // repair Keys(), and call Mended
+	ListKeys   LeafStep = iota // run Listing() on every replica, call AddListing for each answer, then call Listed
+	RepairKeys                 // repair Keys(), and call Repaired
 	RaiseFloor                 // durably raise this node's floor to Floor(), and call Raised
 	ClearLeaf                  // pass Began() to Store.ClearSuspect, and call Cleared
 	LeafDone
@@ -110,7 +110,7 @@ func (l *LeafRepair) Listed(err error) {
 // Keys returns the keys to repair.
 func (l *LeafRepair) Keys() []key.Key { return l.keys }
 
-// Repaired records how many keys could not be repaired.
+// Repaired ends the RepairKeys step. Its argument is the number of keys that could not be repaired.
 func (l *LeafRepair) Repaired(failed int) {
 	l.repaired += len(l.keys) - failed
 	if failed > 0 {
@@ -122,9 +122,7 @@ func (l *LeafRepair) Repaired(failed int) {
 	l.pushPieces()
 }
 
-// Floor returns the highest floor among the listings. The other nodes may have purged tombstones up to that time. So
-// before this node reports that a key has no record, it must raise its own floor to match. It then refuses ballots at
-// or below that time.
+// Floor returns the highest floor among the listings. The other nodes may have purged tombstones up to that time. Without the tombstone, only the floor stops a delayed write from bringing a deleted value back. So this node must raise its own floor to match before it reports that a key has no record. It then refuses ballots at or below that time.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

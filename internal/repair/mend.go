@@ -104,8 +104,7 @@ func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, ca
 	return len(keys), failed
 }
 
-// repairLeaf repairs the keys covered by a suspect leaf. A leaf is suspect if its hash does not match those keys' files.
-// It then marks the leaf as healthy.
+// repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is suspect if its hash does not match those keys' files.
 func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.Suspect) error {
 	t := r.config.Table()
 	l := NewLeafRepair(s, r.config.Node, t.Sets[s.Partition], time.Now())

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// An oneKeyPeer is a node that returns the same key for every listing.
+// A oneKeyPeer is a node that returns the same key for every listing.
 type oneKeyPeer struct {
 	Peer
 	Store
@@ -46,12 +46,12 @@ func TestLeafRepairIgnoresListingOfOtherEpoch(t *testing.T) {
 		set.Epoch = epoch
 		l := NewLeafRepair(inventory.Suspect{}, 1, set, time.Time{})
 		if err := r.listKeys(t.Context(), set, l); !errors.Is(err, want) || l.Enough() != (want == nil) || want == nil && len(l.union.keys) != 2 {
-			t.Errorf("epoch %d: got keys %+v, error %v; want errStale in epoch 2, and both keys in epoch 3", epoch, l.union, err)
+			t.Errorf("epoch %d: got keys %+v, error %v; want errStaleEpoch in epoch 2, and both keys in epoch 3", epoch, l.union, err)
 		}
 	}
 }
 
-// fakeClock is a fake Clock that stores only a floor: the time at or below which a node refuses ballots and may have
+// A fakeClock stores only a floor: the time at or below which a node refuses ballots and may have
 // purged tombstones.
 type fakeClock struct {
 	Clock
@@ -123,8 +123,7 @@ func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 }
 
 // A listing from a node whose own leaf is suspect must not count towards the majority. Suppose that two of five nodes
-// have lost the same key. If one could count the other's listing, it would need only two more. Those could come from
-// the two nodes that never held the key.
+// have lost the same key. Each needs listings from three other nodes. If suspect listings counted, these could be the other node that lost the key and the two nodes that never held it. Then no listing would name the key.
 func TestKeyUnionIgnoresReplicasThatDoubtTheLeafToo(t *testing.T) {
 	set := ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}
 	for _, tc := range []struct {

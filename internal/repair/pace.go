@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Rate limits for repair on an idle node, and on a node that is busy with client requests. The governor raises a busy
+// Rate limits for repair on an idle node, and on a node that is busy with client requests. The governor (governor.go) raises a busy
 // node's limits as long as client latency stays normal.
 const (
 	keysPerSecond      = 1500
@@ -19,7 +19,7 @@ const (
 // rateLimits holds two rate limits: keys per second and bytes per second.
 type rateLimits struct{ keys, bytes float64 }
 
-// A rateLimiter is a rate limiter for both keys and bytes. It is not safe for concurrent use.
+// A rateLimiter has one token bucket for keys and one for bytes. It is not safe for concurrent use.
 type rateLimiter struct {
 	keys, bytes bucket
 }
@@ -71,8 +71,7 @@ func (rl *rateLimiter) refund(keys, bytes float64) {
 }
 
 // acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
-// first; then nothing is reserved. Callers that need bytes queue up. When a caller reaches the front of the queue, its
-// wait is computed from the current rate. So a long value is never delayed by the values queued behind it.
+// first; then nothing is reserved. Callers that need bytes queue up, and only the caller at the front takes tokens. Its wait therefore depends only on its own size and the current rate, never on the callers queued behind it.
 func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
@@ -127,8 +126,7 @@ func (r *Repairer) waitForGroup(ctx context.Context) bool {
 	return false
 }
 
-// acquirePurgeToken works like r.acquireTokens, but for a purge. Only one purge at a time may wait in r.acquireTokens,
-// so repairs get most of the budget. While there is nothing to repair, purges get all of it.
+// acquirePurgeToken works like r.acquireTokens, but for a purge. Many repairs may wait for tokens at once, but only one purge. So repairs get most of the tokens. While there is nothing to repair, purges get all of them.
 func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	select {
 	case r.purgeSemaphore <- struct{}{}:

@@ -82,14 +82,14 @@ func TestCancelledWaitReturnsItsReservation(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				if r.acquireTokens(ctx, 1, 64<<20) {
-					t.Error("pay for 64 MiB succeeded within a second; want it to time out")
+					t.Error("acquireTokens for 64 MiB succeeded within a second; want it to time out")
 				}
 			}()
 		}
 		time.Sleep(2 * time.Second)
 		began := time.Now()
 		if !r.acquireTokens(t.Context(), 1, bytesPerSecondBusy) || time.Since(began) > time.Second {
-			t.Errorf("pay for one second's byte budget took %v, want success within 1s", time.Since(began))
+			t.Errorf("acquireTokens for one second's byte budget took %v, want success within 1s", time.Since(began))
 		}
 	})
 }
@@ -119,7 +119,7 @@ func TestCallersWaitOnlyForTheirOwnBytes(t *testing.T) {
 	})
 }
 
-// While thousands of tombstones are due, repairs still get nearly all of the rate limit. Purges get all of it when
+// While thousands of tombstones wait to be purged, repairs still get nearly all of the rate limit. Purges get all of it when
 // there is nothing else to do. Both together never exceed the limit.
 func TestPurgesYieldToRepairs(t *testing.T) {
 	const seconds = 20
@@ -208,7 +208,7 @@ func TestKeyCancelledBeforeItsGroupReturnsItsReservation(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), groupInterval*3/5)
 		defer cancel()
 		if err := r.runKeyRepair(ctx, "k", CauseHint, nil); err == nil {
-			t.Error("work succeeded; want it to time out")
+			t.Error("runKeyRepair succeeded; want it to time out")
 		}
 		if r.limiter.keys.level < 0 {
 			t.Errorf("the key budget is overdrawn by %v; want the reservation released", -r.limiter.keys.level)

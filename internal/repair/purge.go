@@ -14,7 +14,7 @@ import (
 // purgeLoop purges the tombstones that every replica holds. For each partition, only the first node of the replica set
 // starts purges.
 func (r *Repairer) purgeLoop(ctx context.Context) {
-	visited := map[int]time.Time{} // latest visit of each partition
+	visited := map[int]time.Time{} // when each partition was last scanned for tombstones
 	for sleep(ctx, pollInterval) {
 		for part, set := range r.config.Table().Sets {
 			if ctx.Err() == nil && time.Since(visited[part]) >= purgeInterval && r.mayPurge(set) {
@@ -56,8 +56,7 @@ func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 	_ = g.Wait()
 }
 
-// oldTombstones returns up to purgeMax keys whose tombstones are old enough to purge. Any others are left for the next
-// visit.
+// oldTombstones returns up to purgeMax keys whose tombstones are old enough to purge. Any others are left for the partition's next scan.
 func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key) {
 	cutoff := register.TimeOf(time.Now().Add(-r.config.Tombstones))
 	_ = r.config.Store.Tombstones(ctx, part, func(k key.Key, ballot register.Stamp) error {
@@ -72,8 +71,7 @@ func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key)
 	return keys
 }
 
-// proveAndPurge asks every replica for its copy of k. If all hold the same tombstone, prove tells them so, and they may purge
-// it.
+// proveAndPurge asks every replica for its copy of k. If all hold the same tombstone, it tells each replica that the tombstone may be purged.
 func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) {
 	began, err := r.config.Clock.Stamp(ctx, 0)
 	if err != nil {

@@ -28,7 +28,7 @@ func TestPurgeRetriesBackOffAndEnd(t *testing.T) {
 		}
 	}
 	if len(pauses) != maxPurgeRetries || pauses[0] != purgeBackoffMin || pauses[1] != 2*purgeBackoffMin || pauses[maxPurgeRetries-1] != purgeBackoffMax {
-		t.Errorf("the pauses are %v; want tellTries pauses that double from tellFirst up to tellLast", pauses)
+		t.Errorf("the pauses are %v; want maxPurgeRetries pauses that double from purgeBackoffMin up to purgeBackoffMax", pauses)
 	}
 	retries.Add(now, "k", purge)
 	for range maxPurgeRetries {

@@ -29,7 +29,7 @@
 // is busy. Repairs in turn take priority over purges (pace.go).
 //
 // The decision logic is in these types: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries
-// and pace. They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
+// and rateLimiter. They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
 // carries the decisions out. Start reading at Repairer.Run.
 package repair
 
@@ -54,7 +54,7 @@ const (
 	keyConcurrency  = 16       // keys processed concurrently in each hint replay, round or purge pass
 	entriesMax      = 4 << 10  // entries in one listing
 	entryBytesMax   = 1 << 20  // total size of the keys in one listing
-	digestBatchSize = 256      // parts of a digest that are compared at once
+	digestBatchSize = 256      // partitions, or groups of leaves, in one request for digests
 	keyBatchSize    = 64       // keys that a round collects before it examines them
 	listConcurrency = 2        // concurrent listings served to other nodes
 	slicesMax       = 1 << 16  // pieces into which the listing of one leaf may be split
@@ -108,7 +108,7 @@ type Config struct {
 	Coordinator Coordinator
 	Clock       Clock
 	Table       func() *ring.Table
-	Hash        func(k key.Key) uint64 // uses the cluster's seed
+	Hash        func(k key.Key) uint64 // hashes a key with the cluster's seed
 	Busy        func() bool            // reports whether repair must slow down for client requests
 	// P99 returns the client latencies since its last call, or 0 if they are unknown. It may be nil.
 	P99 func() (reads, writes time.Duration)

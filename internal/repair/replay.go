@@ -83,7 +83,7 @@ func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 	}
 }
 
-// replayKey brings one key up to date. It returns true if the caller must pause.
+// replayKey brings one key up to date. It returns true if the replay must pause until replayLoop's next poll, usually because the hint failed and was requeued.
 func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (pause bool) {
 	var transferred int64
 	err := r.runKeyRepair(ctx, k, CauseHint, func(ctx context.Context) (Result, int64, error) {
@@ -92,7 +92,7 @@ func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (
 		return result, bytes, err
 	})
 	if ctx.Err() != nil {
-		err = register.ErrUnreachable // the attempt was cut short
+		err = register.ErrUnreachable // the attempt was cancelled; this error makes recordAttempt keep the hint
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

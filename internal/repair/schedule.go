@@ -13,8 +13,7 @@ type schedule struct {
 	jitter func(time.Duration) time.Duration
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up.
 	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
-	// copies agree with those of all other nodes that are up. Meanwhile the others postpone their rounds with this
-	// node, because it has nothing that they lack. If two nodes are catching up, the one that came back later fetches
+	// copies agree with those of all other nodes that are up. While this node catches up, the others postpone their rounds with it. A round only pulls records, and this node has none that they lack. If two nodes are catching up, the one that came back later fetches
 	// its missing keys first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
@@ -81,7 +80,7 @@ func (s *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
 func (s *schedule) catchUpDuration(now time.Time) time.Duration {
 	switch {
 	case !s.begun:
-		return time.Millisecond // assume that the node is behind until o.updatePeers has run
+		return time.Millisecond // assume that the node is behind until s.updatePeers has run
 	case s.catchUpStart.IsZero():
 		return 0
 	}
@@ -135,7 +134,7 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 		ps.agreedAt, ps.backoff = now, 0
 		ps.due = now.Add(roundInterval/2 + s.jitter(roundInterval))
 		s.checkCaughtUp()
-	// Retry soon after progress. A round that ran Paxos but copied nothing counts as progress, but not twice in a row.
+	// Run the next round soon if this one made progress. Settling keys without copying any counts as progress, unless the previous round did the same.
 	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !ps.settled):
 		ps.backoff = 0
 		ps.due = now.Add(roundDelayAfterRepair)

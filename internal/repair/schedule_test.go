@@ -24,7 +24,7 @@ func newTestSchedule(t *testing.T, up ...ring.NodeID) *testSchedule {
 	return s
 }
 
-// advance advances the clock second by second until a round is due or maxWait has elapsed. It returns the round's peer, or
+// advance moves the clock forward second by second until a round is due or maxWait has elapsed. It returns the round's peer, or
 // 0 if no round became due, and the elapsed time.
 func (s *testSchedule) advance(maxWait time.Duration) (ring.NodeID, time.Duration) {
 	for began := s.now; s.now.Sub(began) <= maxWait; s.now = s.now.Add(time.Second) {
@@ -79,7 +79,7 @@ func TestRoundsAreFrequentAfterStartThenRare(t *testing.T) {
 		s.endRound(2, Round{Divergent: 1})
 		_, elapsed := s.advance(time.Hour)
 		if elapsed < roundBackoffMin/2 || elapsed > 2*roundInterval {
-			t.Errorf("a round that repaired nothing is retried after %v; want roundLater/2 to 2*roundPeriod", elapsed)
+			t.Errorf("a round that repaired nothing is retried after %v; want roundBackoffMin/2 to 2*roundInterval", elapsed)
 		}
 	}
 	if _, elapsed := s.advance(0); elapsed != 0 {
@@ -133,11 +133,11 @@ func TestPostponementOfRoundsIsBounded(t *testing.T) {
 	for s.postpone(s.now, 2, true, 0) {
 		s.now = s.peers[2].due
 		if s.now.Sub(began) > 2*maxPostponement {
-			t.Fatal("the round is still postponed after twice putOffMax")
+			t.Fatal("the round is still postponed after twice maxPostponement")
 		}
 	}
 	if waited := s.now.Sub(began); waited < maxPostponement {
-		t.Errorf("the round was postponed for only %v, want at least putOffMax", waited)
+		t.Errorf("the round was postponed for only %v, want at least maxPostponement", waited)
 	}
 }
 

@@ -49,8 +49,7 @@ func TestBusyNodeStillSendsLongValues(t *testing.T) {
 				}
 				last := c.makeLastNodeLag(values)
 				c.waitUntil(2*time.Minute, "the last node has all values", func() bool {
-					// Keep writing, so that surveys expire. A replica's floor (the time up to which it refuses
-					// ballots) rises only while there are requests.
+					// Keep writing, so that surveys expire. A replica refuses a survey that is older than its floor, and the floor rises only while there are requests.
 					c.nodes[0].put(t, "other", nil)
 					for k := range values {
 						if rec, _ := last.disk.Head(t.Context(), k); !rec.Present() {

@@ -14,8 +14,7 @@ import (
 // own copies count towards that majority. The comparison pulls missing records like any repair round, so it also
 // transfers the data to a new node.
 //
-// A complete copy has every record that was chosen before the move, because any majority of the current set includes a
-// node with that record. Concurrent writes do not break this guarantee. During the move, a write needs a majority of
+// A complete copy has every record that was chosen before the move. A majority of the current set holds each such record, and any two majorities share a node. Concurrent writes do not break this guarantee. During the move, a write needs a majority of
 // both sets (the joint set). A replica serves only requests for its current epoch. So once it has answered a comparison
 // for the joint set's epoch, it no longer acknowledges writes from earlier epochs.
 //
@@ -23,7 +22,7 @@ import (
 type Verification struct {
 	node       ring.NodeID
 	moves      map[int]*move       // by partition
-	lastPicked map[ring.NodeID]int // for each node, the value of count when Next last picked it
+	lastPicked map[ring.NodeID]int // for each node, the value of the picks field when Next last picked it
 	picks      int                 // number of times that Next has picked a node
 }
 

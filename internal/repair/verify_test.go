@@ -54,7 +54,7 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 	}
 }
 
-// A floorClock is a fake Clock that implements only Rise. A node's floor is the time at or below which it refuses
+// A floorClock is a fake Clock that implements only RaiseFloor. A node's floor is the time at or below which it refuses
 // ballots.
 type floorClock struct {
 	Clock
@@ -85,7 +85,7 @@ func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 		c.Compare([]uint64{3}, []uint64{3}, tc.floor)
 		r.recordComparison(t.Context(), 1, table, c)
 		if _, complete := r.Complete(1); complete != tc.complete || complete && clock.floor != tc.floor {
-			t.Errorf("peer's floor %d, Rise error %v: got complete %v and floor %d; want complete exactly if the floor was adopted", tc.floor, tc.err, complete, clock.floor)
+			t.Errorf("peer's floor %d, RaiseFloor error %v: got complete %v and floor %d; want complete exactly if the floor was adopted", tc.floor, tc.err, complete, clock.floor)
 		}
 	}
 }

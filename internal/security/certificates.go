@@ -107,7 +107,7 @@ func stripPath(err error) error {
 	return err
 }
 
-// parseCredentials checks that the files match each other and are valid at the given time.
+// parseCredentials parses the contents of ca.crt, tls.crt and tls.key. It checks that they match each other and are valid at the given time.
 func parseCredentials(files [3][]byte, now time.Time) (*credentials, error) {
 	creds := &credentials{files: files, cas: x509.NewCertPool()}
 	if !creds.cas.AppendCertsFromPEM(files[0]) {
@@ -146,7 +146,7 @@ func (creds *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usag
 
 // Watch reloads the files when they change, until ctx ends. It calls onChange after each change. If the new files are
 // rejected, err says why, and the old files stay in use. Watch keeps retrying rejected files, because a certificate may
-// become valid later. It reports such a retry only if the retry succeeds.
+// become valid later. After such a retry, it calls onChange only if the files were accepted.
 func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Time, err error)) {
 	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()
@@ -260,7 +260,7 @@ func (c *Certificates) ServerConfig(requireClientCert bool, protocols ...string)
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.current.Load().cert, nil },
 	}
 	if requireClientCert {
-		// Unlike ClientCAs, VerifyConnection sees reloaded CAs. It also runs when a session is resumed.
+		// tls.Config.ClientCAs would keep the old CAs after a reload, so VerifyConnection does the check. That callback also runs when a session is resumed.
 		config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 			return c.verifyPeer(s, x509.ExtKeyUsageClientAuth)
 		}

@@ -57,7 +57,7 @@ func TestIssueKeepsTheCA(t *testing.T) {
 		}
 	}
 	if left := time.Until(after.Expires()); left < certLifetime-time.Minute || left > 825*24*time.Hour {
-		t.Errorf("the certificate expires in %v, want about validFor and at most 825 days", left)
+		t.Errorf("the certificate expires in %v, want about certLifetime and at most 825 days", left)
 	}
 	for name, want := range map[string]os.FileMode{"ca.key": 0o600, "ca.crt": 0o644, "node_1": 0o700, "node_1/tls.key": 0o600, "node_1/tls.crt": 0o644, "node_1/ca.crt": 0o644} {
 		if info, err := os.Stat(filepath.Join(folder, name)); err != nil || info.Mode().Perm() != want {

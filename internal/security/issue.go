@@ -156,7 +156,7 @@ func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, certNam
 	return writeFileAtomic(filepath.Join(folder, certName), certificate, 0o644)
 }
 
-// writeFileAtomic writes a file atomically: readers see either the old or the new contents.
+// writeFileAtomic replaces a file by renaming a temporary one, so readers see either the old or the new contents.
 func writeFileAtomic(path string, contents []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {

@@ -19,22 +19,22 @@ func TestStrangersGiveWayInOrder(t *testing.T) {
 		conns := make([]net.Conn, 4)
 		for i := range conns {
 			if !l.Acquire(nil) {
-				t.Fatal("Take returned false, want a slot")
+				t.Fatal("Acquire returned false, want a slot")
 			}
 			conns[i], _ = net.Pipe()
 			l.MarkEvictable(conns[i])
-			l.MarkEvictable(conns[i]) // adding the same connection again has no effect
+			l.MarkEvictable(conns[i]) // marking the same connection again has no effect
 			time.Sleep(time.Second / 10)
 		}
 		l.UnmarkEvictable(conns[1])
 		began := time.Now()
 		for range 2 {
 			if !l.Acquire(nil) {
-				t.Fatal("Take returned false, want a slot")
+				t.Fatal("Acquire returned false, want a slot")
 			}
 		}
 		if took := time.Since(began); len(evicted) != 2 || evicted[0] != conns[0] || evicted[1] != conns[2] || took < authGracePeriod/2 || took > authGracePeriod {
-			t.Errorf("after %v, %d connections were evicted; want connections 0 and 2, after about strangerTime", took, len(evicted))
+			t.Errorf("after %v, %d connections were evicted; want connections 0 and 2, after about authGracePeriod", took, len(evicted))
 		}
 		l.UnmarkEvictable(conns[3])
 		done := make(chan struct{})

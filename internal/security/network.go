@@ -18,7 +18,7 @@ type Network struct {
 	certificates   *Certificates
 	allowPlainText bool // also accept plain text, and use it with nodes that have no TLS
 	onRefused      func(address string, err error)
-	nextReport     atomic.Int64 // when the refused callback may next be called, in Unix nanoseconds
+	nextReport     atomic.Int64 // when onRefused may next be called, in Unix nanoseconds
 }
 
 const (

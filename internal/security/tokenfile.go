@@ -84,7 +84,7 @@ func (t *Token) Validate() error {
 	return nil
 }
 
-// A tokenFile is a snapshot of the token file. If the file could not be read, the fault field holds the reason.
+// A tokenFile is a snapshot of the token file. If the file could not be read, the problem field holds the reason.
 type tokenFile struct{ path, text, problem string }
 
 const secretDigits = 64 // length of a secret, in hexadecimal digits

@@ -25,7 +25,7 @@ type Tokens struct {
 	refused    atomic.Bool
 }
 
-// The tokenSet type holds one parsed version of the token file.
+// A tokenSet holds one parsed version of the token file.
 type tokenSet struct {
 	tokens map[string]*Token
 	digest string // hash of the file's contents; equal on nodes that have the same file

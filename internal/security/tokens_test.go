@@ -18,7 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// testSecret is the secret shared by all tokens that the entry helper creates.
+// testSecret is the secret shared by all tokens that tokenEntry creates.
 const testSecret = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
 // tokenEntry returns the first lines of a token's entry in a token file: its name and the hash of its secret. Callers append
