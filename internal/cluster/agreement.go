@@ -27,8 +27,8 @@ const (
 	wishesKey    = agreedPrefix + "wishes"    // JSON of Wishes
 	formerKey    = agreedPrefix + "former"    // JSON: names of the nodes that were removed
 	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
-	rescuedKey   = agreedPrefix + "rescued"   // JSON: ring epoch at which Refound rebuilt etcd
-	candidateKey = agreedPrefix + "candidate" // JSON of candidate
+	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after a rescue; see refound.go
+	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: start number
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease
 )

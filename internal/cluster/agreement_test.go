@@ -18,7 +18,7 @@ func TestSettingsAreFixed(t *testing.T) {
 		want   string
 	}{
 		{func(*Settings) {}, ""},
-		{func(s *Settings) { s.Cluster, s.HashSeed = "other", 2 }, ""}, // only proposals, so they may differ
+		{func(s *Settings) { s.Cluster, s.HashSeed = "other", 2 }, ""}, // a new node only proposes these two
 		{func(s *Settings) { s.Partitions = 32 }, "-partitions is 32 here, but 16 in the cluster"},
 		{func(s *Settings) { s.Replicas = 2 }, "-replicas is 2 here, but 3 in the cluster"},
 		{func(s *Settings) { s.MaxVoters = 3 }, "-max-voters is 3 here, but 5 in the cluster"},
@@ -120,13 +120,12 @@ func TestWeightsKeepTheirRatio(t *testing.T) {
 			got = append(got, m.Weight)
 		}
 		if !slices.Equal(got, tc.want) {
-			t.Errorf("planned(%v) has the weights %v, want %v", tc.weights, got, tc.want)
+			t.Errorf("toRingMembers(%v) has the weights %v, want %v", tc.weights, got, tc.want)
 		}
 	}
 }
 
-// A rescue rebuilds the cluster from one node's ring table. A node with a newer table has newer keys, so it must not
-// join the rescued cluster.
+// A rescue rebuilds the cluster from one node's ring table. A node with a newer table may hold writes that the older table does not account for. Such a node must not join the rescued cluster.
 func TestNodeWithNewerRingRefusesTheRescue(t *testing.T) {
 	a := agreement{rescuedKey: {Value: []byte("1040")}, memberPrefix + "a": {Value: []byte(`{"name":"a"}`)}}
 	for epoch, refused := range map[uint64]bool{39: false, 40: false, 41: true, 1039: true, 1040: false, 1041: false} {

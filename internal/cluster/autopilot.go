@@ -34,7 +34,7 @@ const (
 // A candidate is the node that the autopilot has chosen as the next voter.
 type candidate struct {
 	Node    ring.NodeID `json:"node"`
-	Member  string      `json:"member"`  // its id in etcd; see memberID
+	Member  string      `json:"member"`  // the node's etcd member id; see memberID
 	Initial string      `json:"initial"` // all members of etcd, in the form of etcd's setting initial-cluster
 }
 
@@ -63,8 +63,7 @@ type voterChange struct {
 	add     *Member
 }
 
-// next returns the next step, or the zero voterChange if there is nothing to do. Learners can be added only while all
-// voters are up, so voters that are down are removed first.
+// next returns the next step, or the zero voterChange if there is nothing to do. etcd accepts a new learner only while all voters are up. So a voter that is down must be removed before its replacement can be added.
 func (e *electorate) next() voterChange {
 	var voters, down, leaving []*pb.Member
 	for _, v := range e.etcd {
@@ -136,7 +135,7 @@ func (e *electorate) pickRemoval(list, voters []*pb.Member) *pb.Member {
 	return first
 }
 
-// owner returns the node that runs etcd member v, or nil if that node was removed or replaced.
+// owner returns the node that runs etcd member v. It returns nil if that node was removed or replaced, or has not registered as a voter yet.
 func (e *electorate) owner(v *pb.Member) *Member {
 	for i, m := range e.nodes {
 		if m.Vote == memberID(v.ID) || m.Vote == "" && m.Name == v.Name {

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A fakeCluster is a fake cluster in which every change to the set of voters succeeds.
+// In a fakeCluster, every change to the set of voters succeeds.
 type fakeCluster struct {
 	electorate
 	lastID       uint64 // the etcd member ID that was assigned last

@@ -59,7 +59,7 @@ func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
 			waitReason, err := c.checkAnswer(chooseVoters(c.Initial, 5), c.Initial[1], tc.a)
 			checkRefusal(t, err, tc.refusal)
 			if !strings.HasPrefix(waitReason, tc.waitReason) || (waitReason == "") != (tc.waitReason == "") {
-				t.Errorf("complaint %q, want %q", waitReason, tc.waitReason)
+				t.Errorf("wait reason %q, want %q", waitReason, tc.waitReason)
 			}
 		})
 	}
@@ -116,6 +116,6 @@ func TestJoiningNodeRefusesClusterOfOthers(t *testing.T) {
 		}
 	}
 	if a.joinedLater("a") || !a.joinedLater("d") || !a.joinedLater("e") {
-		t.Error("joined confuses founders and later nodes; want false for a, true for d and e")
+		t.Error("joinedLater confuses founders and later nodes; want false for a, true for d and e")
 	}
 }

@@ -51,8 +51,7 @@ func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	return c.client, nil
 }
 
-// newClient returns a client whose endpoints may be changed at any time. gRPC builds the resolver whenever a connection
-// leaves the idle state, which races with SetEndpoints. So newClient connects at once and disables the idle timeout.
+// newClient returns a client whose endpoints may be changed at any time. gRPC builds its address resolver whenever a connection leaves the idle state, and that step races with SetEndpoints. To keep the connection from ever being idle, newClient connects at once and disables the idle timeout.
 func newClient(urls []string, n *security.Network, log *zap.Logger) (*clientv3.Client, error) {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: urls, DialKeepAliveTime: pingPeriod, DialKeepAliveTimeout: pingTimeout,

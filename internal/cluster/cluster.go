@@ -7,7 +7,7 @@
 // membership and the ring cannot change. This has three consequences:
 //
 //   - A restart needs no answer from etcd: Run starts from the cluster state (a View) stored in the data directory.
-//   - If the etcd inside this node fails, the process keeps serving. The supervisor starts etcd again. Status.Problem
+//   - If the etcd inside this node fails, the process keeps serving. A supervisor restarts etcd if that is safe. Status.Problem
 //     says what the operator should do.
 //   - The timeouts in this package can be long, because no user request waits for them.
 //
@@ -21,7 +21,7 @@
 // The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
 // with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices that only if another voter
 // happens to answer at that moment. In this package, a voter without files starts its etcd only after every other voter
-// has answered. If an answer shows that the starting voter has run before, it refuses to start.
+// has answered. The voter refuses to start if an answer shows that its etcd has run before.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
@@ -63,7 +63,7 @@ type Config struct {
 	Quota   int64             // size limit of etcd's database, in bytes; 0 selects the default
 	Initial []Initial         // all nodes of the new cluster; empty for a single node
 	Join    bool              // on the first start, join the existing cluster of the nodes in Initial
-	// Wanted holds the settings that this node proposes or expects. Cluster and HashSeed come from the data directory,
+	// Wanted holds the settings that this node proposes or expects. Wanted.Cluster and Wanted.HashSeed come from the data directory,
 	// and the other fields from the flags.
 	Wanted Settings
 	Known  *View  // the view stored in the data directory; nil on a first start
@@ -130,8 +130,7 @@ type View struct {
 	Expelled      []ring.NodeID // numbers of the nodes that were removed or replaced
 }
 
-// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates it. Form joins
-// this node to a new cluster, Run follows the cluster's changes, and Stop closes the connections and stops etcd.
+// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates it. Form makes this node a member on its first start, Run follows the cluster's changes, and Stop closes the connections and stops etcd.
 type Cluster struct {
 	config     Config
 	started    time.Time
@@ -161,7 +160,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		return nil, err
 	}
 	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network)}
-	// The client needs no handler for fatal messages. Only etcd's server logs those, and it has its own logger.
+	// The client needs no handler for fatal messages. Only etcd's server logs such messages, and the server has its own logger.
 	cl.log = newLogger(cl.forwardLog, func(error) {})
 	if c.Known != nil {
 		cl.setView(*c.Known)

@@ -18,12 +18,12 @@ func TestDatabaseIsDefragmentedOnlyIfWorthwhile(t *testing.T) {
 		want       bool
 	}{{1 << 20, 0, false}, {64 << 20, 32 << 20, true}, {64 << 20, 33 << 20, false}, {1 << 30, 900 << 20, false}} {
 		if got := needsDefrag(tc.size, tc.used); got != tc.want {
-			t.Errorf("wasteful(%d, %d) = %v", tc.size, tc.used, got)
+			t.Errorf("needsDefrag(%d, %d) = %v", tc.size, tc.used, got)
 		}
 	}
 }
 
-// Damage to a page must be detected reliably. On its own, bbolt reports it only by a panic in a background goroutine,
+// Damage to a page must be detected reliably. On its own, bbolt reports the damage only by a panic in a background goroutine,
 // which may come too late.
 func TestDamagedDatabaseIsNeverTakenForSound(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "db")

@@ -60,7 +60,7 @@ func (d *drainer) enter() error {
 	return nil
 }
 
-// leave ends a request. A panic becomes the request's error.
+// leave marks a request as finished. If the request panicked, leave recovers and stores an error in *err.
 func (d *drainer) leave(err *error) {
 	if cause := recover(); cause != nil {
 		*err = status.Errorf(codes.Unavailable, "etcdserver: panic: %v", cause)

@@ -71,7 +71,7 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 }
 
 // TestFailedSyncOfEtcdLogIsFinal simulates a full disk under the write-ahead log of a running etcd. A full disk alone
-// could be temporary. But here, the log also cannot be synced when it is closed, so the failure is final.
+// could be temporary. But here, the log also cannot be synced when it is closed, and etcd is never restarted after a failed sync.
 func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 	t.Parallel()
 	nodes := runCluster(t, 3)
@@ -86,7 +86,7 @@ func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 	s := broken.instance.Status()
 	for _, want := range []string{"no space left", "while etcd was being closed, failed to close Raft storage", "start the node again"} {
 		if !strings.Contains(s.Problem(), want) {
-			t.Errorf("Trouble() = %q, want it to contain %q", s.Problem(), want)
+			t.Errorf("Problem() = %q, want it to contain %q", s.Problem(), want)
 		}
 	}
 	if conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort))); err == nil || s.Votes {

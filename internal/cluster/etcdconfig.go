@@ -31,7 +31,7 @@ const (
 const clusterToken = "estorajed"
 
 // etcdConfig returns the settings of this node's etcd. For a new cluster, initialVoters lists etcd's members.
-// For an existing cluster, existingMembers lists them; see candidate.Initial.
+// If this node joins a running etcd cluster, existingMembers lists them instead; see candidate.Initial.
 func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p ports) *embed.Config {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.Dir
@@ -71,7 +71,7 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	e.GRPCKeepAliveMinTime = minPingInterval
 	e.EnableGRPCGateway = false
 	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. If it
-	// were on, voters that start together would block each other, because each answers only after its own check.
+	// were on, voters that start together would block each other, because the check queries the other voters, and a voter answers only after finishing its own check.
 	if gates, ok := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); ok {
 		_ = gates.SetFromMap(map[string]bool{string(features.CompactHashCheck): true}) // fails for unknown names only
 	}

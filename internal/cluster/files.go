@@ -18,7 +18,7 @@ import (
 // database needs a megabyte or two for what this package stores. If etcd started without enough free space, it would
 // fill the disk and then fail while serving. Such a failure may leak etcd's goroutines and locks: see supervisor.
 const (
-	databaseReserveBytes = 8 << 20 // bytes
+	databaseReserveBytes = 8 << 20
 	marginBytes          = 8 << 20
 	marginInodes         = 16
 )
@@ -88,7 +88,7 @@ func findLocked(dir string) (string, error) {
 	return name, err
 }
 
-// isLocked tries to lock a file in the same way as etcd does, and releases the lock at once.
+// isLocked reports whether a file is locked. To find out, it tries to lock the file as etcd would, and releases the lock at once.
 func isLocked(name string, lock func(fd uintptr) error) (bool, error) {
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -190,7 +190,7 @@ func preallocate(dir string) {
 }
 
 // ReadDatabase reads all pages of a stopped etcd's database, as etcd does when it starts. A damaged page may crash the
-// process, from a goroutine where no recover is possible. So call it in a separate process: see Config.Check.
+// process, from a goroutine where no recover is possible. So call ReadDatabase in a separate process: see Config.Check.
 func ReadDatabase(name string) error {
 	if err := walkDatabase(name); err != nil {
 		return err

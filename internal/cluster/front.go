@@ -14,8 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// With TLS between nodes, etcd listens on two unix sockets in its directory. A front is a proxy from etcd's ports to
-// these sockets. The proxy checks certificates in the same way as the node's own peer port does. It can also accept
+// With TLS between nodes, etcd listens on two unix sockets in its directory. A tlsProxy forwards connections from etcd's TCP ports to these sockets. The proxy checks certificates in the same way as the node's own peer port does. It can also accept
 // both TLS and plain text, which etcd's own listeners cannot.
 
 // writeTimeout is how long a write may block. etcd has the same limit for its own TCP connections.

@@ -21,7 +21,7 @@ const (
 	renewTimeout    = 1500 * time.Millisecond // timeout of one renewal; three attempts fit before the lease expires
 )
 
-// keepAlive keeps this node's key under alivePrefix in etcd, bound to a lease.
+// keepAlive maintains this node's leased key in etcd until ctx ends. If the lease is lost, keepAlive takes a new one.
 func (c *Cluster) keepAlive(ctx context.Context) error {
 	for {
 		err := c.holdLease(ctx)
@@ -86,7 +86,7 @@ func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, expiry t
 	}
 }
 
-// renewLease renews the lease with a single request. The client's KeepAlive would send all renewals over one stream to
+// renewLease renews the lease with a single request. The etcd client's KeepAlive method is avoided, because it would send all renewals over one stream to
 // one voter. If that voter hung, the lease would expire before gRPC noticed.
 func (c *Cluster) renewLease(ctx context.Context, id clientv3.LeaseID) (time.Duration, error) {
 	etcd, err := c.etcdClient()

@@ -40,7 +40,7 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 		return errConflict
 	}
 	if member, err := findMember(ctx, etcd, view.Members[i].Vote); err != nil || member != nil {
-		return errors.Join(errConflict, err) // the node is still a voter: see autopilot
+		return errors.Join(errConflict, err) // the autopilot must first remove the node from the voters
 	}
 	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[i].Name)
 }
@@ -152,8 +152,7 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 	}
 	conditions := append(a.unchanged(tableKey, wishesKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
 	if len(changes) == 0 {
-		// The caller is Retire, since Forget always passes a change. Drop the condition that the node is down, because
-		// a retiring node keeps running until it learns of its removal.
+		// Only Retire passes no changes. A retiring node keeps running until it learns of its removal, so drop the last condition, which requires the node to be down.
 		conditions = conditions[:len(conditions)-1]
 	}
 	return c.commit(ctx, etcd, conditions, append(
@@ -167,8 +166,7 @@ func insertSorted[T cmp.Ordered](list []T, elem T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(list), elem))))
 }
 
-// checkMembership returns a *RefusalError if this node was removed or replaced. It also does so if a rescue (see
-// refound.go) started from an older ring table than this node has.
+// checkMembership returns a *RefusalError if this node was removed or replaced. It also refuses this node if a rescue (see refound.go) rebuilt etcd from a ring table that is older than this node's.
 func (c *Cluster) checkMembership(a agreement) error {
 	if a[rescuedKey] != nil {
 		var rescueEpoch uint64

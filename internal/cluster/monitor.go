@@ -62,8 +62,7 @@ func newVoterMonitor(n *security.Network) *voterMonitor {
 	return &voterMonitor{network: n, conns: map[string]*grpc.ClientConn{}}
 }
 
-// dialOptions returns the options for every connection to etcd. The dialer does the TLS handshake, so etcd's client
-// URLs always begin with http.
+// dialOptions returns the options for every connection to etcd. With TLS, the dialer does the handshake, and gRPC treats the connection as plain text. So etcd's client URLs always use the scheme http.
 func dialOptions(n *security.Network) []grpc.DialOption {
 	if n != nil {
 		return append(dialOptions(nil), grpc.WithContextDialer(n.Dial))
@@ -242,8 +241,7 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns the members that are not learners. Each one's health is copied from the entry in known that has
-// the same URL.
+// votersAmong returns the members that are not learners. Each voter's health is copied from the previously known voter with the same URL.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {

@@ -47,14 +47,14 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	table, loss := v.dropCopies(nodes...)
 	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueGap, Sets: slices.Clone(table.Sets)}
 	for i := range after.Table.Sets {
-		after.Table.Sets[i].Epoch = after.Table.Epoch // the set may have changed in a table that this node never saw
+		after.Table.Sets[i].Epoch = after.Table.Epoch // supersedes any version of the set that this node never saw
 	}
 	return &after, loss
 }
 
 // Quorate reports whether the surviving voters still form a majority, in which case a rescue must be refused. As an
 // exception, it returns false if this node (selfName) is the only surviving voter. A rescue is safe in that case,
-// because no old etcd can run beside the new one.
+// because it replaces the only remaining member of the old etcd. The old and the new etcd can then never run side by side.
 func (v *View) Quorate(lost []string, selfName string) bool {
 	survivors, others, total := 0, 0, 0
 	for _, voter := range v.voters() {
@@ -71,7 +71,7 @@ func (v *View) Quorate(lost []string, selfName string) bool {
 }
 
 // Refound makes a new etcd in c.Dir, with this node as its only voter, and stores v in it. The old etcd's files are
-// moved to a directory named member.shouldDrop.* in c.Dir.
+// moved to a directory named member.lost.* in c.Dir.
 func Refound(ctx context.Context, c Config, v *View) error {
 	ctx, cancel := context.WithTimeout(ctx, refoundTimeout)
 	defer cancel()

@@ -145,7 +145,7 @@ func TestAllNodesSeeChanges(t *testing.T) {
 		}
 	}
 
-	// After its return, a node sees changes that were made, and compacted, while it was down.
+	// A restarted node sees the changes that it missed, even if etcd has since compacted its history.
 	offline := nodes[3]
 	offline.stop()
 	next.Epoch = 3
@@ -325,7 +325,7 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 	if s.Votes || !s.FailedPermanently || !strings.Contains(s.Failed.Error(), "failed to save") {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
-	waitUntil(t, "Events.Over is called", func() bool {
+	waitUntil(t, "Events.FailedPermanently is called", func() bool {
 		broken.mu.Lock()
 		defer broken.mu.Unlock()
 		return broken.fatal != nil

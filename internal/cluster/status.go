@@ -40,7 +40,7 @@ type Status struct {
 	ExpectedPrimary, ExpectedReplicas float64 // ideal values of Primary and Replicas, given weights and zones
 }
 
-// startupGracePeriod is how long etcd may take to find a leader.
+// startupGracePeriod is how long after this node's start it is normal for etcd to have no leader.
 const startupGracePeriod = 10 * time.Second
 
 // Problem describes any problem that blocks or threatens changes to the membership and the ring. The result is one line

@@ -15,7 +15,7 @@ func TestTroubleNamesTheRemedy(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		status cluster.Status
-		want   []string // substrings of Trouble(); nil if it must be empty
+		want   []string // substrings of Problem(); nil if it must be empty
 	}{
 		{"all is well", cluster.Status{Connected: true, HasLeader: true, Voters: voters}, nil},
 		{"no status is known yet", cluster.Status{}, nil},
@@ -28,11 +28,11 @@ func TestTroubleNamesTheRemedy(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			got := tc.status.Problem()
 			if (got == "") != (tc.want == nil) {
-				t.Errorf("Trouble() = %q; want it empty: %v", got, tc.want == nil)
+				t.Errorf("Problem() = %q; want it empty: %v", got, tc.want == nil)
 			}
 			for _, want := range tc.want {
 				if !strings.Contains(got, want) {
-					t.Errorf("Trouble() = %q, want it to contain %q", got, want)
+					t.Errorf("Problem() = %q, want it to contain %q", got, want)
 				}
 			}
 		})
@@ -74,7 +74,7 @@ func testQuotaRecovery(t *testing.T, numRunning int) {
 		return err == nil
 	})
 	for _, n := range nodes {
-		waitUntil(t, n.name+" reports a small database and no trouble", func() bool { return n.instance.Status().Problem() == "" && n.instance.Status().Size < 2<<20 })
+		waitUntil(t, n.name+" reports a small database and no problem", func() bool { return n.instance.Status().Problem() == "" && n.instance.Status().Size < 2<<20 })
 	}
 	if r, err := client.Get(t.Context(), "/estorajed/agreed", clientv3.WithPrefix()); err != nil || len(r.Kvs) == 0 {
 		t.Errorf("the cluster state is missing from etcd after the compaction: %v", err)

@@ -20,8 +20,7 @@ const (
 
 // A supervisor runs this node's etcd, and restarts it after a retryable failure.
 //
-// etcd trusts its files, and cannot retract what it told the other voters. So a restart is safe only if the files hold
-// the previous run's whole state, and that run has fully ended:
+// etcd trusts its files, and cannot retract what it told the other voters. So a restart is safe only if the files hold the previous run's whole state, and that run has fully ended. These rules ensure both:
 //
 //   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
 //     cache, marked clean. A new etcd would read data that no disk holds, treat it as durable, and acknowledge it to
@@ -41,7 +40,7 @@ type supervisor struct {
 	cluster     *Cluster
 	joinMembers string                                              // etcd's member list, set only when joining a running cluster; see candidate
 	expelled    atomic.Bool                                         // etcd was removed from the cluster, or failed to join it
-	runEtcd     func(ctx context.Context, onStarted func()) failure // runs etcd until it ends; calls up() once etcd has started
+	runEtcd     func(ctx context.Context, onStarted func()) failure // runs etcd until it ends; tests replace it
 
 	ctx    context.Context // canceled by supervisor.stop
 	cancel context.CancelFunc
@@ -63,7 +62,7 @@ type failure struct {
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
 	s := &supervisor{cluster: c, reserved: &p, done: make(chan struct{})}
-	// Ignoring the error is safe, because s.files stays empty. If precheck later finds WAL files, it assumes that they
+	// It is safe to ignore the error, which leaves s.files empty. If precheck later finds WAL files, it assumes that they
 	// were replaced and refuses to start etcd.
 	s.files, _ = walFiles(c.config.Dir)
 	s.runEtcd = s.runServer

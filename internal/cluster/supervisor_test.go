@@ -56,7 +56,7 @@ func TestOnlyHarmlessFailuresAreRetryable(t *testing.T) {
 	}
 }
 
-// The type told records the events of a supervisor.
+// An eventLog records the events of a supervisor.
 type eventLog struct {
 	lines      []string
 	supervisor *supervisor
@@ -119,7 +119,7 @@ func TestSupervisorRestartsFailedEtcd(t *testing.T) {
 			t.Errorf("after the first failure, status is %+v; want a retry after restartWaitMin", s)
 		}
 		if msg := events.c.Status().Problem(); !strings.Contains(msg, "does not run (full)") || !strings.Contains(msg, "next try in 5s") {
-			t.Errorf("Trouble() = %q, want the cause and the time of the next try", msg)
+			t.Errorf("Problem() = %q, want the cause and the time of the next try", msg)
 		}
 		time.Sleep((5 + 10 + 20 + 40) * time.Second)
 		synctest.Wait()

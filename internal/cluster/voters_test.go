@@ -36,7 +36,7 @@ func TestVoters(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := strings.Join(names(chooseVoters(initialNodes(tc.nodes), tc.maxVoters)), " "); got != tc.want {
-				t.Errorf("votersOf(%s, %d) = %s, want %s", tc.nodes, tc.maxVoters, got, tc.want)
+				t.Errorf("chooseVoters(%s, %d) = %s, want %s", tc.nodes, tc.maxVoters, got, tc.want)
 			}
 		})
 	}
@@ -50,12 +50,12 @@ func TestDifferencesOfInitialClusterLists(t *testing.T) {
 		{"a b", "a c", "it lacks b and it has c"},
 	} {
 		if got := describeDiff(strings.Fields(tc.mine), strings.Fields(tc.theirs)); got != tc.want {
-			t.Errorf("differences(%s, %s) = %q, want %q", tc.mine, tc.theirs, got, tc.want)
+			t.Errorf("describeDiff(%s, %s) = %q, want %q", tc.mine, tc.theirs, got, tc.want)
 		}
 	}
 }
 
-// A node that joins later must not start an etcd of its own: the voters would not know it.
+// A node that joins later must not start etcd on its own initiative, because it is not in etcd's member list.
 func TestJoinedNodesDoNotVote(t *testing.T) {
 	list := []Initial{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}
 	joining := Config{Name: "a", Join: true, Initial: list, Wanted: Settings{MaxVoters: 5}}
@@ -85,7 +85,7 @@ func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
 	} {
 		c := &Cluster{config: Config{Name: "a", Network: strict}}
 		if got := c.votersUseTLS(tc.members); got == tc.refused {
-			t.Errorf("%s: secured = %v, want %v", tc.name, got, !tc.refused)
+			t.Errorf("%s: votersUseTLS = %v, want %v", tc.name, got, !tc.refused)
 		}
 		_, err := Start(t.Context(), Config{Name: "a", Dir: t.TempDir(), Network: strict, Known: &View{Members: tc.members}})
 		if refusal, ok := errors.AsType[*RefusalError](err); ok != tc.refused || ok && !strings.Contains(refusal.What, "b votes in etcd") {

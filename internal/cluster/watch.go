@@ -83,8 +83,7 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	wg.Wait()
 }
 
-// trustOwnEtcd takes the expected cluster id from this node's etcd, if it runs. The local files are authoritative,
-// unlike answers from the network.
+// trustOwnEtcd takes the expected cluster id from this node's etcd, if it runs. That id comes from the local files, whereas an answer from the network might come from another cluster.
 func (c *Cluster) trustOwnEtcd() {
 	if embedded := c.localEtcd().running(); embedded != nil {
 		c.monitor.setClusterID(uint64(embedded.Server.Cluster().ID()))

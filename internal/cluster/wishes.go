@@ -30,8 +30,7 @@ const (
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start, if not 0, makes the drain end when the node restarts. Its value is the node's Member.Start at the time of
-	// the request. If Start is 0, the drain persists across restarts.
+	// A nonzero Start makes the drain end when the node restarts. The field holds the node's start number (Member.Start) at the time of the request. If it is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag
@@ -76,7 +75,6 @@ func (a agreement) wishes() (w Wishes, err error) {
 	return w, a.decode(wishesKey, &w)
 }
 
-// viewAndWishes returns the view and the wishes.
 func (a agreement) viewAndWishes() (v View, w Wishes, err error) {
 	if v, err = a.view(); err == nil {
 		w, err = a.wishes()

@@ -35,7 +35,7 @@ func TestWishesReachAllNodes(t *testing.T) {
 	wg.Wait()
 	refused := errors.New("refused")
 	if err := nodes[0].instance.UpdateWishes(t.Context(), func(w *cluster.Wishes, _ []cluster.Member) error { w.Nodes = nil; return refused }); !errors.Is(err, refused) {
-		t.Errorf("Change returned %v, want the callback's error", err)
+		t.Errorf("UpdateWishes returned %v, want the callback's error", err)
 	}
 	for _, n := range nodes {
 		waitUntil(t, n.name+" knows all wishes", func() bool { return len(n.instance.Wishes().Nodes) == 3 })
@@ -87,6 +87,6 @@ func TestWishesHoldForTheirTime(t *testing.T) {
 	}
 	planned := w.RingMembers([]cluster.Member{{Node: 1, Name: "drained", Weight: 1}, {Node: 2, Name: "heavy", Weight: 1}})
 	if planned[0].State != ring.Draining || planned[1].State != ring.Active || planned[1].Weight != 5*planned[0].Weight {
-		t.Errorf("Planned = %+v; want node 1 draining, and node 2 active with five times the weight", planned)
+		t.Errorf("RingMembers = %+v; want node 1 draining, and node 2 active with five times the weight", planned)
 	}
 }

@@ -13,8 +13,7 @@ import (
 )
 
 // The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
-// written first, then its copy. Both are durable before anything relies on them. So either file, if intact, is recent
-// enough. If NAME.copy cannot be updated, it is removed, because restoring from a stale copy would roll the file back.
+// written first, then its copy. The node acts on new contents only after both writes are durable. So restoring from either file never undoes a change that the node has acted on. If NAME.copy cannot be updated, it is removed, because restoring from a stale copy would roll the file back.
 //
 // Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older versions
 // can still read the file. A file without a checksum was written by an older version or by hand. It is accepted if it
@@ -46,8 +45,7 @@ func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 }
 
 // load reads a small file. If the file is damaged, load restores it from its copy. Errors: *Error, or fs.ErrNotExist if
-// the file is missing. A missing file is not restored from its copy, because a missing file means deliberate removal
-// rather than disk damage.
+// the file is missing. A missing file is assumed to have been removed on purpose, so it is not restored.
 func load[T any](d *Dir, name string, dst *T) error {
 	path := filepath.Join(d.Path, name)
 	text, loadErr := os.ReadFile(path)

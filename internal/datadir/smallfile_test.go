@@ -106,7 +106,6 @@ func TestViewFileFormatIsStable(t *testing.T) {
 	}
 }
 
-// loadPeerProgress loads PeerProgressFile from d.
 func loadPeerProgress(d *Dir) (list []string, err error) {
 	_, err = Load(d, PeerProgressFile, &list)
 	return list, err
@@ -128,7 +127,7 @@ func TestFileAndCopyRepairEachOther(t *testing.T) {
 		}
 	}
 	if !slices.Equal(d.Mended, []string{PeerProgressFile, PeerProgressFile}) {
-		t.Errorf("repaired files: %v, want HeardFile twice", d.Mended)
+		t.Errorf("repaired files: %v, want PeerProgressFile twice", d.Mended)
 	}
 }
 

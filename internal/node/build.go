@@ -35,7 +35,7 @@ type parts struct {
 	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 
-// busy reports whether repair should give way to other operations.
+// busy reports whether client operations are in progress, in which case repair slows down.
 func (p *parts) busy() bool { return p.coord.Status().Operations > 0 }
 
 // instrumentation adds metrics, traces and logs to calls between components. The build tag 'unobserved' disables this

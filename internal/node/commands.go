@@ -28,8 +28,7 @@ func (n *Node) progressHint() string {
 	return "; 'estorajed status' shows the progress"
 }
 
-// listenAdmin opens the admin port. The node starts even if the port is taken, since several nodes may run on
-// one machine.
+// listenAdmin opens the admin port. The node starts even if the port is taken, since another node on the same machine may be using it.
 func (n *Node) listenAdmin(ctx context.Context) {
 	if n.config.AdminPort == 0 {
 		return

@@ -87,7 +87,7 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 	}
 	f := newForecast(current, target, 1, func(n ring.NodeID) bool { return n != 3 }, sizeOf)
 	if f.copies != 4 || f.minCopies != 2 || f.incoming[4].Keys != 9000 || f.incoming[1].Keys != 4000 || f.incoming[2].Bytes != 3e6 {
-		t.Errorf("forecast %+v; want copies 4, least 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
+		t.Errorf("forecast %+v; want copies 4, minCopies 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
 	}
 	text := f.text(func(n ring.NodeID) string { return "node_" + n.String()[1:] })
 	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 6s when idle and up to 1m40s under load; each key keeps 2 or more copies"; !strings.HasPrefix(text, want) {

@@ -25,7 +25,7 @@ func (s *testNode) useTable(set ring.Set) uint64 {
 }
 
 // A node may join a partition while it still has old copies of that partition's keys. The keys may have been deleted
-// since, so the node must discard the copies, both on disk and in the acceptor's memory. They must not reappear after a
+// since, so the node must discard the copies, both on disk and in the replica's memory. They must not reappear after a
 // restart.
 func TestJoiningNodeDiscardsEarlierCopies(t *testing.T) {
 	c := config(t, t.TempDir())
@@ -65,7 +65,7 @@ func TestNodeDiscardsPartitionsThatItHasLeft(t *testing.T) {
 	_, part := n.locate("k")
 	store := n.parts.Load().store
 	if n.discardMoved(t.Context(), n.table()) != nil || store.Empty(part) {
-		t.Error("discardLeft failed, or discarded a partition that the node still holds")
+		t.Error("discardMoved failed, or discarded a partition that the node still holds")
 	}
 	n.useTable(ring.Set{Current: []ring.NodeID{n.identity.Node + 1}})
 	if err := n.discardMoved(t.Context(), n.table()); err != nil || !store.Empty(part) {

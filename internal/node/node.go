@@ -7,8 +7,7 @@
 // ports, so that a busy port is reported at once. Then it checks that the directory does not belong to another node.
 // At shutdown, the parts stop in reverse order, starting with the API (run.go).
 //
-// On its first start a node does not know its cluster's settings, including the seed for hashing keys. The store cannot
-// open without that seed. The API opens anyway, so that it can report what the node is waiting for (readiness.go).
+// On its first start a node does not know its cluster's settings, including the seed for hashing keys. The store needs that seed to find a key's partition, so it cannot open yet. The API opens anyway, so that it can report what the node is waiting for (readiness.go).
 // Everything else is built once the cluster has formed (form.go). The node then stores the agreed settings, members and
 // ring table in its data directory. Later starts use this stored view, so they need no etcd quorum. Once etcd is
 // available, the node learns of any changes. Each change goes to disk before the node uses it. So a restart never
@@ -44,7 +43,7 @@ import (
 
 // Config configures a Node. A field is required unless its comment says otherwise.
 type Config struct {
-	Directory *datadir.Dir // opened by the caller; Open calls Directory.Begin
+	Directory *datadir.Dir // opened by the caller; Open calls Directory.RecordStart
 	Settings  datadir.Settings
 
 	Host           string // address or name by which peers and clients reach this node
@@ -111,7 +110,7 @@ type Node struct {
 	peersReady      chan struct{}                // closed once all peers are connected, or the wait for them has timed out
 	startupWaitDone chan struct{}                // once closed, requests fail instead of awaiting startup
 	endStartupWait  func()                       // closes n.startupWaitDone; idempotent
-	refusal         atomic.Pointer[string]       // if not nil, why requests are refused even though n.parts is set
+	refusal         atomic.Pointer[string]       // why the checks in rollback.go refuse requests, or nil
 	haltCtx         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
 	tables          tableState

@@ -61,7 +61,7 @@ func (l localHandler) List(ctx context.Context, req inventory.Listing) (inventor
 	return l.node.parts.Load().repair.List(ctx, req)
 }
 
-// onPeerState handles a peer's reported state: it merges the peer's clock into this node's, and checks whether the peer
+// onPeerState handles a peer's reported state: it merges the peer's hybrid logical clock into this node's, and checks whether the peer
 // has a newer ring table. A clock that is too far ahead is ignored; messages with such a clock are refused, too.
 func (n *Node) onPeerState(s peer.State) {
 	if parts := n.parts.Load(); parts != nil {

@@ -15,12 +15,11 @@ import (
 )
 
 // The ring table may change at any time. etcd reports each change, and so do other nodes: every message and every
-// heartbeat names the epoch that its sender uses. A node writes a new table to its disk before it uses it, so a restart
+// heartbeat names the epoch that its sender uses. A node uses a new table only after writing it to disk, so a restart
 // never goes back to an older table.
 //
 // A node that cannot write the table goes on with the old one. It still answers for partitions that have not changed.
-// But as soon as other nodes use a newer table, this node must not coordinate requests, because replicas would refuse
-// many of its messages. So it lets other nodes coordinate; see outdatedTable.
+// But as soon as other nodes use a newer table, this node must not coordinate requests, because replicas would refuse many of its messages as outdated. So this node lets other nodes coordinate; see outdatedTable.
 
 // tableState holds the state for fetching and storing new ring tables.
 type tableState struct {
@@ -59,8 +58,7 @@ func (n *Node) onViewChange(v cluster.View) {
 	})
 }
 
-// updateView applies change to the latest view and saves the result. The node uses the new view once it is on disk. If the
-// write fails, adopt logs the error, and the next change builds on the unwritten view.
+// updateView applies the given change to the latest view and saves the result. The node uses the new view once it is on disk. If the write fails, updateView logs the error, and the next change builds on the unsaved view.
 func (n *Node) updateView(change func(*cluster.View) *cluster.View) error {
 	t := &n.tables
 	t.mu.Lock()

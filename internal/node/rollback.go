@@ -23,7 +23,7 @@ import (
 // writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
 // known progress of every other node (peer.KnownProgress). Progress includes the start number, the log sequence number
 // and the ring epoch. A starting node first asks its peers what progress they have recorded for it. It waits for
-// answers from a majority, counting itself. It takes part in the cluster only if no answer is ahead of its directory.
+// answers from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node refuses to start.
 // The wait costs little, since the node could not serve without a majority anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
@@ -69,7 +69,7 @@ func (n *Node) checkAndActivate(ctx context.Context) error {
 type rollbackAnswer struct {
 	member   cluster.Member
 	progress []peer.KnownProgress
-	err      error // non-nil if this node was expelled, or its directory belongs to another cluster
+	err      error // non-nil if this node was removed or replaced, or its directory belongs to another cluster
 }
 
 // checkRollback asks the peers for this node's last known progress, and waits for a majority. It fails if a peer has
@@ -157,7 +157,7 @@ func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, 
 
 // probeStatus holds the result of the latest attempt to reach a peer that has not answered.
 type probeStatus struct {
-	portOpen atomic.Bool // its port is open
+	portOpen atomic.Bool // the peer's port accepts connections
 	reason   atomic.Pointer[string]
 }
 
@@ -185,7 +185,7 @@ func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*p
 }
 
 // witnesses returns the members that may know this node's progress. It leaves out members that joined after the cluster
-// was formed and hold no partition. Such members have seen no write, and may never start again.
+// was formed and hold no partition. Such members have seen no write. They may also never start again, so waiting for them could block this node forever.
 func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
 		return m.Joined && m.Node != n.identity.Node && !view.Table.HasNode(m.Node)
@@ -243,7 +243,7 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 	}
 }
 
-// candidateAddresses returns the candidate peer addresses of m, which may have moved. The hosts come from the stored view and
+// candidateAddresses returns the peer addresses at which to look for m, whose address may have changed. The hosts come from the stored view and
 // from -initialCluster. Each host is combined with m's stored port and with this node's peer port.
 func (n *Node) candidateAddresses(m cluster.Member) (list []string) {
 	hosts := []string{m.Host}
@@ -304,7 +304,7 @@ func expelledError(reporter string) error {
 // the peer was unreachable during the check at startup.
 func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
 	if errors.Is(cause, peer.ErrExpelled) {
-		// Only log the peer's claim, because the peer may be wrong after a needless 'estorajed rescue'. The node stops
+		// The peer claims that this node was removed. Only log the claim, because it may stem from a mistaken 'estorajed rescue' on that peer. This node stops
 		// only when etcd confirms its removal.
 		if n.removalReported.Swap(true) {
 			return

@@ -8,7 +8,7 @@ import (
 )
 
 // A plan is the target placement of the partitions. It is recomputed when the members change. It is also recomputed
-// periodically during moves, since another node may follow a different plan. Replanning is safe, because each new plan
+// periodically during moves, since another node may have started moves from a different plan. Replanning is safe, because each new plan
 // builds on the moves that were already started. Planning a large ring takes seconds, so periodic replanning is
 // rate-limited.
 type plan struct {
@@ -42,7 +42,7 @@ func publishInterval(partitions int) time.Duration {
 // MinDuration returns a lower bound on the time that one node needs for the given number of moves. It counts only the time
 // to publish ring tables, not the time to copy data.
 func MinDuration(moves, partitions int) time.Duration {
-	return time.Duration(moves/maxConcurrentMoves+1) * 2 * publishInterval(partitions) // one table starts a batch, another ends it
+	return time.Duration(moves/maxConcurrentMoves+1) * 2 * publishInterval(partitions) // one table starts a batch of moves, another ends it
 }
 
 // A progressTracker tracks the progress of a rebalancing.

@@ -106,7 +106,7 @@ type copyID struct {
 // A move records a partition that is moving.
 type move struct {
 	set   ring.Set
-	since time.Time // when this node first saw the joint set
+	since time.Time // when this node first saw the move in a table
 }
 
 // New makes a Rebalancer; it starts nothing.
@@ -114,7 +114,7 @@ func New(config Config) *Rebalancer {
 	return &Rebalancer{config: config, lastUp: map[ring.NodeID]time.Time{}, moves: map[int]*move{}, obstacles: map[ring.NodeID]string{}}
 }
 
-// Run calls step once per period, until ctx ends.
+// Run calls step once per stepInterval, until ctx ends.
 func (r *Rebalancer) Run(ctx context.Context) error {
 	tick := time.NewTicker(stepInterval)
 	defer tick.Stop()
@@ -135,7 +135,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 		r.recordOffline(v.Table, now)
 		return
 	}
-	if now.Sub(r.lastViewAt) > goneAfter { // this node may have been cut off, so measure downtimes from now
+	if now.Sub(r.lastViewAt) > goneAfter { // this node may have been cut off, so its peers may only seem down
 		clear(r.lastUp)
 	}
 	r.lastViewAt = now
@@ -165,8 +165,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	}
 }
 
-// replaceMissing marks a node as draining once it has been down for ReplaceAfter. It does so only if enough nodes
-// remain for all replicas.
+// replaceMissing marks a node as draining once it has been down for ReplaceAfter. The plan then moves its partitions to other nodes. No node is marked if fewer than v.Replicas nodes would remain to hold the copies.
 func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
 	if r.config.ReplaceAfter == 0 {
 		return
@@ -314,7 +313,7 @@ func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time)
 			nextHolders[node] = true
 		}
 	}
-	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, so Lost returns true
+	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, so progress.Lost is true for them
 	r.mu.Lock()
 	for _, m := range v.Members {
 		up[m.ID], recentlyUp[m.ID] = m.Up, now.Sub(r.lastUp[m.ID]) <= goneAfter
@@ -328,7 +327,7 @@ func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time)
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	var g errgroup.Group
-	var mu sync.Mutex // guards progress, obstacles and arrived
+	var mu sync.Mutex // guards progress, obstacles and keyCounts
 	obstacles, keyCounts := map[ring.NodeID]string{}, map[copyID]int64{}
 	for node := range nextHolders {
 		if !up[node] {

@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A fakeCluster is a fake cluster in which every node answers at once, with one Rebalancer for each node.
+// A fakeCluster has one Rebalancer for each node. Every node answers at once.
 type fakeCluster struct {
 	*testing.T
 	view         View
@@ -82,7 +82,7 @@ func (c *fakeCluster) ask(_ context.Context, node ring.NodeID) (d inventory.Dige
 	return d, nil
 }
 
-// advance advances the clock second by second, and runs one step of each live node per second.
+// advance moves the clock forward second by second, and runs one step of each live node per second.
 func (c *fakeCluster) advance(seconds int) {
 	for range seconds {
 		c.now = c.now.Add(time.Second)
