@@ -31,7 +31,7 @@ func PortHolder(bind string, port int) string {
 }
 
 // matchListener reads a line of /proc/net/tcp (proc_pid_net(5)). It reports whether the line's socket listens on the port,
-// at an address that overlaps the wanted address. If so, it also returns the socket's inode.
+// at an address that overlaps the wanted address. Two addresses overlap if they are equal, or if either stands for all interfaces. On a match, matchListener also returns the socket's inode.
 func matchListener(line string, wanted netip.Addr, port int) (inode string, listens bool) {
 	const stateListen = "0A"
 	fields := strings.Fields(line)

@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// newBatchWriter returns a function that writes one batch and makes it durable. The function first calls Gosched, so that
+// newBatchWriter returns a function that writes one batch of queued entries to the journal and syncs it. The function first calls Gosched, so that
 // runnable goroutines can queue their entries. Otherwise the first entry would get a sync of its own, and all others
 // would wait for the next sync. Gosched costs nothing if no goroutine is runnable.
 func (s *Store) newBatchWriter() func() (more bool, pause time.Duration) {
@@ -22,7 +22,7 @@ func (s *Store) newBatchWriter() func() (more bool, pause time.Duration) {
 		if !ok {
 			return false, 0
 		}
-		buf = journal.EncodeBatch(buf, s.m.state.salt, b.header, b.entries()) // the salt never changes
+		buf = journal.EncodeBatch(buf, s.m.state.salt, b.header, b.entries()) // needs no lock: the salt is constant
 		event, err := s.writeBatch(b, buf)
 		s.finishBatch(b, int64(len(buf)), err)
 		if f := s.cfg.Events.Synced; f != nil {
@@ -60,7 +60,7 @@ func (m *machine) nextBatch() (*batch, bool) {
 	return m.inFlight, true
 }
 
-// The method machine.prevSegmentEnd returns the end of the previous segment.
+// prevSegmentEnd returns the end of the previous segment.
 func (m *machine) prevSegmentEnd() journal.Position {
 	if len(m.segments) < 2 {
 		return m.checkpoint.droppedEnd
@@ -163,8 +163,7 @@ func (s *Store) invalidate(it *item) {
 			s.stripes[i].seq++
 			s.stripes[i].lastHead = nil
 		}
-		// A discard need not clear the cache, because reads ignore records that were cached before their partition was
-		// discarded.
+		// Discarding a partition need not clear the cache. The discard raises the partition's generation number, and reads ignore cached records of older generations.
 		if s.cache != nil && it.Kind == journal.ClearSuspect {
 			s.cache.InvalidateAll()
 		}

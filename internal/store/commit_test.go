@@ -76,7 +76,7 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 			var once sync.Once
 			d.Inject(func(op, name string) (err error) {
 				if (op == "sync" || op == "syncall") && strings.HasPrefix(name, failingPath) {
-					// Fail only once: a real retry succeeds despite the lost data.
+					// Fail only once, like a real kernel: a second sync succeeds although the data is lost.
 					once.Do(func() { err = syscall.EIO })
 				}
 				return err
@@ -147,11 +147,11 @@ func TestFailureAnswersAllQueuedWrites(t *testing.T) {
 		case errors.As(err, &n) && errors.Is(err, register.ErrFailed):
 			nothing++
 		default:
-			t.Errorf("a writer got %v, want an UnknownError or a NothingError that wraps ErrFailed", err)
+			t.Errorf("a writer got %v, want an UnknownError or a NotWrittenError that wraps ErrFailed", err)
 		}
 	}
 	if unknown != 1 || nothing != 9 {
-		t.Errorf("%d writers got an UnknownError and %d got a NothingError; want 1 and 9", unknown, nothing)
+		t.Errorf("%d writers got an UnknownError and %d got a NotWrittenError; want 1 and 9", unknown, nothing)
 	}
 }
 

@@ -92,8 +92,7 @@ func segmentBytesFor(fs vfs.FS) int64 {
 	return min(max(usage.Size/segmentSizeDivisor, segmentBytesMin), segmentBytesMax)
 }
 
-// segmentSize is the size of a segment's file. A checkpoint begins before the file is full, so that the batch under way
-// still fits.
+// segmentSize is the size of a segment's file. The file is larger than SegmentBytes, because the batch that crosses that limit must still fit.
 func (c *Config) segmentSize() int64 { return c.SegmentBytes + 2*c.BatchBytes }
 
 // Events are callbacks for what happens in the store; nil ones are skipped. The store calls them outside of its locks,

@@ -17,8 +17,7 @@ import (
 // markNextDamaged writes a mark: a journal entry that declares the copy damaged. Until the mark is durable, each read
 // detects the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
 //
-// After the mark is durable, the file moves to the quarantine folder. The move is an ordinary writeback job: it never
-// runs concurrently with another job for the same key. A newer journal entry for the key supersedes the job.
+// After the mark is durable, the file moves to the quarantine folder. The move is queued like a write of the key's file, so it never runs concurrently with such a write. A newer journal entry for the key supersedes the queued move.
 
 // maxDamagedFiles is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a later read
 // will find their damage again.
@@ -76,7 +75,7 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 // errNotDamaged means that the copy is no longer damaged, or that a write to its key is pending.
 var errNotDamaged = errors.New("the copy is not damaged, or is no longer damaged")
 
-// newMarkItem returns the item that marks the copy of a key as damaged. If there are too many marks already, the key's
+// newMarkItem returns the pending journal entry that marks the copy of a key as damaged. If there are too many marks already, the key's
 // whole leaf becomes suspect instead.
 func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Mark, Key: k, Damaged: true}, ctx: ctx}
@@ -95,8 +94,7 @@ func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result
-// seq is the key's stripe.seq from before the check. The caller uses seq to detect a concurrent write.
+// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result seq is a write counter that covers the key (stripe.seq), read before the check. If the counter has changed since, a concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

@@ -319,7 +319,7 @@ func TestExamineFindsAllDamage(t *testing.T) {
 			}
 			gotKey, got, err := VerifyKeyFile(fsys, tc.file)
 			if damage := (*register.DamageError)(nil); err != nil && !errors.As(err, &damage) || (err == nil) != tc.intact {
-				t.Fatalf("Examine returned error %v; the file is intact: %v", err, tc.intact)
+				t.Fatalf("VerifyKeyFile returned error %v; the file is intact: %v", err, tc.intact)
 			}
 			if tc.intact && (gotKey != k || got.Ballot != rec.Ballot) {
 				t.Errorf("the file holds %q at %v, want %q at %v", gotKey, got.Ballot, k, rec.Ballot)

@@ -17,13 +17,13 @@ const leafCount = 256
 // partition is the in-memory summary of one partition's records. It covers all synced journal entries and no pending
 // ones.
 type partition struct {
-	gen uint32 // generation number in the name of the partition's folder; rises with each discard
+	gen uint32 // generation number in the name of the partition's folder; rises when its records are discarded
 	journal.Tally
 	digest *digest // nil means that all leaves are 0, as they are in most partitions of a large ring
 }
 
-// A digest summarizes a partition's records as an array of hashes, called leaves. Each key contributes mix(key hash,
-// accepted ballot) to one leaf, and the contributions are XORed. If two leaves are equal, so are their records; the
+// A digest summarizes a partition's records as an array of hashes, called leaves. Each key contributes recordHash(key hash,
+// accepted ballot) to one leaf, and the contributions are XORed. If a leaf is equal on two nodes, both hold the same records for that leaf; the
 // chance of a collision is 2^-64.
 type digest [leafCount]uint64
 
@@ -132,8 +132,7 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	s.mu.RLock()
 	touched := a.touched
 	s.mu.RUnlock()
-	// These keys were written during the listing. The listing may have missed a file that moved between the value and
-	// tombstone folders.
+	// These keys were written during the listing. Values and tombstones are kept in separate folders, so a write may have moved a key into a folder that was already listed. Read these keys again, so that none is missed.
 	for _, k := range touched {
 		rec, err := s.Head(ctx, k)
 		if ignoreDamage(err) != nil {
@@ -198,8 +197,7 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
 
-// inMemoryEntries returns the audited entries that are known without reading a file: records that await writeback, and
-// copies marked as damaged.
+// inMemoryEntries returns the entries of the audit's leaves that are known without reading a file. These are records whose key files are not written yet, and copies marked as damaged.
 func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

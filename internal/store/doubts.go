@@ -21,7 +21,7 @@ import (
 // does not match its key files, and applies to all keys in that leaf. Each leaf is the XOR of one hash per record. That
 // hash is called the record's share.
 //
-// Doubts must survive a restart, so they are part of the snapshot. Each doubt begins and ends with a journal entry. A
+// Doubts must survive a restart, so they are part of the state that a checkpoint saves (see snapshot). Each doubt begins and ends with a journal entry. A
 // replay applies these entries in their original order, and the checkpoint saves the result. Damaged files are moved to
 // quarantine only after such an entry is durable. A power cut may undo the move, but the doubt survives, so the file is
 // still not trusted.
@@ -44,7 +44,7 @@ const (
 type mark struct {
 	part  int
 	leaf  int
-	prior journal.Prior // the copy's state, as far as it could be read
+	prior journal.Prior // the damaged copy's ballot, kind and length, as far as they could be read
 	// shareKnown is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the copy's
 	// share is unknown, and the leaf can be corrected only by recomputing it from the files.
 	shareKnown bool
@@ -53,7 +53,7 @@ type mark struct {
 // A suspicion holds the state of one suspect leaf.
 type suspicion struct {
 	trusted trustedShares
-	since   time.Time // when the leaf became suspect or was last rechecked; reset at startup
+	since   time.Time // time of the leaf's latest Suspect or Recheck entry; reset at startup
 	segment uint64    // journal segment of the leaf's latest Suspect or Recheck entry; 0 if loaded from the checkpoint
 }
 
@@ -122,7 +122,7 @@ func (d *doubts) trust(it *item) {
 	}
 }
 
-// addSuspect makes a leaf suspect. Records that are in memory stay trusted, because they are newer than any file.
+// addSuspect makes a leaf suspect. inMemory holds the leaf's records whose key files are not written yet. Their keys stay trusted, because these records are newer than any file.
 func (d *doubts) addSuspect(leafID inventory.Suspect, inMemory trustedShares, segment uint64) {
 	if d.suspects[leafID] == nil {
 		d.suspects[leafID] = &suspicion{inMemory, d.now, segment}
@@ -130,7 +130,7 @@ func (d *doubts) addSuspect(leafID inventory.Suspect, inMemory trustedShares, se
 	}
 }
 
-// recheck makes the keys with the given hashes untrusted again in a suspect leaf. Keys whose records are in memory stay
+// recheck applies a Recheck entry. The entry lists the hashes of keys in a suspect leaf whose files changed after repair. These keys become untrusted again. Keys whose records are in memory stay
 // trusted.
 func (d *doubts) recheck(leafID inventory.Suspect, hashes []uint64, inMemory trustedShares, segment uint64) {
 	susp := d.suspects[leafID]
@@ -152,7 +152,7 @@ func (d *doubts) revokeTrust(susp *suspicion, hash uint64) {
 }
 
 // clearSuspect removes a leaf from d.suspects. The leaf has just been recomputed from the files, leaving out unreadable
-// copies. So the share of every marked copy in the leaf is now known.
+// copies. So the share of every marked copy in the leaf is now known: it is 0 if the copy's ballot was unreadable.
 func (d *doubts) clearSuspect(leafID inventory.Suspect) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
@@ -193,7 +193,7 @@ func (d *doubts) suspectLeaves() []inventory.Suspect {
 
 // Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
 // suspect for at least suspectRepairDelay, so other nodes can be asked what the leaf should hold (see ClearSuspect). Second, a
-// checkpoint has dropped the journal entries from before the leaf became suspect. If no such checkpoint has run yet,
+// checkpoint has dropped the journal entries from before the leaf became suspect, so a replay cannot bring their records back. If no such checkpoint has run yet,
 // Suspects requests one.
 func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
@@ -218,11 +218,11 @@ func (s *Store) Doubted(leafID inventory.Suspect) bool {
 	return s.m.state.doubts.suspects[leafID] != nil
 }
 
-// suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A recheck restarts the
+// suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A Recheck entry for the leaf restarts the
 // wait.
 //
 // The wait is needed because this node may have acknowledged a record and then lost it. The record may still be queued
-// at another node, which would not list it yet. A record stays queued for at most a coordinator's timeout.
+// at another node, which would not list it yet, so repair would miss it. A record stays queued for at most a coordinator's timeout.
 const suspectRepairDelay = 6 * time.Second
 
 var (

@@ -86,7 +86,7 @@ func TestKeysDifferingInCaseHaveSeparateFiles(t *testing.T) {
 
 func TestOldFilesAreRenamedOnCaseInsensitiveFileSystem(t *testing.T) {
 	disk := newSimDisk(t)
-	s := startStore(t, Config{FS: disk}) // name the files as releases without a case-sensitivity check did
+	s := startStore(t, Config{FS: disk}) // writes case-sensitive file names, as older releases do everywhere
 	s.mustPut("Foo", 1, []byte("upper"))
 	if err := s.remove("Bar", 2); err != nil {
 		t.Fatal(err)

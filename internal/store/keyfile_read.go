@@ -82,7 +82,7 @@ func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 }
 
 // verifyFile reads a whole key file from the disk and returns the record in its trailer, even if the value is damaged. If
-// there is no such file, it returns the zero Record and no error. If the pace callback is not nil, verify calls it
+// there is no such file, it returns the zero Record and no error. If the pace callback is not nil, verifyFile calls it
 // after each block with the number of bytes read.
 func (s *Store) verifyFile(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
 	f, err := s.openUncached(name, k)
@@ -91,7 +91,7 @@ func (s *Store) verifyFile(name string, k key.Key, pace func(bytes int64) error)
 	}
 	defer f.Close()
 	err = f.verifyBlocks(pace)
-	// A scan must not evict hot files from the page cache.
+	// Drop the pages that were just read. Otherwise verifying many files would push hot files out of the page cache.
 	f.DropCache()
 	return f.Rec, err
 }

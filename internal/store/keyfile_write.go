@@ -45,7 +45,7 @@ func (s *Store) runFileJob(job fileJob) error {
 	}
 	err := s.install(job, target)
 	if isFull(err) && it.mayHaveOtherFile && it.Rec.Kind == register.Tombstone {
-		// Remove the value to make space for its tombstone. The journal holds the tombstone, and reads see it already.
+		// Remove the value's file to make space for the tombstone's file. This is safe: the journal holds the tombstone, and reads see it already.
 		if err = s.removeFile(other); err == nil {
 			err = s.install(job, target)
 		}
@@ -90,7 +90,7 @@ func (s *Store) newerOnDisk(job fileJob) (bool, error) {
 	return ballot.Less(file.Rec.Ballot), nil
 }
 
-// isDiscarded reports whether the item's partition was discarded after the item was written.
+// isDiscarded reports whether a journal entry's partition was discarded after the entry was written.
 func (s *Store) isDiscarded(it *item) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -161,8 +161,7 @@ func (s *Store) isInstalled(job fileJob, target string) (bool, error) {
 	return file.Rec.Ballot == job.item.Rec.Ballot, nil
 }
 
-// isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file is
-// the item's new file, and must not be quarantined as the old damaged copy.
+// isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file already holds the new record. It must not be mistaken for the old damaged copy and moved to quarantine.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
 		return false
@@ -211,7 +210,7 @@ func (s *Store) installInline(job fileJob, target string) error {
 //
 // overwrite returns false if the caller must replace the file instead:
 //   - There is no file yet.
-//   - The file's name is hashed. If a crash tore the contents, the name would not reveal the key.
+//   - The file's name is only a hash of the key. If a crash tore the contents, nothing would identify the key.
 //   - The file is large, so a reader may be streaming it block by block.
 //   - The file cannot be opened or written, for example because of a bad block under the old contents. A new file may
 //     work.
@@ -248,7 +247,7 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 const maxMkdirAttempts = 100
 
 // replaceKeyFile writes a temporary file beside the target and renames it. One common folder for temporary files would be
-// slow: ext4 puts the files of a folder into one region of the disk. Searching that region for free blocks would cost
+// slow: ext4 puts the files of a folder into one region of the disk, so all key files would crowd into that region. Searching it for free blocks would cost
 // more than the rest of the write.
 func (s *Store) replaceKeyFile(target string, b []byte) error {
 	temp := tempPath(target)

@@ -42,7 +42,7 @@ func TestFileThatCannotBeOverwrittenIsReplaced(t *testing.T) {
 	}
 }
 
-// A small record is written into the existing file, which then takes no more space than it needs.
+// A small record is written into the existing file, which is truncated if the new record is shorter.
 func TestSmallRecordOverwritesExistingFile(t *testing.T) {
 	long := key.Key(strings.Repeat("long/", 100))
 	d := newSimDisk(t)

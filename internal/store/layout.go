@@ -15,7 +15,7 @@ import (
 
 // Layout of the data directory:
 //
-//	checkpoint                  digests, generations and the first live segment
+//	checkpoint                  the state from which journal replay starts (see snapshot)
 //	checkpoint.copy             a copy of the checkpoint
 //	scrub                       the progress of the scrub
 //	folded                      an empty marker file; exists if the file system is case-insensitive (see detectCaseFolding)
@@ -90,8 +90,7 @@ func isInternalName(name string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a record's staged value. The file is already a complete key file, and only needs to be
-// renamed. The id is normally newly generated. For a value copied from the local key file, the id is the record's
-// ballot. In both cases it is unique, so a delayed removal can never delete a newer file of the same name.
+// renamed. The id is normally newly generated. For a value copied from the local key file, the id is the record's ballot. In both cases the path is never reused, so the delayed removal of an old staged file cannot delete a newer one.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the
@@ -200,8 +199,7 @@ func (s *Store) createFirstCheckpoint() (snapshot, error) {
 }
 
 // Some file systems treat 'Foo' and 'foo' as the same name. This applies to macOS and Windows, even inside a container,
-// and is an option of ext4 and XFS. On such a file system, keys that contain a capital letter get a file name derived
-// from the key's hash.
+// and is an option of ext4 and XFS. On such a file system, keys that contain a capital letter get a file name derived from the key's hash. This keeps the two keys in separate files.
 
 // detectCaseFolding finds out whether the file system ignores case, and renames key files to the matching naming scheme.
 // Files may follow the wrong scheme if the directory was copied from another file system, or written by a release
@@ -266,8 +264,7 @@ func (s *Store) createFoldedMarker() error {
 	return nil
 }
 
-// fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
-// two keys that differ only in case shared one file. For a damaged file, fixFileNames takes the key from the old name.
+// fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if two keys that differ only in case once shared a file. For a damaged file, fixFileNames takes the key from the old name.
 // Reads then report that key as damaged, not as missing.
 func (s *Store) fixFileNames(dir string) error {
 	names, err := s.fs.List(dir)

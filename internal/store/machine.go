@@ -39,13 +39,12 @@ type machine struct {
 	filesInFlight  int        // number of key files being written
 	sweeps         []sweepJob // obsolete files and folders to remove
 
-	segments []*segment // live segments, oldest first; batches go to the last
-	// sealed means that the disk had no space for a new segment at startup. The last segment then belongs to an earlier
-	// run and takes no batches.
+	segments []*segment // journal files not dropped yet, oldest first; batches go to the last
+	// sealed is true if the disk had no space for a new segment at startup. The last segment then dates from before the restart, and no batch may be appended to it.
 	sealed         bool
 	unwrittenBytes int64 // bytes of values whose files are still to be written
-	liveBytes      int64 // bytes in segments
-	entries        int64 // entries in segments
+	liveBytes      int64 // total bytes in machine.segments
+	entries        int64 // total number of entries in machine.segments
 	checkpoint     checkpointer
 
 	failed error // the first sync failure or other disk error that stopped all writes; never cleared
@@ -85,7 +84,7 @@ type item struct {
 	ctx      context.Context
 	queuedAt time.Time     // when the item was queued; used only for Events
 	waited   time.Duration // how long the item waited for its batch; used only for Events
-	done     chan error    // gets exactly one result
+	done     chan error    // receives one result: nil once the entry is durable, or an error
 }
 
 // A segment is one file of the journal.
@@ -93,7 +92,7 @@ type segment struct {
 	id        uint64
 	end       int64 // length of the valid part, in bytes
 	entries   int64
-	unwritten int // number of records that still need a key file, excluding superseded records
+	unwritten int // number of its records that still need a key file; superseded records need none
 }
 
 // A batch is one group commit. The Store writes and syncs its entries, then calls batchDone or batchFailed.
@@ -275,7 +274,7 @@ func (m *machine) addSuspect(part, leaf int, segment uint64) {
 	m.state.doubts.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
-// unwrittenShares finds a leaf's records that await writeback, and returns what each contributes to the digest.
+// unwrittenShares finds a leaf's durable records whose key files are not written yet, and returns what each contributes to the digest.
 func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	t := make(trustedShares)
 	for _, s := range m.slots {
@@ -286,9 +285,7 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records that were written to a leaf before it became suspect. If
-// so, the leaf must stay suspect rather than be recomputed from its files. A replay would restore those records even if
-// their files were lost, and the recomputed digest would then be wrong.
+// mayReplay reports whether the journal may still hold records that were written to a leaf before the leaf became suspect. If so, the leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was lost. The recomputed hash would omit the record, but a replay after a crash would bring the record back.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its
@@ -319,7 +316,7 @@ func (m *machine) checkSettled(k key.Key) error {
 }
 
 // holdsTombstone reports whether k's newest record is the tombstone with the given ballot. onDisk describes the record in k's
-// file. It is ignored if a record of k is pending.
+// file. onDisk is ignored if a record of k is pending.
 func (m *machine) holdsTombstone(k key.Key, ballot register.Stamp, onDisk journal.Prior) bool {
 	if s := m.slots[k]; s != nil && s.last != nil {
 		onDisk = journal.PriorOf(&s.last.Rec)

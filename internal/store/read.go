@@ -16,8 +16,7 @@ import (
 // if a write interfered.
 //
 // Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
-// number. Head retries after any write to the key's stripe, because writers rely on Head for the exact record that they
-// replace. Read retries after such a write only if the file appeared damaged, missing or outdated.
+// number. Head retries after any write to the key's stripe. Read retries after such a write only if the file appeared damaged, missing or outdated. Head is stricter because a writer needs the exact record that it replaces, to remove that record from the digest.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -105,7 +104,7 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 type view struct {
 	key             key.Key
 	hash            uint64
-	gen             uint32           // the partition's generation, which rises with each discard
+	gen             uint32           // the partition's generation, which rises when its records are discarded
 	seq             uint64           // the sequence number of the key's stripe
 	unwritten       *item            // the newest durable record, if its file is still to be written
 	head            *register.Record // the file's record, if the stripe has cached it
@@ -161,8 +160,7 @@ func (s *Store) readHead(v *view) (register.Record, error) {
 	return file.Rec, nil
 }
 
-// readValue reads the key's record and value from its file. A large value that awaits writeback is read from the
-// staging folder.
+// readValue reads the key's record and value from its file. A large value is read from the staging folder until its file has been renamed into place.
 func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.ReadSeekCloser, error) {
 	var file *openFile
 	var err error
@@ -190,11 +188,11 @@ func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.Rea
 	return rec, newMemoryBody(&rec), nil
 }
 
-// Type cacheEntry is a cache entry: a record with its value inline. Its cost method estimates the memory that it takes, in
+// A cacheEntry is a cached record with its value inline. Its cost method estimates the memory that it takes, in
 // bytes.
 type cacheEntry struct {
 	rec register.Record
-	gen uint32 // the partition's generation; a discard invalidates the record
+	gen uint32 // the partition's generation when the record was cached; reads ignore older generations
 }
 
 func (c cacheEntry) cost(k key.Key) uint32 {
@@ -281,8 +279,7 @@ func (s *Store) cacheRecord(v *view, rec *register.Record) {
 	}
 }
 
-// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the writeback
-// queue, and the cache had no entry for the key. Caching pays off because a newly written key is often read soon. The
+// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the pending write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often read soon. The
 // key's next write needs this record, too. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {
 	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // a replayed item may be stale

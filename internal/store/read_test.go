@@ -34,7 +34,7 @@ func TestReadFindsRecordWhoseFileMoves(t *testing.T) {
 }
 
 // If a record is removed while it is being read, the read must not return it. The next write must not treat the removed
-// record as its predecessor either.
+// record as the one that it replaces, or the digest would be wrong.
 func TestReadDoesNotReturnRecordRemovedMeanwhile(t *testing.T) {
 	h := &hookedFS{FS: newSimDisk(t)}
 	s := startStore(t, Config{FS: h, CacheBytes: -1})
@@ -173,8 +173,7 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 	}
 }
 
-// A slow reader may still hold an old record when a newer one becomes durable. The old record must get neither into the
-// cache nor into the memo, where Head keeps the last record that it read from a file.
+// A slow reader may still hold an old record when a newer one becomes durable. The old record must stay out of the cache. It must also stay out of stripe.lastHead, where Head keeps the last record that it read from a file.
 func TestStaleRecordIsNotCached(t *testing.T) {
 	fs := &hookedFS{FS: newSimDisk(t)}
 	s := startStore(t, Config{FS: fs})
@@ -225,7 +224,7 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 		t.Helper()
 		b, gotHead := s.Peek(k, false)
 		if _, gotValue := s.Peek(k, true); gotHead != wantHead || gotValue != wantValue || b.Time != register.Time(ballot) {
-			t.Errorf("%s: Glance(%q) returned ballot %v, record in memory %v, value in memory %v; want ballot %d, %v, %v", when, k, b, gotHead, gotValue, ballot, wantHead, wantValue)
+			t.Errorf("%s: Peek(%q) returned ballot %v, record in memory %v, value in memory %v; want ballot %d, %v, %v", when, k, b, gotHead, gotValue, ballot, wantHead, wantValue)
 		}
 	}
 	near("never asked for", "none", 0, false, false)
@@ -246,6 +245,6 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 	s.stop()
 	restarted := startStore(t, Config{FS: d})
 	if b, near := restarted.Peek("small", false); near || !b.IsZero() {
-		t.Error("Glance found the key in memory after a restart; want a miss")
+		t.Error("Peek found the key in memory after a restart; want a miss")
 	}
 }

@@ -92,7 +92,7 @@ func checkConsecutive(live []uint64, first uint64) error {
 	return nil
 }
 
-// readSegment reads a segment from the disk, not from the page cache. It syncs the file first, because recovered
+// readSegment reads a segment from the disk, not from the page cache. After a failed sync, the page cache may hold data that never reached the disk. readSegment syncs the file first, because recovered
 // records must be durable before reads see them.
 func (s *Store) readSegment(id uint64, salt uint32) (journal.Segment, error) {
 	f, err := s.fs.Open(journal.FileName(id))
@@ -174,8 +174,7 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 	m.apply(it)
 }
 
-// finishRecovery creates the journal segment that this process will append to, and removes what recovery no longer needs. The
-// removal must come after the replay.
+// finishRecovery creates the journal segment that this process will append to, and removes what recovery no longer needs. The removal must come after the replay, which reveals the staged files that records still refer to.
 func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) error {
 	m := s.m
 	last := m.currentSegment()
@@ -204,7 +203,7 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 // the last entry, or the start of the first segment if the journal is empty.
 //
 // Empty segments are ignored, because every start creates one. Otherwise a node restored from an old backup could raise
-// its LSN just by restarting. Other nodes would then fail to detect the rollback.
+// its LSN just by restarting. Other nodes detect such a rollback by a drop in the LSN, so they would miss it.
 func (m *machine) recoveredPosition() journal.Position {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {

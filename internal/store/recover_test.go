@@ -52,10 +52,10 @@ func TestOpenDetectsMissingFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := populatedFS(t)
 			removeFiles(t, d)
-			for range 2 { // a failed Open must not change the disk so that the next Open succeeds
+			for range 2 { // twice: the first Open must not hide the loss by recreating what is missing
 				_, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate, Existing: true})
 				if !errors.Is(err, errIncompleteDataDir) {
-					t.Errorf("Open returned %v, want errMissing", err)
+					t.Errorf("Open returned %v, want errIncompleteDataDir", err)
 				}
 			}
 		})
@@ -91,7 +91,7 @@ func TestOpenRefusesOtherPartitionCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate}); !errors.Is(err, errIncompleteDataDir) {
-		t.Errorf("Open with keys but no checkpoint returned %v, want errMissing", err)
+		t.Errorf("Open with keys but no checkpoint returned %v, want errIncompleteDataDir", err)
 	}
 }
 
@@ -173,13 +173,13 @@ func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
 	older := bytes.Replace(intact[:len(intact)-4], []byte("checkpoint 3"), []byte("checkpoint 2"), 1)
 	older = binary.LittleEndian.AppendUint32(older, checksum(older))
 	if _, err := decodeSnapshot(older); !errors.Is(err, errCheckpointVersion) {
-		t.Errorf("checkpoint of an older version: got %v, want errFormat", err)
+		t.Errorf("checkpoint of an older version: got %v, want errCheckpointVersion", err)
 	}
 	corrupt := bytes.Clone(intact)
 	corrupt[len(corrupt)/2] ^= 1
 	for _, b := range [][]byte{nil, intact[:40], corrupt, bytes.Replace(intact, []byte("estorajed"), []byte("something"), 1)} {
 		if _, err := decodeSnapshot(b); !errors.Is(err, errCheckpointDamaged) {
-			t.Errorf("damaged checkpoint of %d bytes: got %v, want errCheckpoint", len(b), err)
+			t.Errorf("damaged checkpoint of %d bytes: got %v, want errCheckpointDamaged", len(b), err)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // Timing and limits of the store's background goroutines.
 const (
 	retryPause           = 500 * time.Millisecond // pause before a retryable operation is tried again
-	writebackIdleDelay   = 100 * time.Millisecond // writeback starts once the journal has been idle this long
+	writebackIdleDelay   = 100 * time.Millisecond // key files are written once the journal is idle this long
 	housekeepingInterval = time.Second            // interval between rounds of housekeeping
 	drainTimeout         = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
 	maxRetainedBuffer    = 2 * defaultBatchBytes  // size in bytes of the largest batch buffer kept for reuse
@@ -46,8 +46,7 @@ func (s *Store) Run(ctx context.Context) error {
 	return err
 }
 
-// runWorker calls turn() repeatedly while there is more to do, then waits for a signal on the work channel. After a failure,
-// turn() may return a pause; loop then waits that long instead of waiting for a signal.
+// runWorker calls runOnce repeatedly while there is more to do, then waits for a signal on the wake channel. After a failure, runOnce may return a pause. runWorker then waits that long instead of waiting for a signal.
 func (s *Store) runWorker(ctx context.Context, wake chan struct{}, runOnce func() (more bool, pause time.Duration)) {
 	for ctx.Err() == nil {
 		more, pause := runOnce()
@@ -133,8 +132,7 @@ func (s *Store) failQueued(cause error) {
 	}
 }
 
-// housekeeping checks the free space, starts a checkpoint when the journal is idle, and removes staged values that no
-// write has claimed.
+// housekeeping checks the free space, starts a checkpoint when the journal is idle, and removes staged values that expired before any record referred to them.
 func (s *Store) housekeeping(ctx context.Context) {
 	tick := time.NewTicker(housekeepingInterval)
 	defer tick.Stop()
@@ -180,8 +178,7 @@ func (s *Store) closeJournal() {
 	}
 }
 
-// Abandon closes an open store without running it. It removes the empty journal segment that Open created. Otherwise a
-// node in a restart loop would fill its disk.
+// Abandon closes an open store without running it. It removes the empty journal segment that Open created. Even an empty segment takes its full disk space, so a node in a restart loop would otherwise fill its disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.currentSegment()

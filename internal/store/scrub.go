@@ -15,7 +15,7 @@ import (
 // not from the page cache. So it finds damaged and missing files early, while other nodes still have good copies.
 //
 // The scrub goes through the partitions one after the other, one range of leaves at a time. Such a range is called a
-// slice, and covers a few thousand files. Each slice is checked by one audit (see audit.go). Working in slices limits
+// slice, and covers a few thousand files. Each slice is checked by one audit, which compares files with the digest while writes continue (see audit.go). Working in slices limits
 // the memory that the scrub takes and the work that a restart repeats.
 //
 // The scrub journals a slice's findings before it saves its progress. So if a power cut loses a finding, it loses the
@@ -95,7 +95,7 @@ func (sc *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sli
 	return true, sc.advance(), nil
 }
 
-// beginSlice starts the next slice. It first syncs recently written files, because the scrub reads what is on the disk.
+// beginSlice starts the next slice. It first syncs recently written files. The scrub must read from the disk, and their contents may still be only in the page cache.
 func (sc *scrubber) beginSlice() (err error) {
 	if err := sc.s.syncPartition(sc.part); err != nil {
 		return err
@@ -127,7 +127,7 @@ func (sc *scrubber) advance() (passDone bool) {
 	return sc.part >= sc.s.cfg.Partitions
 }
 
-// recordResult adds the audit's result for one file to c.status, and journals any damage.
+// recordResult adds the audit's result for one file to sc.status, and journals any damage.
 func (sc *scrubber) recordResult(ctx context.Context, report *fileReport, pace func(bytes int64) error) error {
 	events := &sc.s.cfg.Events
 	if report.stray && sc.leaf == 0 { // every slice of a partition sees the same stray files; count them once
@@ -228,8 +228,7 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	return sc.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
-// suspect journals the entry returned by decide(leaf). That call is made when the entry is queued, so it sees the
-// latest state.
+// The suspect method journals the Suspect or Recheck entry that decide(leaf) returns. The store calls decide just before it queues the entry, so the decision is based on the latest state.
 func (sc *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
 	err := sc.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
 	if errors.Is(err, errNotDamaged) {

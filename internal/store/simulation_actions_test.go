@@ -98,7 +98,7 @@ func (w *simWorld) putKey(k key.Key) {
 	}
 }
 
-// upload stages a value, or submits the write of the value that was staged last.
+// upload submits the write of the value that its previous call staged. If there is none, it stages a new value.
 func (w *simWorld) upload() {
 	staged := w.staged
 	w.staged = nil

@@ -27,11 +27,11 @@ type modelKey struct {
 	minBallotGen  uint32                         // a generation of the key's partition; each discard starts a new one
 	purged        register.Stamp                 // the highest ballot whose purge was submitted; the purge may not have happened
 	tampered      bool                           // the key's file was damaged, replaced or removed in this run
-	undetected    bool                           // the file was replaced or removed, and the store need not have noticed yet
+	undetected    bool                           // the file was replaced or removed, and the store may not have noticed yet
 	pendingClears int                            // number of unanswered requests to drop the damaged copy
 }
 
-// collectResults updates the model with the calls that were answered.
+// collectResults updates the model with the submitted writes that the store has acknowledged.
 func (w *simWorld) collectResults() {
 	w.pending = slices.DeleteFunc(w.pending, func(a pendingItem) bool {
 		select {
@@ -170,7 +170,7 @@ func (w *simWorld) checkRecovered() {
 		m := w.model[k]
 		rec, err := w.s.Head(w.ctx, k)
 		if m.pendingClears > 0 && err == nil && rec.Kind == register.None {
-			m.minBallot = register.Stamp{} // a clear that was not answered may have happened
+			m.minBallot = register.Stamp{} // an unanswered request to drop the copy may have succeeded
 		}
 		m.pendingClears = 0
 		if isDamage(err) && w.mayReportDamage(k) || m.undetected {

@@ -295,7 +295,7 @@ func (w *simWorld) clearSuspect(mayTamper bool) {
 		if err == nil && w.s.m.state.doubts.suspects[leafID] == nil { // a pending discard keeps the leaf suspect
 			w.counts.suspectsCleared++
 			for _, k := range undetected {
-				w.model[k].undetected = false // the store trusts this copy from here on, so it must be right
+				w.model[k].undetected = false // the store trusts this copy again, so reads must be correct
 				w.read(k)
 			}
 		}

@@ -111,7 +111,7 @@ type simWorld struct {
 	rng     *rand.Rand
 	disk    *disktest.Disk
 	stepped *Stepped
-	s       *Store // the store inside d
+	s       *Store // the store inside simWorld.stepped
 
 	keys                   []key.Key
 	model                  map[key.Key]*modelKey
@@ -184,7 +184,7 @@ func runSim(t *testing.T, seed uint64) *simWorld {
 		w.randomAction()
 		w.checkLSN()
 		if w.s.m.failed != nil && !w.disk.Crashed() && w.rng.IntN(4) == 0 {
-			for _, k := range w.keys { // keys in an unknown state must give an error
+			for _, k := range w.keys { // reads must fail for keys whose write was in the failed sync
 				w.read(k)
 			}
 			w.crash()
@@ -244,7 +244,7 @@ func (w *simWorld) open() {
 	w.disk.Inject(w.fault)
 }
 
-// checkLSN checks that the LSN never falls, whatever the disk loses.
+// checkLSN checks that the log sequence number never decreases, whatever the disk loses.
 func (w *simWorld) checkLSN() {
 	lsn := w.s.LSN()
 	if lsn < w.lsn {

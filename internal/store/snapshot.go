@@ -79,8 +79,7 @@ func (s *Store) replaceFile(name, temp string, b []byte) error {
 	return s.fs.Rename(temp, name)
 }
 
-// loadCheckpoint reads the checkpoint. If there is none, the directory must be empty and loadCheckpoint writes the
-// first checkpoint.
+// loadCheckpoint reads the checkpoint. If there is none, loadCheckpoint writes the first one, provided that the directory holds no data.
 func (s *Store) loadCheckpoint(stats *Recovered) (snapshot, error) {
 	b, err := s.readFile(checkpointName)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -145,8 +144,7 @@ const (
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
 	sparseMagic = checkpointMagicPrefix + "4\n"
 	// maxDensePartitions is the largest number of partitions for which checkpoints use the dense format, which stores all
-	// leaves. The first release supports only that format, and at most maxDensePartitions partitions. Larger rings use the
-	// sparse format.
+	// leaves. The first release reads only that format, so it is kept for every ring size that the first release supports. Larger rings use the sparse format.
 	maxDensePartitions = 1 << 14
 )
 

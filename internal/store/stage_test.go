@@ -14,8 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A value is staged, and then its coordinator dies. The store must remove the value after register.StageTTL, which is
-// longer than any write takes, and no earlier. An accept that arrives later is refused, and the older record stays.
+// A value is staged, and then its coordinator dies. The store must keep the value for register.StageTTL, which is longer than any write takes, and then remove it. An accept that arrives later is refused, and the older record stays.
 func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSimDisk(t)
@@ -49,14 +48,14 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 		}
 		var nothingErr *register.NotWrittenError
 		if err := s.Put(t.Context(), "late", 1, late); !errors.As(err, &nothingErr) || !errors.Is(err, register.ErrNoBytes) {
-			t.Errorf("an accept after the expiry: got %v, want a NothingError that wraps ErrNoBytes", err)
+			t.Errorf("an accept after the expiry: got %v, want a NotWrittenError that wraps ErrNoBytes", err)
 		}
 		s.mustGet("late", []byte("before"))
 		s.mustGet("prompt", value)
 
 		slow := &slowReader{bytes.NewReader(value), 2 * register.StageTTL}
 		if err := s.Put(t.Context(), "slow", 1, stage(4, slow)); err != nil {
-			t.Errorf("a write whose upload took longer than StageLife failed: %v", err)
+			t.Errorf("a write whose upload took longer than StageTTL failed: %v", err)
 		}
 		s.mustGet("slow", value)
 	})
@@ -88,7 +87,7 @@ func TestRefusedLargeValueLeavesNoFile(t *testing.T) {
 	err = s.Put(t.Context(), "k", 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: v})
 	var nothingErr *register.NotWrittenError
 	if !errors.As(err, &nothingErr) {
-		t.Errorf("got %v, want a NothingError", err)
+		t.Errorf("got %v, want a NotWrittenError", err)
 	}
 	if names, _ := d.List(stagingDir); len(names) != 0 {
 		t.Errorf("staged files left behind: %v; want none", names)

@@ -285,8 +285,7 @@ func (p pausingFS) Walk(dir string, yield func(name string) error) error {
 }
 
 // Scrub returns a Task that runs one scrub pass. It calls beforeSlice before each slice (range of leaves), and
-// afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether the check of a
-// leaf was conclusive.
+// afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether a leaf was checked in that slice. Concurrent changes can make a leaf impossible to check.
 func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, conclusive func(leaf int) bool), done func(error)) *Task {
 	return sd.newTask(func(t *Task) error {
 		sc := &scrubber{s: sd.s, write: t.write}
@@ -378,13 +377,13 @@ func (sd *Stepped) IsUntrusted(k key.Key) bool {
 	return sd.s.m.state.doubts.untrustedReason(part, hash, k) != ""
 }
 
-// Leaf returns the leaf of the digest that a key belongs to.
+// Leaf returns the leaf of the digest that a key belongs to. Despite the result's type, the leaf need not be suspect.
 func (sd *Stepped) Leaf(k key.Key) inventory.Suspect {
 	hash, part := sd.s.cfg.Locate(k)
 	return inventory.Suspect{Partition: part, Leaf: leafOf(hash)}
 }
 
-// IsWrittenBack reports whether a key has no writes pending, in the journal or to its file.
+// IsWrittenBack reports whether a key has no pending writes: all have reached both the journal and the key's file.
 func (sd *Stepped) IsWrittenBack(k key.Key) bool { return sd.s.m.slots[k] == nil }
 
 // Digest works like Store.Digest.

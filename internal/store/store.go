@@ -179,13 +179,13 @@ func notify(c chan struct{}) {
 	}
 }
 
-// LSN is the log sequence number: the place in the journal where the last durable entry ends. It increases with every
+// LSN is the log sequence number: the position in the journal where the last durable entry ends. It increases with every
 // durable write, and a restart does not reset it. It decreases only if the data directory is replaced with an older
 // copy. A peer that has seen a higher LSN from this node can therefore detect the rollback.
 //
 // Entries are appended within a segment, and segment numbers rise and are never reused. A torn end of the journal was
 // never durable, so no LSN included it. A restart with an empty journal does not lower the LSN either. The LSN is then
-// the start of the segment that follows those dropped by the last checkpoint.
+// the start of the oldest remaining segment, which lies after every entry that a checkpoint has dropped.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.
@@ -201,9 +201,9 @@ type Status struct {
 	Tombstones int64
 	Bytes      int64 // total size of the values
 
-	JournalBytes   int64 // bytes in live segments
+	JournalBytes   int64 // bytes in the segments that no checkpoint has dropped yet
 	JournalLimit   int64 // size at which writes wait for the checkpoint
-	JournalEntries int64 // entries in live segments
+	JournalEntries int64 // entries in those segments
 	JournalQueue   int   // entries waiting to be written to the journal
 	Segments       int
 	Pending        int // keys whose files are still to be written

@@ -115,7 +115,7 @@ func (r *runningStore) mustGet(k key.Key, want []byte) {
 	}
 }
 
-// waitFor polls ok until it returns true. It fails the test after 20 seconds.
+// waitFor polls cond until it returns true. It fails the test after 20 seconds.
 func waitFor(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
@@ -256,8 +256,7 @@ func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
 }
 
 // A node that rejoins a partition discards its earlier copies. A delayed write from an earlier epoch must not bring a
-// record back. The same record may be sent again in the new epoch. Removing the discarded copy must not remove that
-// newly staged value.
+// record back. The same record may be sent again in the new epoch. Its value is then staged again, and must survive the background removal of the discarded copy.
 func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d, CacheBytes: 1 << 20})
@@ -282,7 +281,7 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	}
 	nothingErr := (*register.NotWrittenError)(nil)
 	if err := put(11, 4); !errors.As(err, &nothingErr) {
-		t.Errorf("Put with an earlier epoch returned %v, want a NothingError", err)
+		t.Errorf("Put with an earlier epoch returned %v, want a NotWrittenError", err)
 	}
 	if err := put(12, 5); err != nil {
 		t.Fatal(err)

@@ -64,7 +64,7 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 			}
 			found, later := inventory.Suspect{Partition: 0, Leaf: 0}, time.Now().Add(suspectRepairDelay+time.Second)
 			if err := s.ClearSuspect(t.Context(), found, later); !errors.Is(err, errFilesChanged) {
-				t.Errorf("ClearSuspect returned %v, want errChanged", err)
+				t.Errorf("ClearSuspect returned %v, want errFilesChanged", err)
 			}
 			if rec, err := s.Head(t.Context(), k); !isDamage(err) {
 				t.Errorf("Head of an outdated copy returned %v, %v; want a DamageError", rec.Ballot, err)
@@ -118,7 +118,7 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 	}
 	r.disk.Corrupt(keyPath(folderName(0, 1), corrupt, register.Data), -1)
 	if err := clearSuspect(leafID); !errors.Is(err, errCannotCount) {
-		t.Errorf("ClearSuspect with an unreadable file in the partition returned %v, want errUncounted", err)
+		t.Errorf("ClearSuspect with an unreadable file in the partition returned %v, want errCannotCount", err)
 	}
 	mark, ok := r.MarkDamage()
 	if !ok {
@@ -140,8 +140,7 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 	}
 }
 
-// A write that this node acknowledged and then lost may still be on its way to other nodes. Their listings would miss
-// it, so listings taken too early must not be used to clear a leaf. The store therefore waits for suspectRepairDelay before it
+// A write that this node acknowledged and then lost may still be on its way to other nodes. Repair asks those nodes to list the keys of the suspect leaf. A listing taken too early would miss the write, so it must not be used to clear the leaf. The store therefore waits for suspectRepairDelay before it
 // offers the leaf for repair.
 func TestSuspectIsNotClearedTooSoon(t *testing.T) {
 	now := time.Unix(1e9, 0)
@@ -157,20 +156,19 @@ func TestSuspectIsNotClearedTooSoon(t *testing.T) {
 	now = now.Add(time.Hour)
 	s = startStore(t, Config{FS: d, CacheBytes: -1, Clock: func() time.Time { return now }})
 	if err := s.ClearSuspect(t.Context(), leafID, now.Add(suspectRepairDelay-1)); !errors.Is(err, errListedTooSoon) || len(s.Suspects()) > 0 {
-		t.Errorf("before clearAfter: ClearSuspect = %v, Suspects = %v; want errTooSoon and no leaves", err, s.Suspects())
+		t.Errorf("before suspectRepairDelay: ClearSuspect = %v, Suspects = %v; want errListedTooSoon and no leaves", err, s.Suspects())
 	}
 	now = now.Add(suspectRepairDelay)
 	if got := s.Suspects(); len(got) != 1 || got[0] != leafID {
-		t.Errorf("after clearAfter: Suspects = %v, want the key's leaf", got)
+		t.Errorf("after suspectRepairDelay: Suspects = %v, want the key's leaf", got)
 	}
 	if err := s.ClearSuspect(t.Context(), leafID, now); err != nil || len(s.suspects()) > 0 {
-		t.Errorf("after clearAfter: ClearSuspect = %v, want the leaf cleared", err)
+		t.Errorf("after suspectRepairDelay: ClearSuspect = %v, want the leaf cleared", err)
 	}
 }
 
 // A file vanishes while its record is still in the journal. The leaf is repaired without the record, because no other
-// node knows it. After the leaf was cleared, a replay must not bring the record back: neither as an answer nor as a
-// file that the digest does not count.
+// node knows it. After the leaf is cleared, its digest no longer includes the record. So a journal replay must not bring the record back, whether in memory or as a file.
 func TestReplayDoesNotRestoreRecordsOfClearedLeaf(t *testing.T) {
 	r := newRig(t)
 	now := time.Unix(1e9, 0)
@@ -209,7 +207,7 @@ func TestReplayDoesNotRestoreRecordsOfClearedLeaf(t *testing.T) {
 }
 
 // While a leaf is being cleared, one of its files is written and then becomes unreadable. The digest includes the
-// file's record, but the damage mark does not say which record that is. Either the leaf must stay suspect, or the
+// file's record, but the store can no longer read which record that is. Either the leaf must stay suspect, or the
 // digest must be correct after the next write of the key.
 func TestClearSuspectKeepsDigestRightAfterLateDamage(t *testing.T) {
 	r := newRig(t)
@@ -264,7 +262,7 @@ func TestClearSuspectRefusesUnrepairedFile(t *testing.T) {
 	var err error
 	r.runTask(r.ClearSuspect(r.Leaf("k"), now, func() {}, func(e error) { err = e }))
 	if _, headErr := r.Head("k"); !errors.Is(err, errFilesChanged) || !isDamage(headErr) {
-		t.Errorf("ClearSuspect returned %v and Head returned %v; want errChanged and a DamageError", err, headErr)
+		t.Errorf("ClearSuspect returned %v and Head returned %v; want errFilesChanged and a DamageError", err, headErr)
 	}
 }
 

@@ -110,7 +110,7 @@ func TestRevertedFileIsNotTakenForNewest(t *testing.T) {
 }
 
 // A record whose sync failed may still have reached the disk, and would then take effect at the next start. Until that
-// start, reads of its key must fail, because the recovered record could contradict an answer based on the older one.
+// start, reads of its key must fail. They could return only the older record, which the recovered record might later contradict.
 func TestKeyWithFailedSyncCannotBeRead(t *testing.T) {
 	d := newSimDisk(t)
 	s, _ := newOverwrittenStore(t, d)

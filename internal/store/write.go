@@ -89,7 +89,7 @@ func (s *Store) reserve(ctx context.Context, k key.Key, rec *register.Record) er
 // diskBlocks returns the maximum number of disk blocks that a small value takes.
 func diskBlocks(length int64) int64 { return (length + fileOverhead - 1) / fileOverhead }
 
-// write queues an item once the journal has room, and waits until the item is durable.
+// write queues an item (a pending journal entry) once the journal has room, and waits until the item is durable.
 func (s *Store) write(ctx context.Context, it *item) error {
 	it.done = s.resultChans.Get().(chan error)
 	defer s.resultChans.Put(it.done)
@@ -174,8 +174,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 // record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. It
-// reads even an untrusted copy, because the digest must track what the files hold. If the file is unreadable, only the
+// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. The write must remove the replaced record from the digest, so loadPrior reads even an untrusted copy. If the file is unreadable, only the
 // record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
@@ -199,7 +198,7 @@ func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error)
 	return seq, err
 }
 
-// abandonItem abandons an item that will not be written. It removes the item's staged file, if any, and returns the error to
+// abandonItem cleans up after an item that will not be written. It removes the item's staged file, if any, and returns the error to
 // report to the writer.
 func (s *Store) abandonItem(it *item, cause error) error {
 	if it.Kind == journal.Staged {
@@ -245,8 +244,7 @@ func (s *Store) Purge(ctx context.Context, k key.Key, ballot register.Stamp) err
 	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, ballot)))
 }
 
-// Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a
-// write of it is pending, Clear returns an error and does nothing. Errors as for Put.
+// Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a write of k is pending, Clear returns an error and does nothing. Errors as for Put.
 func (s *Store) Clear(ctx context.Context, k key.Key) error {
 	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, register.Stamp{})))
 }
@@ -284,8 +282,7 @@ func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Sta
 	return it
 }
 
-// unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. The key may have both
-// a value file and a tombstone file. If a tombstone is purged before writeback, the old value's file still exists.
+// unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. It handles both the value file and the tombstone file. A value file still exists if the tombstone was purged before its own file was written.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
 	remove := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }

@@ -1,6 +1,6 @@
 // Package disk implements vfs.FS on the real file system, rooted at a data directory.
 //
-// Files are raw descriptors that bypass the Go runtime's poller, because regular files do not benefit from it.
+// Files are raw descriptors that bypass the Go runtime's poller, because regular files do not benefit from polling.
 // Bypassing the poller saves two system calls for each key file that is opened and closed.
 //
 // An FS holds a descriptor of the data directory, opened before the first write. All names are resolved relative to
@@ -93,7 +93,7 @@ func (d *FS) SyncEach() bool { return d.syncEach }
 // Close closes the root's descriptor.
 func (d *FS) Close() error { return unix.Close(d.fd) }
 
-// The method FS.wrapErr adds the operation and the file's path to the error of a system call.
+// wrapErr adds the operation and the file's path to the error of a system call.
 func (d *FS) wrapErr(op, name string, err error) error {
 	if err == nil {
 		return nil

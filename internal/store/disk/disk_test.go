@@ -48,7 +48,7 @@ func TestFileRoundTrip(t *testing.T) {
 	}
 	f.DropCache()
 	if n, err := f.ReadAt(b[:5], 998); n != 5 || err != nil {
-		t.Errorf("after Forget, ReadAt = %d, %v; want 5 bytes", n, err)
+		t.Errorf("after DropCache, ReadAt = %d, %v; want 5 bytes", n, err)
 	}
 	rw, err := d.OpenReadWrite("b")
 	if err != nil {
@@ -59,7 +59,7 @@ func TestFileRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := f.ReadAt(b, 998); string(b[:n]) != "HEl" || err != io.EOF {
-		t.Errorf("after an update, ReadAt = %q, %v; want HEl and EOF", b[:n], err)
+		t.Errorf("after an overwrite, ReadAt = %q, %v; want HEl and EOF", b[:n], err)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestSyncfsIsTrustedWhereItReportsAllErrors(t *testing.T) {
 		"": false, "six": false, "6": false,
 	} {
 		if got := syncfsReportsErrors(release); got != want {
-			t.Errorf("reportsErrors(%q) = %v, want the opposite", release, got)
+			t.Errorf("syncfsReportsErrors(%q) = %v, want the opposite", release, got)
 		}
 	}
 }

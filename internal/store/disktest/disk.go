@@ -36,7 +36,7 @@ type Disk struct {
 	inject          func(op, name string) error
 	usage           vfs.Usage
 	calls           int
-	openFiles       int // open files
+	openFiles       int
 }
 
 // An entryOp changes one entry of a folder: it binds a name to an inode. A nil inode removes the entry.
@@ -45,7 +45,7 @@ type entryOp struct {
 	node *inode
 }
 
-// A change holds the ops of one file system call. It reaches the disk as a whole or not at all.
+// A change holds the entryOps of one file system call. It reaches the disk as a whole or not at all.
 type change []entryOp
 
 // New creates an empty disk with plenty of space.
@@ -203,7 +203,7 @@ func (d *Disk) checkFault(op, name string) error {
 	return err
 }
 
-// beginCall works like enter, but also reports whether the host crashes during this file system call. A call interrupted by
+// beginCall works like checkFault, but also reports whether the host crashes during this file system call. A call interrupted by
 // the crash may take partial effect; later calls have no effect. The caller holds mu.
 func (d *Disk) beginCall(op, name string) (crashesNow bool, err error) {
 	d.calls++

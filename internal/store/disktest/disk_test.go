@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// After a host has crashed, later calls must do nothing, not even a part of their work.
+// After the simulated machine has crashed, file system calls must have no effect, not even a partial one.
 func TestCrashedHostWritesNothing(t *testing.T) {
 	for _, tc := range []struct {
 		name  string

@@ -1,7 +1,7 @@
 package disktest
 
 // Corrupt simulates bit rot: it silently changes one byte of a file, both on the disk and in the page cache. A negative
-// offset counts from the end. Rot returns false if there is no such byte.
+// offset counts from the end. Corrupt returns false if there is no such byte.
 func (d *Disk) Corrupt(name string, off int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -27,7 +27,7 @@ func (d *Disk) Corrupt(name string, off int64) bool {
 	return true
 }
 
-// CorruptOnDisk changes one byte on the disk only. Reads return the old byte while the file is in the page cache. Decay returns
+// CorruptOnDisk changes one byte on the disk only. Reads return the old byte while the file is in the page cache. CorruptOnDisk returns
 // false if that byte does not exist or has not been synced.
 func (d *Disk) CorruptOnDisk(name string, off int64) bool {
 	d.mu.Lock()

@@ -13,11 +13,11 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 const (
 	batchMagic      = 0x316a6265 // "ebj1"
 	batchHeaderSize = 72
-	// Batches begin at sector boundaries, so that a new batch never shares a sector with a durable one.
+	// Batches begin at sector boundaries, so that a new batch never shares a sector with a durable one. Otherwise a torn write of the new batch could damage the durable one.
 	sectorSize = 512
 )
 
-// A Position is a position in the journal.
+// A Position is a byte offset in one segment (file) of the journal.
 type Position struct {
 	Segment uint64
 	Offset  int64
@@ -31,19 +31,19 @@ func (p Position) before(q Position) bool {
 // bits hold the segment number, which is enough for a new segment every second for a century.
 const offsetBits = 32
 
-// LSN returns the log sequence number of the place. A later place has a higher number.
+// LSN returns the log sequence number of p. A later position has a higher number.
 func (p Position) LSN() uint64 { return p.Segment<<offsetBits | uint64(p.Offset) }
 
 // A Header records a batch's position, and how far the journal had been synced when the batch was written.
 type Header struct {
 	At      Position
-	Durable Position // everything before this place had been synced
+	Durable Position // everything before this position had been synced
 	Before  Position // where the valid part of the previous segment ends
 	Number  uint64   // sequence number of the batch; numbering begins again at each process start
 }
 
 // EncodeBatch writes a batch of entries into buf[:0]. The checksum is seeded with the store's random salt and covers
-// the batch's position. So recovery cannot mistake bytes inside a client's value for a batch.
+// the batch's position. Clients do not know the salt, so they cannot store a value that recovery would mistake for a batch.
 func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []byte {
 	var zero [sectorSize]byte
 	b := append(buf[:0], zero[:batchHeaderSize]...)
@@ -71,7 +71,7 @@ func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []
 }
 
 // batchLength returns the length of the batch that begins with the header b. It returns false if b is not a header
-// written for the given place.
+// written for position pos.
 func batchLength(b []byte, pos Position) (int64, bool) {
 	le := binary.LittleEndian
 	if len(b) < batchHeaderSize || le.Uint32(b) != batchMagic || le.Uint64(b[8:]) != pos.Segment || le.Uint64(b[64:]) != uint64(pos.Offset) {
@@ -81,7 +81,7 @@ func batchLength(b []byte, pos Position) (int64, bool) {
 }
 
 // decodeBatch reads the batch at the start of b. size includes the padding. ok is false if b holds no complete batch
-// written for the given place.
+// written for position pos.
 func decodeBatch(b []byte, pos Position, salt uint32) (batch Batch, size int64, ok bool) {
 	le := binary.LittleEndian
 	length, ok := batchLength(b, pos)

@@ -42,7 +42,7 @@ type Entry struct {
 	Damaged bool  // Prior describes a copy that cannot be trusted
 	Leaf    int
 	Delta   uint64
-	Surplus Tally    // amount to subtract from the partition's tally; may be negative
+	Surplus Tally    // for ClearSuspect: subtracted from the partition's record counts; may be negative
 	Hashes  []uint64 // for Recheck: hashes of the keys that are no longer trusted
 	Ceiling register.Time
 }
@@ -106,7 +106,7 @@ func (e *Entry) Size() int64 {
 
 var errMalformed = errors.New("a journal entry is malformed")
 
-// decode reads one entry; its value shares b's memory.
+// decode reads one entry from the start of b. The entry's inline value points into b; it is not copied.
 func decode(b []byte) (e Entry, rest []byte, err error) {
 	if len(b) < 1 {
 		return Entry{}, nil, errMalformed

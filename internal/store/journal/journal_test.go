@@ -92,7 +92,7 @@ func TestEveryFlippedBitOfBatchIsDetected(t *testing.T) {
 }
 
 // segmentOfBatches builds and parses a segment with one batch for each given durable position. It corrupts batch i if
-// broken[i] is set.
+// corrupt[i] is set.
 func segmentOfBatches(t *testing.T, id uint64, before Position, corrupt map[int]bool, durable ...Position) Segment {
 	t.Helper()
 	var b []byte
