@@ -53,8 +53,7 @@ func (r *bodyReader) finish(value register.Value, err error) (unwanted bool) {
 	return unwanted
 }
 
-// staged reports whether the replica has staged the value. If so, and staging as a whole has failed, the caller must
-// unstage the value.
+// staged reports whether the replica has staged the value. After a failed upload, the caller must unstage the value at each such replica.
 func (r *bodyReader) staged() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,7 +75,7 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 
 var errLeftBehind = errors.New("could not keep up with the other replicas and was left behind")
 
-// next copies the next bytes to p; ok is false if there are none yet. The caller must hold t.mu. Without the lock, this
+// next copies the next bytes to p; ok is false if there are none yet. The caller must hold r.mu. Without the lock, this
 // reader could be detached in the middle of the copy, and the chunk that it is copying could be overwritten.
 func (r *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	switch {

@@ -39,10 +39,10 @@ type member struct {
 	store           *replicatest.Store
 	down            atomic.Bool // messages to this node fail with an error
 	knownDown       atomic.Bool // the others know that this node is down
-	dropsMessages   atomic.Bool // messages to this node get no answer if lost(m) returns true
+	dropsMessages   atomic.Bool // messages to this node get no answer if shouldDrop(m) returns true
 	shouldDrop      func(m register.Message) bool
-	alwaysContended bool                          // Fresh always returns true, as if every key were contended
-	predictsNoWait  bool                          // Prompt predicts an immediate answer to every Look and Prepare
+	alwaysContended bool                          // RecentlyWritten always returns true, as if every key were contended
+	predictsNoWait  bool                          // CanAnswerNow predicts an immediate answer to every Look and Prepare
 	reportDelay     time.Duration                 // how long this node delays its report on a delegated write
 	dieOn           func(m register.Message) bool // if set, this node dies on sending a message that matches
 	dead            chan struct{}                 // closed when this node has died
@@ -62,8 +62,7 @@ type rng struct {
 	*rand.Rand
 }
 
-// shouldFail reports whether to inject a fault, which happens with the given probability in percent. It returns false if l
-// is nil or l.disabled is set.
+// shouldFail reports whether to inject a fault, which happens with the given probability in percent. It returns false if r is nil or r.disabled is set.
 func (r *rng) shouldFail(percent int) bool {
 	if r == nil || r.disabled.Load() {
 		return false
@@ -168,8 +167,8 @@ func (r remote) simulateDelay() {
 
 func (r remote) Why() string { return "down for 40s" }
 
-// checkReachable decides whether a message arrives. If the sender is dead, pass waits until ctx ends. If the receiver is dead or
-// down, pass fails at once.
+// checkReachable decides whether a message arrives. If the sender is dead, the call waits until ctx ends. If the receiver is dead or
+// down, the call fails at once.
 func (r remote) checkReachable(ctx context.Context) error {
 	switch {
 	case r.from.isDead():
@@ -208,8 +207,7 @@ func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (registe
 	return r.Replica.Ask(ctx, k, m)
 }
 
-// CanAnswerNow reports whether m will probably be answered at once. Unless hasty is set, it returns false on a node that may
-// die, because a dead node's call to its own replica blocks.
+// CanAnswerNow reports whether m will probably be answered at once. It returns false on a node that may die, because a dead node's call to its own replica blocks. predictsNoWait overrides this.
 func (r remote) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
 	return r.from.predictsNoWait && m.Phase <= register.Prepare || r.from.dieOn == nil && !r.from.isDead() && r.Replica.CanAnswerNow(k, m, withValue)
 }

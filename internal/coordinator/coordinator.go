@@ -24,8 +24,7 @@
 //
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
 // competing with their ballots. If the key does not seem contended, whichever replica receives a write coordinates it.
-// But contention may begin at any moment, so a replica other than the first tries just one round (the optimistic
-// round). If that round fails, the first replica takes the write over. The first replica remembers the key's recent
+// But contention may begin at any moment, so only the first replica retries. Any other replica tries just one round (the optimistic round). If that round fails, the first replica takes the write over. The first replica remembers the key's recent
 // states (Lineage), so it can tell whether the optimistic round's proposal was applied, even if many writes have
 // followed.
 //
@@ -81,7 +80,7 @@ const (
 	writeTimeReserve  = 250 * time.Millisecond
 	remoteReadTimeout = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
-	slowPenalty = 1 * time.Second // how long a replica is asked last after a late answer
+	slowPenalty = 1 * time.Second // after a late answer, a replica is asked last for this long
 )
 
 // Config has the dependencies and limits of a Coordinator.
@@ -102,13 +101,13 @@ type Config struct {
 	// disk. In that case this node forwards requests, provided that another node can coordinate them. Outdated must be
 	// quick, and may be nil.
 	Outdated func() bool
-	// Missed is called when a replica gave no answer to an accept, and may therefore lack the write. Missed must be
+	// Missed is called when a replica may lack a write: it did not answer the accept, or it is in another epoch. Missed must be
 	// quick, and may be nil.
 	Missed func(node ring.NodeID, k key.Key)
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
 	Jitter     func(limit time.Duration) time.Duration
 	Operations int           // limit of concurrent operations; defaults to OperationsMax
-	Patience   time.Duration // time limit of an operation; defaults to the constant Patience
+	Patience   time.Duration // time limit of an operation; defaults to DefaultTimeout
 	Events     Events
 }
 
@@ -129,7 +128,7 @@ type Coordinator struct {
 	timeout       time.Duration
 	events        Events
 
-	running      atomic.Int64 // operations under way; at most limit
+	running      atomic.Int64 // operations under way; at most maxOperations
 	turns        turns
 	lineage      Lineage
 	slow         slowNodes
@@ -201,10 +200,9 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
-// for the key's turn. The operation id (o.Entry.Operation) is zero if no other node can take the write over. In that
-// case propose generates the id after the turn is acquired.
+// for the key's turn. The operation id (o.Entry.Operation) is zero if no other node can take the write over. In that case c.propose generates the id after the turn is acquired.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
-	urgent := o.Entry.SentBefore // refusing this write for overload would leave its outcome unknown
+	urgent := o.Entry.SentBefore // the write may be applied already, so refusing it would leave its outcome unknown
 	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
 		return register.Report{Err: err}
 	}
@@ -258,7 +256,7 @@ func (c *Coordinator) isSoleReplica(set ring.Set) bool {
 	return register.HasSingleReplica(set) && set.Current[0] == c.node
 }
 
-// The method at returns the replica on a node, or nil if the node is unknown.
+// replicaOn returns the replica on a node, or nil if the node is unknown.
 func (c *Coordinator) replicaOn(node ring.NodeID) Replica {
 	if node == c.node {
 		return c.local
@@ -293,6 +291,5 @@ func (c *Coordinator) Status() Status {
 	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
 }
 
-// Wait waits for messages that are still in flight after their operation has ended. Each message times out within
-// Patience.
+// Wait waits for messages that are still in flight after their operation has ended. Each message times out within Config.Patience.
 func (c *Coordinator) Wait() { c.stragglers.Wait() }

@@ -127,7 +127,7 @@ func TestLostAcceptsEndInUnknownOutcomeWithinPatience(t *testing.T) {
 			t.Errorf("got error %v and %d Unknown events; want an UnknownError and 1 event", err, unknown)
 		}
 		if took := time.Since(began); took > coordinator.DefaultTimeout+time.Second {
-			t.Errorf("the write took %v, want at most Patience plus 1s", took)
+			t.Errorf("the write took %v, want at most DefaultTimeout plus 1s", took)
 		}
 		for _, m := range c.nodes {
 			m.dropsMessages.Store(false)

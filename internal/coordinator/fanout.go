@@ -19,7 +19,7 @@ type fanout struct {
 	requestCtx     context.Context    // context of Look and Prepare requests; ends with the operation
 	cancelRequests context.CancelFunc // cancels fanout.requestCtx
 	deadlineTimer  *time.Timer        // fires at the operation's deadline
-	phaseTimer     *time.Timer        // fires when held-back messages are due, and again when the round times out
+	phaseTimer     *time.Timer        // fires when fanout.hedges are to be sent, and again when the round times out
 	allOK          bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted      bool               // a replica has refused the ballot of this phase
 	hedges         []register.Message // messages held back; sent only if the replicas asked first do not suffice
@@ -61,7 +61,7 @@ func (o *openRecord) close() {
 	}
 }
 
-// ensureFanout returns r.fanout, creating it on first use.
+// ensureFanout returns p.fanout, creating it on first use.
 func (p *proposer) ensureFanout(ctx context.Context) *fanout {
 	if p.fanout == nil {
 		f := &fanout{replies: make(chan reply), deadlineTimer: time.NewTimer(time.Until(p.deadline))}
@@ -109,7 +109,7 @@ func (f *fanout) setTimer(d time.Duration) {
 	}
 }
 
-// track records h as the latest exchange with its replica.
+// track records ex as the latest exchange with its replica.
 func (p *proposer) track(ex exchange) {
 	for i := range p.fanout.exchanges {
 		if p.fanout.exchanges[i].node == ex.node {

@@ -58,8 +58,7 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 	return nil
 }
 
-// handleReply delivers an answer to the operation. If the round is still undecided, take may also send the messages that
-// dispatch held back. It does so if a replica has failed, refused or reported damage, or if no answer is outstanding.
+// handleReply delivers an answer to the operation. If the round is still undecided, handleReply may also send the hedges, which are the messages that p.dispatch held back. It does so if a replica has failed, refused or reported damage, or if no answer is outstanding.
 func (p *proposer) handleReply(ctx context.Context, round uint32, resp reply) {
 	f, prevRefusal := p.fanout, p.op.HighestRefusal()
 	p.deliver(ctx, resp)
@@ -93,7 +92,7 @@ func (p *proposer) markLateReplicas(ctx context.Context, round uint32, roundStar
 
 // dispatch sends the messages of a phase. In the first round, it may send only enough messages for a majority, and hold
 // back the rest. Messages to replicas that are known to be down fail at once. If the local replica is expected to
-// answer promptly, dispatch returns that replica's message unsent, with prompt set to true. The caller then asks the
+// answer promptly, dispatch returns that replica's message unsent, with askInline set to true. The caller then asks the
 // local replica while the other messages are in flight.
 func (p *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (localMsg register.Message, askInline bool) {
 	var order, down [membersMax]uint8

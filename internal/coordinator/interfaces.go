@@ -42,8 +42,7 @@ type Local interface {
 // which explains why the node does not answer.
 type Peer interface {
 	Replica
-	// Execute delegates a write to that node and returns the node's report. If the report's Err is
-	// register.ErrUnreachable and Sent is false, the write was certainly not started there. An error means that no
+	// Execute delegates a write to that node and returns the node's report. If the report's Err is register.ErrUnreachable and Sent is false, the write was certainly not started there. An error from Execute itself means that no
 	// report came: the write may have been started.
 	Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error)
 	// Get asks that node to coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body,
@@ -54,8 +53,7 @@ type Peer interface {
 	// Ready reports whether the node is up and willing to coordinate operations. A draining node still acts as a
 	// replica, but coordinates no new operations.
 	Ready() bool
-	// KeepsLineage reports whether the node remembers the earlier states of hot keys in a Lineage. Nodes of the first
-	// release do not.
+	// KeepsLineage reports whether the node remembers the earlier states of hot keys in a Lineage. Nodes that run estorajed's first release do not.
 	KeepsLineage() bool
 }
 

@@ -19,14 +19,12 @@ const lineageMax = 28 << 10
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {
 	mu sync.Mutex // guards the fields below
-	// Both maps hold the predecessor of each state. Versions are unique across keys, so all keys can share the maps.
-	// When the young map is full, it replaces the old one.
+	// Each entry maps a state to its predecessor. Versions are unique across keys, so all keys can share the maps.
+	// New entries go into Lineage.young. When that map is full, it replaces Lineage.old.
 	young, old map[register.HistoryEntry]register.HistoryEntry
 }
 
-// Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least
-// HistoryDepth/2 times in the period just before the record's ballot. The length of that period is Patience, an
-// operation's default time limit.
+// Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least HistoryDepth/2 times within DefaultTimeout before the record's ballot.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

@@ -24,7 +24,7 @@ func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 	case len(set.Without(c.node).Current) == 0:
 		return errOnlyCopy
 	}
-	// The round must not compete with this node's own writes.
+	// Lock the key, so that the round does not compete with this node's own writes.
 	if err := c.acquireTurn(ctx, k, c.timeout, false); err != nil {
 		return err
 	}

@@ -194,5 +194,5 @@ func TestReadFetchesChosenVersion(t *testing.T) {
 	c.nodes[1].mustPut(t, "k", "chosen")
 	c.nodes[0].down.Store(false)
 	c.waitIdle()
-	c.nodes[0].expect(t, "k", "chosen") // n1 has no copy, so the bytes come from another node
+	c.nodes[0].expect(t, "k", "chosen") // n1 missed the write, so the bytes come from another node
 }

@@ -15,7 +15,7 @@ type proposer struct {
 	*Coordinator
 	k          key.Key
 	op         *register.Operation
-	deadline   time.Time // deadline; it applies only if other nodes are asked
+	deadline   time.Time // applies only if other nodes are asked
 	opensValue bool      // set for a read that opens the local value together with its record
 	askAll     bool      // ask all replicas at once, because the newest state may exist on just one of them
 
@@ -24,14 +24,14 @@ type proposer struct {
 }
 
 // run drives the operation until it is decided. An error means that no accept was sent: ctx ended, no ballot could be
-// generated, or the ring table is outdated. All other failures are recorded in r.op.
+// generated, or the ring table is outdated. All other failures are recorded in p.op.
 func (p *proposer) run(ctx context.Context) error {
 	for !p.op.Decided() {
 		if err := p.beginRound(ctx); err != nil {
 			if !p.op.Sent() {
 				return err
 			}
-			p.op.Expire() // end the operation; r.op.Outcome then tells whether the result is known
+			p.op.Expire() // end the operation; p.op.Outcome then tells whether the result is known
 		}
 		if err := p.runRound(ctx); err != nil {
 			return err

@@ -12,7 +12,7 @@ import (
 )
 
 // Execute coordinates a write that another node delegated by Peer.Execute. The sender (the entry node) sets the highest
-// ballot that the write may use, o.Entry.Last. Ballots follow the clock, so this last ballot acts as a deadline. It
+// ballot that the write may use, o.Entry.Last. Ballots are timestamps, so this last ballot acts as a deadline. It
 // limits how long the write waits behind other writes of the key. Once Execute has sent an accept, it continues until
 // the write is decided, even if ctx ends.
 func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {

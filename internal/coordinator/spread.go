@@ -170,7 +170,7 @@ func (s *spread) awaitWindow(ctx context.Context) error {
 	}
 }
 
-// checkReaders reports whether a majority is out of reach (lost), and whether a reader holds the window back (late).
+// checkReaders reports whether a majority is out of reach, and whether a slow reader keeps the window from advancing.
 func (s *spread) checkReaders() (quorumLost, stalled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -124,7 +124,7 @@ func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 				t.Errorf("from n%d: %v, want an UnknownError", entry+1, err)
 			}
 			if took := time.Since(began); took > coordinator.DefaultTimeout+time.Second {
-				t.Errorf("from n%d: the write took %v, want at most Patience plus 1s", entry+1, took)
+				t.Errorf("from n%d: the write took %v, want at most DefaultTimeout plus 1s", entry+1, took)
 			}
 			if noBytesErrors.Load() == 0 {
 				t.Errorf("from n%d: no replica reported ErrNoBytes", entry+1)

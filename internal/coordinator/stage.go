@@ -14,7 +14,7 @@ import (
 )
 
 // maxStageUseTime is the longest time from the end of a body to the last use of its staged value. First a majority finishes
-// staging (majorityStallTimeout and stragglerGrace). Three steps follow, each of which takes up to Patience: trying coordinators one
+// staging (majorityStallTimeout and stragglerGrace). Three steps follow, each of which takes up to DefaultTimeout: trying coordinators one
 // after another, waiting for the last of them, and delivering an accept.
 const maxStageUseTime = majorityStallTimeout + stragglerGrace + 3*DefaultTimeout
 

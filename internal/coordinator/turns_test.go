@@ -98,7 +98,7 @@ func TestWaitForTurnIsBounded(t *testing.T) {
 		}
 		began := time.Now()
 		if _, err := m.put(t.Context(), "k", "impatient"); !errors.Is(err, register.ErrOverload) || time.Since(began) != coordinator.DefaultTimeout {
-			t.Errorf("after %v the queued write returned %v; want ErrOverload after Patience", time.Since(began), err)
+			t.Errorf("after %v the queued write returned %v; want ErrOverload after DefaultTimeout", time.Since(began), err)
 		}
 		var refused int32
 		for range 1100 {

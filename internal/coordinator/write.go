@@ -68,7 +68,7 @@ type delegation struct {
 	change     register.Change
 	value      register.Value
 	deadline   time.Time      // no new assignment starts after this deadline
-	assignedAt register.Stamp // start of the current assignment; that assignment's coordinator uses no lower ballot
+	assignedAt register.Stamp // when the current assignment began; a lower bound for its ballots
 
 	assignees     []ring.NodeID // nodes that had an assignment, in order; excludes the attempt made by tryOptimisticRound
 	quorumsMissed int           // number of assignments that failed for lack of a quorum
@@ -126,8 +126,7 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return d.Report()
 }
 
-// tryOptimisticRound runs one optimistic round locally, if this node holds a copy and nobody else seems to be writing
-// the key. If the round fails, the first live replica takes over. To find out whether the round was applied, that
+// tryOptimisticRound runs a single round locally, to save the hop to the first live replica. It does so only if this node holds a copy and nobody else seems to be writing the key. If the round fails, the first live replica takes over. To find out whether the round was applied, that
 // replica must remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs
 // a release without Lineage.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {

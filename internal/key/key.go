@@ -4,8 +4,7 @@
 //   - In the ring, it is a 64-bit hash (Hash).
 //   - On disk, it is a file name that a person can read and construct by hand (FileName).
 //
-// Paths and file names are unambiguous: two different keys never share one. So no hostile key can reach another key's
-// file, and no unusual key gets lost.
+// Paths and file names are unambiguous: two different keys never share one. So no key, however unusual or hostile, can reach or overwrite another key's file.
 package key
 
 import (

@@ -10,7 +10,7 @@ import (
 const PromiseWindow = 10 * time.Second
 
 // MaxPromises limits the number of keys for which an acceptor remembers promises. At this limit, the acceptor forgets
-// its older promises before Window has passed. From then on it refuses their ballots.
+// its older promises before PromiseWindow has passed. From then on it refuses their ballots.
 const MaxPromises = 1 << 16
 
 // An Acceptor holds what one replica must remember to answer requests for its keys: its promises, and the accepts that
@@ -24,7 +24,7 @@ const MaxPromises = 1 << 16
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
 //
-// So the acceptor can forget promises below the floor, which keeps its table small. After a restart, the floor begins
+// A promise below the floor is redundant, since the floor alone rules out all lower ballots. So the acceptor forgets such promises, which saves memory. After a restart, the floor begins
 // at the ceiling, above everything that the node may have promised. The acceptor can also forget a promise once a
 // record with the promised ballot is durable, because it can read that ballot from the disk. If that record is damaged
 // later, the field Acceptor.maxStored still provides an upper bound for the lost ballot.
@@ -46,9 +46,9 @@ type Acceptor struct {
 // A keyState is the acceptor's in-memory state for one key.
 type keyState struct {
 	promised      Stamp // an accept needs at least this ballot; a prepare needs a higher one
-	accepted      Stamp // ballot of the newest durable record, or zero if there is none; valid only if known is set
+	accepted      Stamp // ballot of the newest durable record, or zero if there is none; valid only if acceptedKnown is set
 	acceptedKnown bool
-	// If the copy is damaged, the field lost is an upper bound of the ballots that the copy had accepted. The replica
+	// If the copy is damaged, lostBound is an upper bound of the ballots that the copy had accepted. The replica
 	// treats this bound as a promised ballot. The field is zero if the copy is intact.
 	lostBound Stamp
 	writing   Stamp // ballot of the record that is being made durable, or zero
@@ -67,7 +67,7 @@ func (a *Acceptor) Floor() Time { return a.floor }
 // Ceiling is the highest ceiling that the acceptor knows to be durable.
 func (a *Acceptor) Ceiling() Time { return a.ceiling }
 
-// Promises returns the number of keys that have an in-memory cell.
+// Promises returns the number of keys that have a keyState in memory.
 func (a *Acceptor) Promises() int { return len(a.keys) }
 
 // Covers reports whether t lies below the durable ceiling. This node promises, accepts and issues only stamps below the
@@ -84,7 +84,7 @@ func (a *Acceptor) Promised(k string) Stamp { return a.keys[k].promised }
 // CeilingRaised records that a ceiling has become durable.
 func (a *Acceptor) CeilingRaised(ceiling Time) { a.ceiling = max(a.ceiling, ceiling) }
 
-// Tick raises the floor so that it trails the node's current hybrid time by Window.
+// Tick raises the floor so that it trails the node's current hybrid time by PromiseWindow.
 func (a *Acceptor) Tick(now Time) {
 	if now > Time(0).Add(PromiseWindow) {
 		a.RaiseFloor(now.Add(-PromiseWindow))
@@ -105,7 +105,7 @@ func (a *Acceptor) RaiseFloor(floor Time) {
 	}
 }
 
-// floorBallot returns the floor as a ballot. No node generates a ballot equal to it.
+// floorBallot returns the floor as a ballot. Its node number is 0, so no node generates a ballot equal to it.
 func (a *Acceptor) floorBallot() Stamp { return Stamp{Time: a.floor} }
 
 // markDamaged records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of them
@@ -118,8 +118,7 @@ func (a *Acceptor) markDamaged(ks keyState) keyState {
 	return ks
 }
 
-// lockKey locks the key for one request. If a.keys is full, it first raises the floor above the older half of
-// the promises.
+// lockKey locks the key for one request. If a.keys is full, it first raises the floor above the older half of the promises, which frees their entries.
 func (a *Acceptor) lockKey(k string, ks keyState) {
 	if _, ok := a.keys[k]; !ok && len(a.keys) >= a.maxKeys {
 		a.RaiseFloor(a.medianPromiseTime() + 1)
@@ -128,8 +127,7 @@ func (a *Acceptor) lockKey(k string, ks keyState) {
 	a.keys[k] = ks
 }
 
-// unlockKey unlocks the key. It drops the cell if the cell's promise is redundant, that is, no higher than the
-// floor or the ballot of the durable record.
+// unlockKey unlocks the key. It drops the keyState if the key's promise is redundant. A promise is redundant once the floor or the durable record's ballot has reached it.
 func (a *Acceptor) unlockKey(k string, ks keyState) {
 	if a.keys[k].discarded {
 		ks.accepted, ks.acceptedKnown, ks.lostBound = Stamp{}, false, Stamp{}

@@ -151,7 +151,7 @@ func TestRequestsWaitForPendingAccept(t *testing.T) {
 				t.Fatalf("the accept's second step is %d, want StoreRecord", s)
 			}
 			if c.a.CanPrepareNow("k", 11) || !c.a.CanPrepareNow("another key", 11) || c.a.CanPrepareNow("another key", 100) {
-				t.Error("Free is wrong; want true only if the key is unlocked and the time is below the ceiling")
+				t.Error("CanPrepareNow is wrong; want true only if the key is unlocked and the time is below the ceiling")
 			}
 			noWaitMsg := tc.msg
 			noWaitMsg.Now = true

@@ -149,7 +149,7 @@ func TestBlindWriteWaitsForSoundCopies(t *testing.T) {
 	}
 	o.Timeout()
 	if !o.IsOverwriting() || o.Quorums() != 1 {
-		t.Errorf("after the timeout: phase %v, %d quorums, Overwrites() = %v; want 1 quorum and true", o.Phase(), o.Quorums(), o.IsOverwriting())
+		t.Errorf("after the timeout: phase %v, %d quorums, IsOverwriting() = %v; want 1 quorum and true", o.Phase(), o.Quorums(), o.IsOverwriting())
 	}
 	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	o.Begin(ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}, bal(0x50, 9))
@@ -239,8 +239,7 @@ func TestBlindWriteFindsItsEarlierAttempt(t *testing.T) {
 	}
 }
 
-// A write retries and finds the record of a blind write. If its first attempt is at or below the bound in that record's
-// history, its outcome is unknown. An attempt above the bound cannot have been replaced by the blind write.
+// A write retries and finds the record of a blind write. That record's history holds only an upper bound of the ballots that it replaced. If the retrying write's first attempt is at or below that bound, its outcome is unknown. An attempt above the bound cannot have been replaced by the blind write.
 func TestOutcomeOfWriteBelowBlindWriteIsUnknown(t *testing.T) {
 	blind := makeRecord(Data, 0x58, 0x58)
 	blind.History = []HistoryEntry{{Version: bal(0x50, 1)}}

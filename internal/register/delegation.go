@@ -6,7 +6,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Report is a coordinator's final statement about a write.
+// A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from the client.
 type Report struct {
 	// Outcome is the result for the client. A failed optimistic attempt (Entry.Optimistic) may also set Outcome. The
 	// value is then provisional: it applies only if a later round completes the attempt's proposal.
@@ -40,12 +40,12 @@ type Order struct {
 // coordinators. An assignment is one coordinator's attempt at the write. Like an Operation, a Delegation does no I/O.
 // Its caller, the runner, drives it with this loop:
 //
-//	for !p.Decided() {
-//		assignment, entry := p.BeginAssignment(lastBallot)
-//		have a coordinator work on the write, and call p.Answer with its report;
-//		or call p.Overdue if a remote coordinator takes too long,
-//		and move the clock past p.Passed() before the next p.BeginAssignment;
-//		or call p.GiveUp
+//	for !d.Decided() {
+//		assignment, entry := d.BeginAssignment(lastBallot)
+//		have a coordinator work on the write, and call d.HandleReport with its report;
+//		or call d.MarkOverdue if a remote coordinator takes too long,
+//		and move the clock past d.MinClock() before the next d.BeginAssignment;
+//		or call d.GiveUp
 //	}
 //
 // Two coordinators may work at the same time, since an earlier one may merely be slow. Each remote coordinator gets a
@@ -53,8 +53,7 @@ type Order struct {
 // coordinator prepares nothing above its last ballot, and the later coordinator uses only higher ballots. So once the
 // later coordinator has its promises, earlier coordinators cannot change the state that it found.
 //
-// A report that the write was applied is final, whichever coordinator sent it, since a write is applied at most once. A
-// refusal is final only if it comes from the current coordinator. An earlier coordinator's refusal may be outdated: a
+// A report that the write was applied is final, whichever coordinator sent it, since a write is applied at most once. A refusal (a failed condition, or nothing to delete) is final only if it comes from the current coordinator. An earlier coordinator's refusal may be outdated: a
 // later coordinator may have applied the write since.
 type Delegation struct {
 	operation         Stamp
@@ -72,9 +71,7 @@ type Delegation struct {
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
 // BeginAssignment begins the next assignment and returns what its coordinator must know. lastBallot is the highest
-// ballot that the coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero
-// if the entry node itself coordinates, because the entry node always waits for its own attempt to finish and so needs
-// no limit.
+// ballot that the coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero if the entry node itself coordinates. That attempt needs no limit, because the entry node starts no other assignment until the attempt has finished.
 func (d *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
 	d.assignment++
 	d.lastBallot = lastBallot

@@ -34,7 +34,7 @@ func TestNextCoordinatorKnowsOfEarlierAssignment(t *testing.T) {
 		}
 		tc.step(d)
 		if d.Decided() != tc.wantDecided || d.MinClock() != tc.wantMinClock {
-			t.Errorf("%s: decided %v, passed %d; want %v, %d", tc.name, d.Decided(), d.MinClock(), tc.wantDecided, tc.wantMinClock)
+			t.Errorf("%s: decided %v, MinClock %d; want %v, %d", tc.name, d.Decided(), d.MinClock(), tc.wantDecided, tc.wantMinClock)
 		}
 		if tc.wantDecided {
 			continue

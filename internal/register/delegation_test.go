@@ -35,8 +35,7 @@ func clientResult(r Report) string {
 	return "nothing there"
 }
 
-// An assignment is one coordinator's attempt at the write. Each case starts assignments with elsewhere (a remote
-// coordinator) or here (the node that received the write), and then calls Answer, Overdue or GiveUp. A "taker" is a
+// An assignment is one coordinator's attempt at the write. Each case starts assignments with assignRemote or assignLocal, and then calls HandleReport, MarkOverdue or GiveUp. A "taker" is a
 // coordinator that is told that an earlier coordinator may have sent an accept.
 func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 	assignRemote := func(d *Delegation, last Time) string {
@@ -229,21 +228,21 @@ func takeoverSuffix(e Entry) string {
 func TestLaterTurnsUseHigherBallots(t *testing.T) {
 	d := NewDelegation(bal(0x40, 9))
 	if _, e := d.BeginAssignment(LastBallot(100)); e.Operation != bal(0x40, 9) || e.Last.Time != 100 || d.MinClock() != 0 {
-		t.Fatalf("entry %+v, passed %v", e, d.MinClock())
+		t.Fatalf("entry %+v, MinClock %v", e, d.MinClock())
 	}
 	d.MarkOverdue()
 	if d.MinClock() != 100 {
-		t.Errorf("Passed() = %v, want the ballot limit of assignment 1", d.MinClock())
+		t.Errorf("MinClock() = %v, want the ballot limit of assignment 1", d.MinClock())
 	}
 	d.BeginAssignment(LastBallot(300))
 	d.HandleReport(2, reportInterrupted)
 	if d.MinClock() != 300 {
-		t.Errorf("Passed() = %v, want 300: accepts may still be in flight after their coordinator has reported", d.MinClock())
+		t.Errorf("MinClock() = %v, want 300: accepts may still be in flight after their coordinator has reported", d.MinClock())
 	}
 	d.BeginAssignment(LastBallot(200))
 	d.MarkOverdue()
 	if d.MinClock() != 300 {
-		t.Errorf("Passed() = %v, want the highest ballot limit of all assignments", d.MinClock())
+		t.Errorf("MinClock() = %v, want the highest ballot limit of all assignments", d.MinClock())
 	}
 	highest := Stamp{Time: 200, Node: ^ring.NodeID(0)}
 	if LastBallot(200) != highest || !LastBallot(200).Less(Stamp{Time: 201}) {

@@ -39,8 +39,7 @@
 //
 // A coordinator may fail in the middle of a write. So when the entry node delegates a write to another node, it also
 // sets the highest ballot that this coordinator may use, called the last ballot. If the coordinator does not answer,
-// the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above
-// those of its predecessors, so they cannot change the state that it finds. The later coordinator completes the write,
+// the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above those of its predecessors. Once it has a majority of promises, the predecessors cannot change the state that it has found. The later coordinator completes the write,
 // or proves that the write was never applied and never will be, or reports that the outcome is unknown. To recognize an
 // earlier attempt, it searches the newest record and its history for the write's unique ID (Record.Operation). So a
 // write is applied at most once.
@@ -72,9 +71,9 @@
 // round builds its proposal on the newest record in a majority of promises, and a replica that has promised a ballot
 // refuses all lower ones. Two conditions must hold:
 //
-//   - A replica's answers are durable and in order. So requests for one key run one at a time, except for looks (see
+//   - A replica's answers are durable and in order. To ensure this, requests for one key run one at a time, except for looks (see
 //     [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
-//   - Ballots are unique. So after a restart, a node only draws ballots above its durable ceiling (see [Clock]).
+//   - Ballots are unique. To ensure this, a restarted node only draws ballots above its durable ceiling (see [Clock]).
 //
 // Promises need not be synced to disk. A replica that restarts has forgotten its promises. Its new floor is its old
 // ceiling, which lies above all of those promises, and the replica refuses every ballot that is not above its floor. An
@@ -123,7 +122,7 @@
 //     the lesson after it had answered for the proof, and by then j had stored T. This is why evidence carries the
 //     survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
 //     their clock readings.
-//   - By any message of another epoch, in which a different set may hold the key without a tombstone. This cannot
+//   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. This cannot
 //     happen, because messages and proofs are valid in one epoch only. That includes proofs that a replica has already
 //     recorded. Also, a partition must have finished moving before a proof starts.
 //   - From the store of i itself. The purge holds the key's lock, so it comes after all queued writes of that key. The
@@ -160,8 +159,7 @@
 // on its way to them.
 //
 // A mend's outcome replaces only the damaged copy that the mend began with. Another record may have been stored since,
-// and been damaged too. That record may have been newer than the outcome: a tombstone, for example, that the other
-// replicas have purged since. So a mend is valid only for the damaged copy that it found (Acceptor.mends), and only in
+// and been damaged too. That record may have been newer than the outcome. For example, it may have been a tombstone that the other replicas have purged since. Storing the outcome could then bring back a deleted value. So a mend is valid only for the damaged copy that it found (Acceptor.mends), and only in
 // the epoch of its round. While the copy stays damaged, no new tombstone of this key can be proven: a proof needs an
 // answer from every replica, and a damaged copy gives none.
 //
@@ -222,7 +220,7 @@
 //     leaves a tombstone, which needs the same proof.
 //
 // Sound copies are preferred. Promises from damaged replicas are used only if the sound replicas cannot form a
-// majority, or have not formed one when the round times out. A damaged copy that accepts a new record is sound from
+// majority, or if the round times out before they form one. A damaged copy that accepts a new record is sound from
 // then on, and the outcome of any mend in progress is discarded (Acceptor.mends). Mends use no promises from damaged
 // replicas, since a mend must find an existing state.
 package register

@@ -6,7 +6,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// beginMend starts a Mend request, which repairs a damaged copy. It runs the request until it asks for a Paxos round
+// beginMend starts a Mend request, which repairs a damaged copy. It returns once the request asks for a Paxos round
 // among the other replicas.
 func beginMend(t *testing.T, a *Acceptor) *Request {
 	t.Helper()

@@ -41,7 +41,7 @@ type Message struct {
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
-	//   - Learn, or a Look sent by a Survey: the sender's survey of the replicas began at or after this time.
+	//   - Learn, or a Look sent by a Survey: the sender's Survey, which compares the key's copies, began at or after this time.
 	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
 	//   - Mend that found no record: the highest floor of the other replicas.
 	Evidence Time

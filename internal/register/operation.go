@@ -25,8 +25,7 @@ type Entry struct {
 	// limit, since no other coordinator will take over.
 	Last       Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
-	// Optimistic limits the write to one round. Only the entry node's own attempt sets it, so the field is not on the
-	// wire.
+	// Optimistic limits the write to one round. It is set only when the entry node itself coordinates the write, so it is never sent to another node.
 	Optimistic bool
 }
 
@@ -35,7 +34,9 @@ type Entry struct {
 //
 //	for !op.Decided() {
 //		if op.Idle() {
-//			wait up to op.Pause(); if op.NeedsBallot(), generate a ballot above op.Rests(), the highest ballot reported in a refusal; op.Begin(set, ballot)
+//			wait up to op.MaxPause()
+//			if op.NeedsBallot(), generate a ballot above op.HighestRefusal()
+//			op.Begin(set, ballot)
 //		}
 //		send op.Outbox()
 //		op.Deliver(answer), or op.Fail(no answer), or op.Timeout() when the round takes too long, or op.Expire()
@@ -192,7 +193,7 @@ func (o *Operation) MaxPause() time.Duration {
 	return initialPause << min(o.rounds-1, pauseDoublingsMax)
 }
 
-// NeedsBallot reports whether the next round proposes something. Its ballot must then lie above o.Rests().
+// NeedsBallot reports whether the next round proposes something. Its ballot must then lie above o.HighestRefusal().
 func (o *Operation) NeedsBallot() bool { return !o.lookNext }
 
 // HighestRefusal returns the highest ballot reported in any Refused answer.
@@ -313,7 +314,7 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 	o.exclude(from)
 }
 
-// checkQuorum reports whether the phase has its quorum.
+// checkQuorum reports whether the phase has its quorum. If so, it increments o.quorums.
 func (o *Operation) checkQuorum() bool {
 	if o.verdict() != ring.Won || o.awaitsRecord() {
 		return false

@@ -12,7 +12,7 @@ const MaxProven = 1 << 16
 
 // A tombstoneProof records that every replica of the key durably held a tombstone. The tombstone is due for removal once
 // Acceptor.Floor has passed the time of the proof (the field tombstoneProof.provenAt). From then on, the acceptor refuses all
-// ballots and survey results that predate the proof.
+// ballots and Learn messages that predate the proof, so no late message can bring back the deleted value.
 type tombstoneProof struct {
 	ballot    Stamp
 	epoch     uint64 // the proof holds in this epoch only; other epochs may have other replicas
@@ -72,7 +72,7 @@ func (q *Request) markProven(ks keyState) Step {
 	switch {
 	case newest.Ballot != q.Message.Ballot || newest.Kind != Tombstone || !hasProof && len(q.acceptor.proofs) >= MaxProven:
 		return q.refuse(newest.Ballot)
-	case !q.acceptor.isProven(q.Key, newest, q.Message.Epoch): // keep an existing mark: it is due sooner
+	case !q.acceptor.isProven(q.Key, newest, q.Message.Epoch): // keep an existing proof: it is due sooner
 		q.acceptor.proofs[q.Key] = tombstoneProof{ballot: newest.Ballot, epoch: q.Message.Epoch, provenAt: q.Message.Evidence}
 	}
 	return q.acknowledge()

@@ -51,7 +51,7 @@ func (o *Operation) compareLateLook() {
 	}
 }
 
-// settle proposes the newest state again, at this operation's ballot. If the proposal is accepted, e is the outcome.
+// settle proposes the newest state again, at this operation's ballot. If the proposal is accepted, res is the outcome.
 func (o *Operation) settle(newest *Record, res result) {
 	rec := *newest
 	rec.Ballot = o.ballot
@@ -60,7 +60,7 @@ func (o *Operation) settle(newest *Record, res result) {
 	o.settling = true
 }
 
-// propose starts this round's accept phase for r. If r is accepted, e is the outcome.
+// propose starts this round's accept phase for r. If r is accepted, res is the outcome.
 func (o *Operation) propose(r Record, res result) {
 	if o.proposal == nil {
 		o.proposal = &o.proposalBuf

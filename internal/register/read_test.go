@@ -103,7 +103,7 @@ func TestReadDuringWriteRetriesThenSettles(t *testing.T) {
 		t.Error("the read did not return to a Look after its proposal was refused")
 	}
 	if o.HighestRefusal() != bal(0x60, 8) {
-		t.Errorf("Rests() = %v, want the highest ballot among the refusals", o.HighestRefusal())
+		t.Errorf("HighestRefusal() = %v, want the highest ballot among the refusals", o.HighestRefusal())
 	}
 	if o.Sent() {
 		t.Error("Sent() = true, want false: a read has no record of its own")
@@ -297,7 +297,7 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 		o.Begin(oneReplica, bal(0x50, 9))
 		if !o.Outbox()[0].Unconditional {
-			t.Error("the Prepare of an unconditional write does not have Anew set")
+			t.Error("the Prepare of an unconditional write does not have Unconditional set")
 		}
 		return o
 	}
@@ -355,7 +355,7 @@ func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
 			o.Begin(oneReplica, bal(0x50, 9))
 			m := o.Outbox()[0]
 			if m.Unconditional != tc.wantUnconditional {
-				t.Errorf("Anew = %v, want the opposite", m.Unconditional)
+				t.Errorf("Unconditional = %v, want the opposite", m.Unconditional)
 			}
 			if m.Unconditional {
 				o.Deliver(1, m.Round, Answer{Reply: Promised, Damaged: true, Rests: bal(0x30, 1), Floor: 5})

@@ -81,8 +81,7 @@ func (q *Request) Loaded(newest Record) {
 	q.answer.Record, q.loaded, q.pending = newest, true, Done
 }
 
-// Unreadable reports that the key's copy is damaged, and returns whether the request continues. A request that cannot
-// continue ends without an answer, because a damaged copy must never be reported as absent. These requests continue:
+// Unreadable reports that the key's copy is damaged, and returns whether the request continues. Most requests end here without an answer, because a damaged copy must never be reported as absent. Only these requests continue:
 //   - A Mend, which repairs the copy.
 //   - A prepare for a change that does not depend on the old state (Unconditional). Although the accepted ballot is unreadable, the replica can promise a ballot that is certain to be higher.
 //   - An accept after such a promise.
@@ -231,9 +230,7 @@ func (q *Request) write(ks keyState) Step {
 	return q.await(StoreRecord)
 }
 
-// learn stores a record that is known to be chosen, regardless of the replica's promises. Message.Evidence is the start
-// time of the survey that found the record. If that time is below the floor, learn refuses, because a newer tombstone
-// may have been purged here in the meantime.
+// learn stores a record that is known to be chosen, regardless of the replica's promises. Message.Evidence is the start time of the Survey (a comparison of all copies) that found the record. If that time is below the floor, learn refuses, because a newer tombstone may have been purged here in the meantime. Storing the record could then bring back a deleted value.
 //
 // The start time is checked only once, while the request has the key's turn. Storing the record may be slow, because
 // the value's bytes may come from another replica. So the floor may pass the start time before the record is durable.
@@ -298,8 +295,7 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// replyWithRecord answers with the record. The floor is read only now, after the record was loaded. If there is no
-// record, the coordinator takes the floor as an upper bound of any purged version.
+// replyWithRecord answers with the record. If there is no record, the coordinator takes the floor as an upper bound of any purged version. So the floor must be read after the record. A floor that was read earlier might not cover a purge that happened in between.
 func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.acceptor.floor
 	q.answer.Proven = q.acceptor.isProven(q.Key, &q.answer.Record, q.Message.Epoch)

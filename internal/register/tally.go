@@ -6,7 +6,7 @@ import "github.com/estorajed/estorajed/internal/ring"
 type tally struct {
 	set       ring.Set
 	votes     ring.Votes
-	promises  ring.Votes // like votes, but also counts promises from damaged copies
+	promises  ring.Votes // like tally.votes, but also counts promises from damaged copies
 	lostBound Stamp      // upper bound of the ballots that the damaged copies had accepted
 	responses []response // answers from undamaged copies that showed their state
 	failed    int        // replicas that refused, or gave no answer

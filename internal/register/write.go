@@ -46,7 +46,7 @@ func (o *Operation) decide() {
 	case !o.change.Condition.Holds(newest):
 		o.finishUnchanged(newest, ErrPrecondition)
 	case o.nothingToDelete(newest):
-		o.finishUnchanged(newest, nil) // deleting an absent key succeeds, but takes the same path as a refusal
+		o.finishUnchanged(newest, nil) // deleting an absent key succeeds and changes nothing
 	default:
 		o.proposeChange(newest, floor, version, newest.Present())
 	}
@@ -67,9 +67,7 @@ func (o *Operation) overwrite(lostBound Stamp) {
 	o.blind = true
 }
 
-// nothingToDelete reports whether the write is a delete and the key certainly has no value. The answer 'no record' is
-// not enough if a tombstone from an earlier attempt of this delete may have reached a replica. The round has no record
-// to settle, so that tombstone could still be chosen later. In that case the delete writes a tombstone as usual.
+// nothingToDelete reports whether the write is a delete and the key certainly has no value. A retried delete cannot rely on the answer 'no record'. An earlier attempt may have left its tombstone at a replica outside this quorum, and that tombstone could still be chosen later. Settling the newest state would rule this out, but there is no record to settle. So such a delete writes a tombstone as usual.
 func (o *Operation) nothingToDelete(newest *Record) bool {
 	unsettled := newest.Ballot.IsZero() && (o.sent || o.entry.SentBefore)
 	return o.change.Kind == Tombstone && !newest.Present() && !unsettled
@@ -94,10 +92,9 @@ func (o *Operation) finishUndecidable(reason error) {
 // resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by any coordinator.
 // This is necessary because an interrupted attempt may have reached a minority of the replicas, and another round may
 // complete that attempt.
-//
-// trace either decides the operation, or proves that no attempt was applied or ever will be. In the second case
+// resolveEarlierAttempts either decides the operation, or proves that no attempt was applied or ever will be. In the second case
 // notApplied is true, and the change may be evaluated. If the last attempt was based on the state that is still the
-// newest, trace returns that attempt's version for the next proposal to reuse. Otherwise it returns a zero version.
+// newest, the function returns that attempt's version for the next proposal to reuse. Otherwise it returns a zero version.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -163,9 +160,8 @@ func (o *Operation) minVersion() Stamp {
 	return o.entry.Operation
 }
 
-// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. The refusal depends
-// on the newest state, which must be chosen, so refuse settles that state if necessary. If an accept of this write may
-// have reached a replica, refuse always settles. The higher ballot ensures that the earlier attempt can never be
+// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. This result depends on the newest state, so that state must be chosen. finishUnchanged settles the state if necessary. If an accept of this write may
+// have reached a replica, finishUnchanged always settles. The higher ballot ensures that the earlier attempt can never be
 // chosen. If such an accept may exist but there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
@@ -180,8 +176,7 @@ func (o *Operation) finishUnchanged(newest *Record, err error) {
 	}
 }
 
-// proposeChange proposes the change on top of the newest state. If an earlier attempt built on the same state, the caller
-// passes that attempt's version, and otherwise a zero version. hasValue is true if the key has a value, or may have
+// proposeChange proposes the change on top of the newest state. If an earlier attempt built on the same state, the caller passes that attempt's version. Otherwise it passes a zero version. hasValue is true if the key has a value, or may have
 // one.
 func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue bool) {
 	o.baseVersion = newest.Version
@@ -211,7 +206,7 @@ type attempts struct {
 	baseVersion  Stamp     // version that the latest attempt replaces; zero if there was no record
 	attempted    []attempt // one for each version
 
-	attemptedBuf [1]attempt // backing array for made, to save an allocation
+	attemptedBuf [1]attempt // backing array for attempts.attempted, to save an allocation
 }
 
 // An attempt records a proposal's version, and whether the proposal replaces an existing value.

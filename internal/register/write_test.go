@@ -19,7 +19,7 @@ func makeRecord(kind Kind, b, version int, history ...int) Record {
 	return r
 }
 
-// ownRecord is like state, but the record belongs to the operation under test.
+// ownRecord is like makeRecord, but the record belongs to the operation under test.
 func ownRecord(kind Kind, b, version int, history ...int) Record {
 	r := makeRecord(kind, b, version, history...)
 	r.Version, r.Operation = bal(version, 9), bal(40, 9)
@@ -35,7 +35,7 @@ func deliverPromises(o *Operation, floor int, seen ...Record) {
 	}
 }
 
-// acceptAndDescribe summarizes what the operation proposes now, if anything, and its outcome once the proposal is accepted.
+// acceptAndDescribe lets all replicas accept the operation's current proposal, if there is one. It returns a summary of that proposal and of the outcome.
 func acceptAndDescribe(o *Operation) string {
 	s := ""
 	if o.Phase() == Accept {

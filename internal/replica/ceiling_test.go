@@ -137,7 +137,7 @@ func TestRaisedFloorSurvivesRestart(t *testing.T) {
 		}
 		skew := &register.SkewError{}
 		if err := d.RaiseFloor(t.Context(), floor.Add(30*24*time.Hour)); !errors.As(err, &skew) || d.Floor() != floor {
-			t.Errorf("Rise to a month ahead returned %v; want a SkewError and an unchanged floor", err)
+			t.Errorf("RaiseFloor to a month ahead returned %v; want a SkewError and an unchanged floor", err)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// purge removes the tombstones that are ready to be purged (see register.Acceptor.Due).
+// purge removes the tombstones that are ready to be purged (see register.Acceptor.DueUnlinks).
 func (r *Replica) purge(ctx context.Context) {
 	defer r.purging.Store(false)
 	r.mu.Lock()
@@ -40,7 +40,7 @@ func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 		r.failRequest(k, q)
 		return
 	}
-	// The store has already reported any error. After an error, the tombstone stays until repair confirms again that
+	// The store has already reported any error. After an error, the tombstone stays until package repair confirms again that
 	// every replica holds it.
 	_ = r.process(ctx, k, q, nil, nil)
 }

@@ -75,8 +75,7 @@ func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 	})
 }
 
-// A wall clock was hours fast and has been corrected, so the hybrid clock is still hours ahead. The replica must not
-// keep tombstones until the wall clock catches up. If it did, it would differ from a restarted replica, which purges
+// A wall clock was hours fast and has been corrected. The hybrid clock never goes back, so it is still hours ahead. The replica must purge tombstones without waiting for the wall clock to catch up. Otherwise it would differ from a restarted replica, which purges
 // them.
 func TestProvenTombstonesArePurgedWhileHybridTimeIsAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -77,7 +77,7 @@ func TestMissingValueIsFetchedFromOtherReplicas(t *testing.T) {
 				if tc.wantErr {
 					var notWritten *register.NotWrittenError
 					if !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &notWritten) {
-						t.Errorf("Ask = %+v, %v; want a NothingError that wraps ErrNoBytes", a, err)
+						t.Errorf("Ask = %+v, %v; want a NotWrittenError that wraps ErrNoBytes", a, err)
 					}
 					if a := d.look("k"); !a.Record.Ballot.IsZero() {
 						t.Errorf("the failed accept left the record %+v, want none", a.Record)

@@ -114,8 +114,7 @@ func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (regis
 }
 
 // Open is like Ask for a Look message. If the record in the answer is Present, Open also returns its value as body. The
-// caller closes body. As with Ask, the record is durable, and the replica reads the record before it reads the answer's
-// floor.
+// caller closes body. The guarantees of Ask hold: the record is durable, and Answer.Floor is read after the record.
 func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error) {
 	a, err = r.ask(ctx, k, m, &body)
 	return a, body, err
@@ -162,8 +161,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
-	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied
-	// the partition without this record, so the answer must not count towards a quorum.
+	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied the partition before this record was stored, so the answer must not count towards a quorum.
 	if localEpoch := r.epoch(k); localEpoch != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()

@@ -225,7 +225,7 @@ func TestCancelledRequestStopsWaiting(t *testing.T) {
 		cancel()
 		var notWritten *register.NotWrittenError
 		if err := <-done; !errors.Is(err, context.Canceled) || !errors.As(err, &notWritten) {
-			t.Errorf("Ask returned %v, want a NothingError that wraps context.Canceled", err)
+			t.Errorf("Ask returned %v, want a NotWrittenError that wraps context.Canceled", err)
 		}
 		close(unblockPut)
 		synctest.Wait()
@@ -264,7 +264,7 @@ func TestFailedAcceptReportsWhetherItWrote(t *testing.T) {
 			_, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: valueRecord(d.stamp()), Epoch: 1})
 			var notWritten *register.NotWrittenError
 			if !errors.Is(err, tc.wantErr) || errors.As(err, &notWritten) != tc.notWritten {
-				t.Errorf("got error %v; is a NothingError: %v, want %v", err, notWritten != nil, tc.notWritten)
+				t.Errorf("got error %v; is a NotWrittenError: %v, want %v", err, notWritten != nil, tc.notWritten)
 			}
 			if n := strings.Count(err.Error(), "outcome unknown"); n > 0 {
 				t.Errorf("the replica's error claims an unknown outcome, which only the coordinator can judge: %v", err)
@@ -432,7 +432,7 @@ func TestRequestsAnsweredFromMemoryArePrompt(t *testing.T) {
 		{"prepare that must read the disk", onDisk, register.Message{Phase: register.Prepare, Ballot: onDisk.stamp()}, false},
 	} {
 		if got := tc.d.CanAnswerNow("k", tc.m, false); got != tc.want {
-			t.Errorf("%s: Prompt = %v, want the opposite", tc.name, got)
+			t.Errorf("%s: CanAnswerNow = %v, want the opposite", tc.name, got)
 		}
 	}
 }

@@ -13,7 +13,7 @@ type Progress struct {
 	Gone func(NodeID) bool // the node has been unreachable for so long that no move waits for it
 	Lost func(NodeID) bool // the node's copies are permanently lost; a nil func means that no node is lost
 
-	reports map[report]bool // the value is true if the node's copies are complete
+	reports map[report]bool // true if the node's copies are complete (hasAll in Progress.Report)
 }
 
 type report struct {
@@ -160,8 +160,7 @@ func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 }
 
 // canFinishMove reports whether Next can take over. Every joining node must have reported that it uses the joint set. That
-// report implies that the node has discarded its earlier copies. If a node is leaving and is not gone (see
-// Progress.Gone), all joining nodes must also have complete copies.
+// report implies that the node has discarded its earlier copies. A move that removes nodes also waits until all joining nodes have complete copies. It skips this wait if every leaving node is gone (see Progress.Gone). In all cases, a majority of Next must have every record.
 func (p *Progress) canFinishMove(part int, s Set) bool {
 	joining, allComplete := Without(s.Next, s.Current), true
 	for _, node := range joining {

@@ -38,7 +38,7 @@ func TestCoveredMovesKeepEveryChosenRecord(t *testing.T) {
 					want = want && len(holders) > len(s.Next)/2
 				}
 				if got := s.nextHasAllRecords(func(n NodeID) bool { return slices.Contains(complete, n) }); got != want {
-					t.Fatalf("%v with complete copies at %v: covered %v, want %v", s, complete, got, want)
+					t.Fatalf("%v with complete copies at %v: nextHasAllRecords = %v, want %v", s, complete, got, want)
 				}
 			}
 		}
@@ -191,7 +191,7 @@ func TestMoveGoesBackIfOthersAreWanted(t *testing.T) {
 	}
 }
 
-// A joining node discards its old copies before it uses the joint set. A move must therefore wait for that node's
+// A joining node discards its old copies before it uses the joint set (Current plus Next). A move must therefore wait for that node's
 // report on the joint set, even if the other nodes have every record. Otherwise the old copies could bring deleted
 // values back.
 func TestMoveWaitsUntilJoinerHasDiscarded(t *testing.T) {

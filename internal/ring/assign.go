@@ -15,15 +15,15 @@ import (
 // share is rounded up. The field assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held
 // the partition before, else 1.
 //
-// A complete flow always exists: the ideal shares form a fractional flow, so an integral flow exists too. Two greedy
-// passes, the methods keep and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
+// A complete flow always exists: the ideal shares form a fractional flow. All capacities are whole numbers, so an integral flow exists too. Two greedy
+// passes, the methods keepExisting and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
 // makes the result optimal.
 type assignment struct {
 	places     int     // number of nodes per partition
 	maxPerZone int     // maximum replicas of one partition in one zone
 	old        [][]int // by partition: its previous holders; keeping one costs 0
 	allowed    [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
-	// The ID of each node. Ties are broken by ID, not by index, so that the next plan breaks them in the same way.
+	// The ID of each node. Ties are broken by ID, so that the next plan breaks them in the same way. A node's index would not do, because it changes as members come and go.
 	id           []NodeID
 	zone         []int   // by node
 	zoneNodes    [][]int // by zone: its nodes
@@ -31,7 +31,7 @@ type assignment struct {
 	maxRoundedUp int     // how many shares are to be rounded up
 
 	nodes        [][]int // by partition: its nodes
-	partitions   [][]int // by node: its partitions; the inverse of nodes
+	partitions   [][]int // by node: its partitions; the inverse of assignment.nodes
 	numRoundedUp int     // how many nodes hold more than share.low
 }
 
@@ -99,7 +99,7 @@ func (a *assignment) keepExisting() {
 	}
 }
 
-// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node furthest above its target.
+// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node furthest above its target, which is its rounded share.
 func (a *assignment) surplusNode(i int, target []int) int {
 	overZoneLimit := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.countInZone(i, a.zone[n]) > a.maxPerZone })
 	if !overZoneLimit && len(a.nodes[i]) <= a.places {

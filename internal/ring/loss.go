@@ -8,7 +8,7 @@ import (
 
 // A node that loses its disk loses its copies permanently. If a majority of a partition's current holders survives,
 // the partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case:
-// every committed record is on both, so losing one node loses no data. Such a set shrinks directly to the survivor,
+// its quorum needs both nodes, so every committed record is on both. Losing one node then loses no data. Such a set shrinks directly to the survivor,
 // without the usual move through a joint set.
 
 // survivors returns the nodes of Current that are not gone.
@@ -66,9 +66,9 @@ func formatNumbers(numbers []int) string {
 	return strings.ReplaceAll(text, " ", ", ")
 }
 
-// AcceptLoss accepts the loss of the nodes that are gone, and returns the table that follows t. Each partition that has
+// AcceptLoss gives up on the nodes that are gone, and returns the table that follows t. Each partition that has
 // lost its majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are
-// assigned to the node given as heir, and start out empty.
+// assigned to the fallback node, and start out empty.
 func AcceptLoss(t *Table, gone func(NodeID) bool, fallback NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false

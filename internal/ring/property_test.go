@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A randomCluster is a random cluster and its current table.
+// A randomCluster holds randomly generated members and their current table.
 type randomCluster struct {
 	rng       *rand.Rand
 	members   []ring.Member
@@ -142,11 +142,11 @@ func (c *randomCluster) check(next *ring.Table) error {
 	return nil
 }
 
-// checkExpectedShares checks that Expected returns the shares that the plan must follow.
+// checkExpectedShares checks that ExpectedShares returns the shares that the plan must follow.
 func (c *randomCluster) checkExpectedShares(next *ring.Table, ideal *oracle) error {
 	expected := ring.ExpectedShares(c.members, c.replicas, len(next.Sets))
 	if len(expected) != len(ideal.share) {
-		return fmt.Errorf("Expected returned shares for %d nodes, want %d", len(expected), len(ideal.share))
+		return fmt.Errorf("ExpectedShares returned shares for %d nodes, want %d", len(expected), len(ideal.share))
 	}
 	for n, share := range ideal.share {
 		if math.Abs(expected[n]-share) > 1e-5 {

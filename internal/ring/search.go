@@ -11,7 +11,7 @@ import "slices"
 // their costs:
 //
 //   - Partition -> node gives an empty place to the node. It costs 0 if the node is a previous holder, else 1.
-//   - Node -> slot removes the node from a partition. It costs 0 if the node is a previous holder, else -1.
+//   - Node -> slot removes the node from a partition. It refunds the cost of giving the place: it costs 0 if the node is a previous holder, else -1.
 //   - Slot -> node gives that place to another node of the zone. It costs the same as partition -> node.
 //   - Slot -> partition lets that place go to any zone. It costs 0.
 //   - Node -> pool -> node rounds one node's share up, and the other's down. It costs 0.

@@ -76,9 +76,9 @@ type capacityLimits struct {
 	node, zone uint64
 }
 
-// A level is the number of replicas per unit of weight, as the fraction water/width.
+// A level is the number of replicas per unit of weight, as the fraction replicas/weight.
 type level struct {
-	replicas, weight uint64 // water is at most 2^19, and width at most 2^32
+	replicas, weight uint64 // at most 2^19 and 2^32, respectively
 }
 
 // level returns the water level after the given total has been poured in. A vessel that is full at one level is full at
@@ -116,8 +116,7 @@ func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 	return sum >= limits.zone*l.weight
 }
 
-// evenShares computes how often each node should take the next unfilled position in a partition's preference order. For
-// each partition, unranked lists the holders that have no position yet. A node's share is the number of these lists
+// evenShares computes how often each node should take the next unfilled position in a partition's preference order. unranked[i] lists the holders of partition i that have no position yet. A node's share is the number of these lists
 // that contain it, divided by the number of unfilled positions.
 func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)

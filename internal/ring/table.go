@@ -29,7 +29,7 @@ type Table struct {
 }
 
 // UnchangedSince reports whether a partition's set is unchanged since the given epoch.
-// It returns false if t.Epoch < epoch.
+// It returns false if t is older than that epoch, since t cannot show later changes.
 func (t *Table) UnchangedSince(partition int, epoch uint64) bool {
 	return t.Sets[partition].Epoch <= epoch && epoch <= t.Epoch
 }

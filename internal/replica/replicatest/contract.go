@@ -181,7 +181,7 @@ func (s *suite) testNoBytes() {
 		var notWritten *register.NotWrittenError
 		expectRefused := func() {
 			if err := s.store.Put(s.Context(), k, 1, r); !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &notWritten) {
-				s.Errorf("Put of a record whose %d bytes are missing: %v, want a NothingError that wraps ErrNoBytes", len(value), err)
+				s.Errorf("Put of a record whose %d bytes are missing: %v, want a NotWrittenError that wraps ErrNoBytes", len(value), err)
 			}
 		}
 		expectRefused()
