@@ -13,7 +13,7 @@
 // Every response carries the trace id in the headers Traceresponse and Server-Timing. Error responses have a JSON body,
 // except the 404 for a missing key. The body says what is wrong, what to do about it and whether anything was changed.
 // One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http answers
-// malformed requests before any handler runs. conn.go replaces net/http's own error text, so that those responses are
+// malformed requests before any handler runs. malformed.go replaces net/http's own error text, so that those responses are
 // JSON too.
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
@@ -109,12 +109,12 @@ type Limits struct {
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
 	Connections   int           // maximum open connections; further ones wait in the kernel's queue
 	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
-	// Transfers bounds concurrent transfers of long values. They are counted separately from InFlight, so that they do
+	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted separately from InFlight, so that they do
 	// not block short requests.
 	Transfers    int
 	Stalled      int           // maximum clients that are making no progress; further ones are disconnected
 	AdmitTimeout time.Duration // how long a request waits for a slot before it gets 429
-	Refusals     int           // limit on concurrent responses with status 429; other timed-out requests keep waiting
+	Refusals     int           // maximum 429 responses being written at once; further ones wait
 	GuessDelay   time.Duration // delay before a wrong token is refused
 	Guesses      int           // maximum clients waiting out GuessDelay at once; further ones are disconnected
 }
@@ -128,7 +128,7 @@ const (
 	defaultConnections = 4096
 	defaultInFlight    = 256
 	defaultTransfers   = 512
-	defaultStalled     = 256 // at most half of transfers, so that stalled clients cannot occupy all transfer slots
+	defaultStalled     = 256 // at most half of defaultTransfers, so that stalled clients cannot occupy all transfer slots
 	admitTimeout       = 4 * time.Second
 	defaultRefusals    = 4
 	guessDelay         = time.Second

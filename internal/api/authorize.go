@@ -55,12 +55,11 @@ func (x *exchange) refuseWrongToken() error {
 	case <-time.After(x.server.limits.GuessDelay):
 	case <-x.ctx.Done():
 	}
-	x.body.waited += time.Since(began) // counted as waiting time, so the request is not reported as slow
+	x.body.waited += time.Since(began) // the delay counts as the client's time, so the request is not logged as slow
 	return r
 }
 
-// checkGrants returns an error unless the token allows the request. For a request that matches no endpoint, any valid token
-// will do.
+// checkGrants returns an error unless the token allows the request. Only keys, /metrics and the removal of a node need a specific grant. For all other requests, any valid token will do.
 func (x *exchange) checkGrants(t *security.Token) error {
 	k, method := x.key, x.request.Method
 	switch x.route {

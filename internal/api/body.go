@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// body wraps a request body that is streamed to the store. Read returns the final bytes only after verifying the
+// body wraps a request body that is streamed to the store. Its Read method returns the final bytes only after verifying the
 // client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops after
 // Content-Length bytes, without reading to io.EOF.
 type body struct {

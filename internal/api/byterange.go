@@ -21,8 +21,7 @@ type section struct{ start, length int64 }
 
 // rangeOf reads the Range header. As the RFC allows, it ignores a header that is malformed, lists multiple ranges, or
 // uses a unit other than bytes. The client then gets the whole value with status 200. The header is also ignored if
-// If-Range matches neither the value's strong ETag nor its exact Last-Modified date. Finally, it is ignored for an
-// empty value, because some clients send Range with every request.
+// If-Range matches neither the value's strong ETag nor its exact Last-Modified date. Finally, it is ignored for an empty value, which no range can match. Otherwise, clients that send Range with every request would always get 416 for such a value.
 func rangeOf(h http.Header, record *register.Record) (byteRange, bool) {
 	lines := h["Range"]
 	if len(lines) != 1 || record.Value.Length == 0 || !ifRangeMatches(h, record) {
@@ -94,7 +93,7 @@ func (r byteRange) resolve(length int64) (section, bool) {
 	return section{r.first, min(r.last, length-1) - r.first + 1}, true
 }
 
-// contentRange formats the span for Content-Range.
+// contentRange formats s for Content-Range. The argument is the length of the whole value.
 func (s section) contentRange(length int64) string {
 	b := make([]byte, 0, 48)
 	b = append(b, "bytes "...)

@@ -61,7 +61,7 @@ func (c *condition) appliesToWrites() bool {
 }
 
 // checkWrite checks a write's preconditions against the key's current record. It returns the condition that the write itself
-// must check again, atomically. Writes compare only versions, not dates, so pin turns If-Unmodified-Since into an
+// must check again, atomically. Writes compare only versions, not dates, so checkWrite turns If-Unmodified-Since into an
 // If-Match for the current version.
 func (c *condition) checkWrite(current *register.Record) (register.Condition, error) {
 	if !c.Holds(current) {

@@ -63,15 +63,13 @@ func (l *listener) Close() error {
 }
 
 // A conn is one client's connection. It times out uploads and downloads that stop making progress (stall.go). It also
-// replaces net/http's built-in responses to malformed requests (malformed.go). Anything written while no handler is
-// running is treated as such a response. A conn deliberately does not implement io.ReaderFrom: values are verified
-// while they are sent, which rules out sendfile.
+// replaces net/http's built-in responses to malformed requests (malformed.go). net/http writes those responses without calling a handler, so a conn treats any write outside a handler as one of them. A conn deliberately does not implement io.ReaderFrom, which would enable sendfile. Values must pass through this process, because their checksums are verified while they are sent.
 type conn struct {
-	net.Conn      // TCP
+	net.Conn      // the underlying TCP connection
 	server        *Server
 	tls           *tls.Conn   // wraps Conn; nil for plain text
 	fixedDeadline atomic.Bool // set during a TLS handshake or close: writes use a fixed deadline, not the stall timeout
-	release       func()      // frees the connection's slot; idempotent
+	release       func()      // frees the connection's slot in server.connLimiter; idempotent
 	serving       atomic.Bool // true from the start of a handler until net/http has flushed its output
 	readingBody   atomic.Bool // a handler is waiting for more of the request's body
 	refused       atomic.Bool // a request was refused, and the client may still be sending it
@@ -82,7 +80,7 @@ type conn struct {
 	// The fields below are used only by the connection's serving goroutine and its helper goroutines.
 	awaitingFirstRequest bool                     // no byte of the first request has arrived yet
 	firstByte            [1]byte                  // the connection's first byte; read ahead to recognise TLS
-	peeked               bool                     // the next read must return the byte that was read ahead
+	peeked               bool                     // the next read must return firstByte
 	multiplexed          bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
 	socketReads          uint64                   // number of reads from Conn that returned data
 	request              atomic.Pointer[exchange] // the latest request
@@ -122,8 +120,7 @@ func connState(c net.Conn, state http.ConnState) {
 // Read skips empty lines before the first request, as RFC 9112 asks (section 2.2). Between two requests net/http skips
 // them itself, but only after a POST. No client is known to send empty lines after other methods.
 func (c *conn) Read(p []byte) (int, error) {
-	// net/http uses a one-byte read to detect a disconnect. That read starts before the body's last Read returns, while
-	// c.readingBody is still set, and must not be treated as a read of the body.
+	// net/http uses a one-byte read to detect a disconnect. That read starts before the body's last Read returns, so c.readingBody is still set. The length check exempts it from the body's stall timeout.
 	if c.readingBody.Load() && len(p) > 1 {
 		return c.readBody(p)
 	}

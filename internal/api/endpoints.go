@@ -79,7 +79,7 @@ func (s *Server) newRouter() *httprouter.Router {
 const nodesPrefix = "/_nodes/"
 
 // probe answers a liveness or readiness check. If the check fails, the response is a 503 with the reason. If it passes,
-// the response is a 200 with okStatus and any problem that the trouble callback reports.
+// the response is a 200 with okStatus and any problem that problemText reports.
 func (x *exchange) probe(okStatus string, check func() error, problemText func() string) error {
 	if check != nil {
 		if err := check(); err != nil {
@@ -122,8 +122,7 @@ func (x *exchange) discoveryPlain() error {
 	return nil
 }
 
-// keyToLocate returns the key in a /_nodes/{key} path. net/url has already decoded the path, so the key is escaped again
-// for key.FromPath.
+// keyToLocate returns the key in a /_nodes/{key} path. net/url has already decoded the path, but key.FromPath expects an encoded path. The key is therefore escaped again.
 func (x *exchange) keyToLocate() (key.Key, error) {
 	return key.FromPath("/" + url.PathEscape(strings.TrimPrefix(x.request.URL.Path, nodesPrefix)))
 }

@@ -36,7 +36,7 @@ type exchange struct {
 	status          int       // 0 until the response has started
 	bytesWritten    int64     // bytes of the response's body so far
 	extraHeaders    []byte    // extra lines of the response's header, see addExtraHeader
-	extraHeadersBuf [256]byte // initial storage for the lines field
+	extraHeadersBuf [256]byte // initial storage for extraHeaders
 }
 
 func (s *Server) exchange(w http.ResponseWriter, r *http.Request, route string) *exchange {
@@ -80,7 +80,7 @@ func exclusiveConn(r *http.Request) *conn {
 	return nil
 }
 
-// underlyingConn(r) returns the connection on which r arrived, even for HTTP/2. It returns nil in tests that bring their own
+// underlyingConn returns the connection on which r arrived, even for HTTP/2. It returns nil in tests that bring their own
 // ResponseWriter.
 func underlyingConn(r *http.Request) *conn {
 	c, _ := r.Context().Value(connKey{}).(*conn)
@@ -118,7 +118,7 @@ func (x *exchange) respondToPanic() any {
 	return nil
 }
 
-// finalStatus is the status for the summary. If an endpoint wrote nothing, net/http sends 200.
+// finalStatus returns the status to report in Summary. If an endpoint wrote nothing, net/http sends 200.
 func (x *exchange) finalStatus() int {
 	if x.status == 0 {
 		return http.StatusOK
@@ -146,7 +146,7 @@ func (x *exchange) fail(err error) {
 	x.sendError(resp)
 }
 
-// sendError sends an answer as JSON.
+// sendError sends resp with a JSON body.
 func (x *exchange) sendError(resp errorResponse) {
 	h := x.Header()
 	removeValueHeaders(h)

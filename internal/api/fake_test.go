@@ -113,7 +113,7 @@ const (
 	testTraceparent = "00-" + testTraceID + "-00f067aa0ba902b7-01"
 )
 
-// eventRecorder records the server's calls to the Events callbacks. It is unrelated to the store's journal.
+// eventRecorder records the server's calls to the Events callbacks.
 type eventRecorder struct {
 	mu       sync.Mutex
 	started  []string
@@ -121,7 +121,7 @@ type eventRecorder struct {
 	rejected []string
 	failed   []error
 	panicked []any
-	notify   chan bool // is signalled when a request has finished
+	notify   chan bool // signalled when a request has finished
 }
 
 func newEventRecorder() *eventRecorder { return &eventRecorder{notify: make(chan bool, 1)} }

@@ -71,8 +71,7 @@ func (x *exchange) addExtraHeader(name, value string) {
 	x.extraHeaders = append(x.extraHeaders, "\r\n"...)
 }
 
-// writeResponse writes net/http's output to the client. The first write of a response begins with the status line; respond
-// inserts the diagnostic headers after that line.
+// writeResponse writes net/http's output to the client. The first write of a response begins with the status line, and writeResponse inserts the diagnostic headers after that line. Interim (1xx) responses are left unchanged.
 func (c *conn) writeResponse(p []byte) (int, error) {
 	x := c.request.Load()
 	statusClassEnd := len("HTTP/1.1 1")

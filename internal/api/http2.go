@@ -20,7 +20,7 @@ func http2Config() *http.HTTP2Config {
 
 func isHTTP2(r *http.Request) bool { return r.ProtoMajor == 2 }
 
-// withStallTimeout runs one read or write that waits for the client. If the client stalls for too long, await interrupts the read
+// withStallTimeout runs one read or write that waits for the client. If the client stalls for too long, withStallTimeout interrupts the read
 // or write by setting a deadline in the past.
 func (x *exchange) withStallTimeout(setDeadline func(time.Time) error, fn func() (int, error)) (int, error) {
 	done, stallErrs := make(chan struct{}), make(chan *stallError, 1)

@@ -64,7 +64,7 @@ func notAllowed(method, target, allow string) error {
 
 // wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and it
 // affects only reads. Reads ignore all other parameters. Writes reject unknown parameters, because a client that writes
-// to /a?1 and /a?2 probably means two different keys.
+// to /a?1 and /a?2 probably means two different keys, but would write the key "a" twice.
 func wantsEventual(u *url.URL, isWrite bool) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && isWrite {

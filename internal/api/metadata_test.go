@@ -77,7 +77,7 @@ func TestMissingContentTypeIsDerivedFromTheKey(t *testing.T) {
 	}
 	for ext, mediaType := range typesByExtension {
 		if _, _, err := mime.ParseMediaType(mediaType); err != nil || ext != strings.ToLower(ext) || len(ext) >= maxExtensionLength {
-			t.Errorf("typesByEnding has %q for %q (error %v); want a valid type and a short lower-case extension", mediaType, ext, err)
+			t.Errorf("typesByExtension has %q for %q (error %v); want a valid type and a short lower-case extension", mediaType, ext, err)
 		}
 	}
 }

@@ -148,7 +148,7 @@ func TestDateConditionsAreEvaluated(t *testing.T) {
 	}
 }
 
-// A write replaces exactly the version whose date was compared, even if others write meanwhile.
+// A write with If-Unmodified-Since may replace only the version whose date was checked. It must fail if another write gets in after the check.
 func TestIfUnmodifiedSinceIsAtomic(t *testing.T) {
 	for _, exists := range []bool{true, false} {
 		keys := &memKeys{}
@@ -157,7 +157,7 @@ func TestIfUnmodifiedSinceIsAtomic(t *testing.T) {
 			callHandler(s, "PUT", "/k", nil, strings.NewReader("old"))
 		}
 		rival := newTestServer(t, testConfig(keys, nil))
-		keys.afterBody = func() error { // between the comparison and the write
+		keys.afterBody = func() error { // runs between the date check and the write
 			keys.afterBody = nil
 			if r := callHandler(rival, "PUT", "/k", nil, strings.NewReader("rival")); r.Code > 201 {
 				return fmt.Errorf("the other write = %d", r.Code)

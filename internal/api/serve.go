@@ -49,7 +49,7 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, connOf(c))
 }
 
-// beginRequest adds a new request to the s.serving wait group. It returns false once Serve has ended.
+// beginRequest adds a new request to the s.handlers wait group. It returns false once Serve has ended.
 func (s *Server) beginRequest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -85,7 +85,7 @@ func (c *conn) writeSocket(p []byte) (sent int, err error) {
 	}
 }
 
-// nextWait returns how long to wait before the next check of a silent connection.
+// nextWait returns how long to wait before checking again on a connection that has been idle for the given time.
 func (c *conn) nextWait(idle time.Duration) time.Duration {
 	return min(stalledAfter, c.server.limits.StallTimeout-idle)
 }
@@ -120,10 +120,9 @@ func (c *conn) endStall() {
 	}
 }
 
-// closeLater closes the connection in the background, once the client has received all data in the kernel's send
-// buffer. It returns false if there is no unsent data, or if the connection cannot be kept open. The caller must then
-// close the connection itself. Delaying the close protects clients that pause a download. Once a socket is closed, the
-// kernel discards its unsent data within two minutes, so such a client would lose the end of the value.
+// closeLater closes the connection in the background, once the client has received all data in the kernel's send buffer. The kernel discards a closed socket's unsent data within two minutes. After an immediate close, a client that pauses its download could therefore lose the end of the value.
+//
+// closeLater returns false if there is no unsent data, if the server is aborting its requests, or if Server.stalled has no free slot. The caller must then close the connection itself.
 func (c *conn) closeLater() bool {
 	if info := c.tcpInfo(); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
 		return false
@@ -169,7 +168,7 @@ func (c *conn) stillSending() bool {
 }
 
 // ackAdvanced reports whether the client has acknowledged any bytes since the last call. Acknowledgements reveal progress
-// much sooner than a completed Write does. The kernel accepts more data only after much of its buffer has drained,
+// much sooner than a completed Write does. A blocked Write continues only after much of the kernel's send buffer has drained,
 // which can take minutes.
 func (c *conn) ackAdvanced() bool {
 	info := c.tcpInfo()

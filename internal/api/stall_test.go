@@ -26,7 +26,7 @@ func expectClosedBetween(t *testing.T, c net.Conn, startTime time.Time, atLeast,
 	c.Close()
 }
 
-// writeSlowly writes text slowly, one byte per period. It stops early if a write fails.
+// writeSlowly writes text, one byte per period. It stops early if a write fails.
 func writeSlowly(c net.Conn, text string, period time.Duration) {
 	for i := range len(text) {
 		if _, err := io.WriteString(c, text[i:i+1]); err != nil {
@@ -224,7 +224,7 @@ func TestClientThatStopsReadingIsCutOff(t *testing.T) {
 		if _, err := io.ReadFull(c, make([]byte, 2*chunkBytes)); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(stallTimeout + stalledAfter + time.Second) // the server may notice the stall one check late
+		<-time.After(stallTimeout + stalledAfter + time.Second) // the server checks for progress once every stalledAfter
 		expectClosedBetween(t, c, began, stallTimeout, stallTimeout+stalledAfter+time.Second)
 		if s := events.waitFinished(t, 1); s.Status != 408 || len(events.failed) != 1 || events.rejected[0] != ReasonSlow {
 			t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, events.failed, events.rejected)

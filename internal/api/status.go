@@ -22,7 +22,7 @@ type errorResponse struct {
 	report     bool              // whether to report the cause to the operator, through Events.Failed
 }
 
-// A refusal is an error that originates in this package. It carries the complete answer for the client.
+// A refusal is an error that originates in this package. It carries the complete response for the client.
 type refusal errorResponse
 
 func (r *refusal) Error() string { return r.text }
@@ -51,7 +51,7 @@ const (
 )
 
 // responseFor is the only place that maps errors to HTTP responses. The order of the checks matters, because UnknownError
-// and QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap. ErrFull is checked
+// and QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap, because the client must learn that its write may have been applied. ErrFull is checked
 // before QuorumError, so a full disk gets its own status even if it caused the missing quorum.
 func responseFor(err error) errorResponse {
 	if r, ok := errors.AsType[*refusal](err); ok {
@@ -146,7 +146,7 @@ func responseForNodeError(err error) errorResponse {
 	return errorResponse{status: http.StatusInternalServerError, report: true, text: internalErrorText}
 }
 
-// responseForBodyError maps an error from reading the request body to an answer. Nothing is stored after such an error.
+// responseForBodyError maps an error from reading the request body to a response. Nothing is stored after such an error.
 func responseForBodyError(cause error) errorResponse {
 	if maxBytesErr, ok := errors.AsType[*http.MaxBytesError](cause); ok {
 		return errorResponse(*tooLarge(maxBytesErr.Limit))
@@ -169,7 +169,7 @@ func responseForBodyError(cause error) errorResponse {
 	}
 }
 
-// responseForStall answers a client that made no progress. The stall is also reported, so that the operator can raise
+// responseForStall returns the response for a client that made no progress. The stall is also reported, so that the operator can raise
 // -stall-timeout if needed.
 func responseForStall(e *stallError) errorResponse {
 	return errorResponse{

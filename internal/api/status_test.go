@@ -64,13 +64,13 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			a := responseFor(fmt.Errorf("write %q: %w", "k", tc.err))
 			if a.status != tc.status || a.reason != tc.reason || a.report != tc.report || ceilSeconds(a.retryAfter) != tc.retryAfter {
-				t.Errorf("answerTo(%v) = %+v", tc.err, a)
+				t.Errorf("responseFor(%v) = %+v", tc.err, a)
 			}
 			if a.reason != "" && !slices.Contains(Reasons(), a.reason) {
-				t.Errorf("answerTo(%v): Reasons does not list %q", tc.err, a.reason)
+				t.Errorf("responseFor(%v): Reasons does not list %q", tc.err, a.reason)
 			}
 			if !strings.Contains(a.text, tc.wantText) || strings.Contains(a.text, "secret") {
-				t.Errorf("answerTo(%v) says %q, want it to contain %q and not the word 'secret'", tc.err, a.text, tc.wantText)
+				t.Errorf("responseFor(%v) says %q, want it to contain %q and not the word 'secret'", tc.err, a.text, tc.wantText)
 			}
 		})
 	}

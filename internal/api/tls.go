@@ -16,7 +16,7 @@ import (
 // net/http's error responses. HTTP/2 bypasses this upper layer, because net/http needs the *tls.Conn itself. http2.go
 // enforces the timeouts for each HTTP/2 request.
 
-// The recordConn type is the transport below TLS: it reads and writes TLS records on a conn's socket.
+// A recordConn is the transport below TLS: it reads and writes TLS records on a conn's socket.
 type recordConn struct{ *conn }
 
 func (r recordConn) Read(p []byte) (int, error) { return r.readSocket(p) }
@@ -28,7 +28,7 @@ func (r recordConn) Write(p []byte) (int, error) {
 	return r.writeSocket(p)
 }
 
-// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert.
+// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert. Setting fixedDeadline keeps the stall timeout from replacing this deadline.
 func (r recordConn) SetWriteDeadline(t time.Time) error {
 	r.fixedDeadline.Store(true)
 	return r.Conn.SetWriteDeadline(t)
@@ -68,7 +68,7 @@ func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Co
 	return nil
 }
 
-// handshake performs the TLS handshake. If plain text is allowed and the client uses it, secure returns c unchanged.
+// handshake performs the TLS handshake. It returns c unchanged if the client speaks plain HTTP and Config.PlainText allows that.
 func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Conn.Close() })()
 	_ = c.SetDeadline(time.Now().Add(s.limits.HeaderTimeout))
@@ -99,7 +99,7 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 	return secureConn{c}, nil
 }
 
-// markAuthenticated marks a client as authenticated after its handshake. If tokens are required, it does nothing:
+// markAuthenticated marks a client as authenticated after its handshake, so that its connection cannot be evicted at the connection limit. If tokens are required, the method does nothing:
 // exchange.authorize marks the client once it has sent a valid token.
 func (s *Server) markAuthenticated(c *conn) {
 	if s.config.Tokens == nil {

@@ -26,7 +26,7 @@ var selfSignedCert = sync.OnceValue(func() tls.Certificate {
 	if err != nil {
 		panic(err)
 	}
-	// The clock of a synctest bubble begins in 2000.
+	// The certificate must also be valid in a synctest bubble, whose clock begins in 2000.
 	template := &x509.Certificate{DNSNames: []string{"node"}, NotBefore: time.Unix(0, 0), NotAfter: time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC), IsCA: true, BasicConstraintsValid: true}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {

@@ -35,7 +35,7 @@ func Catalogue() []telemetry.Metric {
 	return append(new(families).table(Build{Version: "version", Revision: "revision"}), telemetry.OwnMetrics()...)
 }
 
-// KeyRequests returns how many key requests this node has answered.
+// KeyRequests returns how many requests for keys this node has answered.
 func (m *Metrics) KeyRequests() uint64 {
 	sum := 0.0
 	for method := range Methods.Values {
@@ -250,8 +250,7 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 	return bounds
 }
 
-// foldRequest merges label combinations to keep the number of request series small. It rewrites the indexes of route
-// and method in place. On endpoints such as /_health, GET and HEAD are recorded as GET, and all other methods as
+// foldRequest merges label combinations to keep the number of request series small. labels[0] is the index of the route, and labels[1] is the index of the method, which is rewritten in place. On endpoints such as /_health, GET and HEAD are recorded as GET, and all other methods as
 // _OTHER. For reserved paths that are not endpoints, and for malformed requests, every method is recorded as _OTHER.
 func foldRequest(labels []int) {
 	switch {
@@ -278,7 +277,7 @@ func foldRequestCode(labels []int) {
 }
 
 // foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
-// only RouteKey can return 3xx. On all other routes, a request with the method _OTHER cannot end with 2xx.
+// only RouteKey can return 3xx. On the other routes, the method _OTHER normally means a refused request, so its 2xx class is merged into 4xx.
 func foldDuration(labels []int) {
 	foldRequest(labels)
 	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
@@ -302,7 +301,7 @@ func foldOperation(labels []int) {
 	}
 }
 
-// foldStore substitutes ResultError for the results that the store never returns.
+// foldStore merges the results that the store never returns into ResultError, so that they need no series.
 func foldStore(labels []int) {
 	switch labels[1] {
 	case ResultPrecondition, ResultUnknown, ResultOverload:

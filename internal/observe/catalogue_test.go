@@ -174,7 +174,7 @@ func TestRareSeriesAppearWithTheirFirstEvent(t *testing.T) {
 func TestUnlistedLabelValueGetsLastPosition(t *testing.T) {
 	for value, want := range map[string]int{"GET": observe.MethodGet, "BREW": observe.MethodOther, "": observe.MethodOther} {
 		if got := observe.Methods.Index(value); got != want {
-			t.Errorf("Position(%q) = %d, want %d", value, got, want)
+			t.Errorf("Index(%q) = %d, want %d", value, got, want)
 		}
 	}
 }
@@ -189,7 +189,7 @@ func TestOnlySampledTracesLeaveExemplars(t *testing.T) {
 	m.StoreDuration.At(observe.StorePut).Observe(0.02, unsampled)
 	body := scrape(t, m, "application/openmetrics-text; version=1.0.0")
 	if !strings.Contains(body, `# {trace_id="ab`) {
-		t.Error("the kept trace left no exemplar")
+		t.Error("the sampled trace left no exemplar")
 	}
 	if strings.Contains(body, `trace_id="cd`) {
 		t.Error("an unsampled trace left an exemplar; want none")
@@ -271,7 +271,7 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 	m := newTestMetrics()
 	requests := m.HTTPRequests.At(observe.RouteKey, observe.MethodGet, 0)
 	duration := m.HTTPDuration.At(observe.RouteKey, observe.MethodGet, observe.Class2xx)
-	duration.Observe(0.001, telemetry.Trace{}) // allocates the native bucket once
+	duration.Observe(0.001, telemetry.Trace{}) // warm-up; only later calls are measured
 	if n := testing.AllocsPerRun(1000, func() {
 		requests.Inc()
 		duration.Observe(0.001, telemetry.Trace{})
@@ -280,7 +280,7 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// newTestMetrics returns the metrics of a node that has just started. All scraped metrics are read, and are 0.
+// newTestMetrics returns the metrics of a node that has just started. It registers a scrape function that reports an initial value for each ScrapedCounter and ScrapedGauge.
 func newTestMetrics() *observe.Metrics {
 	m := observe.NewMetrics(observe.Build{Version: "1.2.3", Revision: "abc"})
 	v := reflect.ValueOf(m).Elem()
@@ -375,8 +375,7 @@ func seriesValue(t *testing.T, m *observe.Metrics, name, labels string) string {
 	return ""
 }
 
-// An exemplar costs much more than an observation. So while an exemplar is recent, only a slower request leaves
-// another.
+// An exemplar costs much more than an observation. So shortly after a series has stored an exemplar, it stores another only for a slower request.
 func TestExemplarsOfQuickRequestsAreFew(t *testing.T) {
 	m := newTestMetrics()
 	trace := func(n byte) telemetry.Trace {

@@ -8,7 +8,7 @@ import (
 )
 
 // ClusterEvents returns callbacks that log what happens to this node's etcd and to its connection with the cluster.
-// Metrics come from cluster.Status instead.
+// The callbacks update no metrics; scrapeCluster reads those from cluster.Status.
 func (o *Observer) ClusterEvents() cluster.Events {
 	return cluster.Events{
 		Log: func(level, message string, args []any) {

@@ -40,7 +40,7 @@ const (
 	partitions  = 4
 )
 
-// A testNode is one whole node, observed as in the daemon, over a simulated disk.
+// A testNode is a whole node on a simulated disk. It is instrumented in the same way as the daemon.
 type testNode struct {
 	url     string
 	metrics *observe.Metrics
@@ -51,7 +51,7 @@ type testNode struct {
 	quick   time.Duration // as in observe.Config
 }
 
-// newTestNode starts a node that exports the given share of its traces to endpoint. An empty endpoint turns the export
+// newTestNode starts a node that exports the given fraction of its traces to endpoint. An empty endpoint turns the export
 // off.
 func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNode {
 	t.Helper()
@@ -117,7 +117,7 @@ func (s *testNode) newObserver(t *testing.T, endpoint string, sampleFraction flo
 	})
 }
 
-// runInBackground runs a part until the test ends.
+// runInBackground runs fn in a goroutine until the test ends.
 func runInBackground(t *testing.T, fn func(context.Context) error) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
@@ -141,7 +141,7 @@ func (s *testNode) flush(t *testing.T) {
 	}
 }
 
-// A response is the response to a request.
+// A response is an HTTP response whose body has been read.
 type response struct {
 	status int
 	header http.Header
@@ -176,7 +176,7 @@ func (s *testNode) do(t *testing.T, method, path, body string, header ...string)
 	return response{resp.StatusCode, resp.Header, string(b)}
 }
 
-// metricValue adds up the series of a metric whose labels include the given ones: name, value, name, value...
+// metricValue adds up the series of a metric that have the given labels. The labels are pairs of name and value. A histogram contributes its number of observations.
 func metricValue(t *testing.T, m *observe.Metrics, name string, labels ...string) float64 {
 	t.Helper()
 	families, err := m.Gather()
@@ -253,7 +253,7 @@ func (l *logBuffer) withMessage(t *testing.T, message string) (found []map[strin
 
 func nullLogger() hclog.Logger { return hclog.NewNullLogger() }
 
-// A sink is a collector that keeps the spans that it receives.
+// A sink is a fake OTLP collector that stores the spans that it receives.
 type sink struct {
 	url string
 

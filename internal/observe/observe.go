@@ -119,7 +119,7 @@ func (o *Observer) Hop(ctx context.Context) (coordinator string, hops int) {
 	return o.nameOf(r.coordinator), 1
 }
 
-// setCoordinator records the current coordinator of the request in ctx. If by == 0, the coordinator is this node.
+// setCoordinator records the current coordinator of the request in ctx. The node ID 0 stands for this node.
 func setCoordinator(ctx context.Context, node ring.NodeID) {
 	if r := requestOf(ctx); r != nil {
 		r.coordinated, r.coordinator = true, node
@@ -169,7 +169,7 @@ const (
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// A stopwatch times a call. It reads only the monotonic clock, whereas time.Now reads the wall clock as well.
+// A stopwatch times a call. It is cheaper than time.Now, because it reads only the monotonic clock and skips the wall clock.
 type stopwatch time.Duration
 
 var processStart = time.Now()

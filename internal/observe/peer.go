@@ -146,7 +146,7 @@ var (
 
 func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, telemetry.Span, stopwatch) {
 	ctx, span := p.o.tracer.StartWithOptions(ctx, peerSpanName(kind), clientSpanOptions)
-	if span.Recording() && kind > RequestPurge { // for an Ask, endAskSpan sets the node attribute
+	if span.Recording() && kind > RequestPurge { // the kinds up to RequestPurge come from Ask, which sets nodeKey itself
 		span.Set(nodeKey.String(p.o.nameOf(p.Node())))
 	}
 	return ctx, span, startStopwatch()

@@ -22,7 +22,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A fakeEndpoint is a fake with the methods that both ends of a peer connection share.
+// A fakeEndpoint has the methods that fakePeer and fakeLocal share.
 type fakeEndpoint struct {
 	fakePart
 	answer register.Answer
@@ -61,7 +61,7 @@ func (f *fakeEndpoint) List(context.Context, inventory.Listing) (inventory.Entri
 	return inventory.Entries{Epoch: 1}, f.err
 }
 
-// The type "there" is a fake observe.Peer, which takes outgoing requests.
+// A fakePeer implements observe.Peer, which takes outgoing requests.
 type fakePeer struct{ fakeEndpoint }
 
 func (f *fakePeer) Node() ring.NodeID  { return 2 }
@@ -73,7 +73,7 @@ func (f *fakePeer) Execute(_ context.Context, k key.Key, o register.Order) (regi
 	return f.report, f.err
 }
 
-// The type "here" is a fake peer.Local, which answers incoming requests.
+// A fakeLocal implements peer.Local, which answers incoming requests.
 type fakeLocal struct{ fakeEndpoint }
 
 func (f *fakeLocal) CanAnswerNow(key.Key, register.Message, bool) bool { return true }
@@ -142,8 +142,8 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 	}
 }
 
-// connectPeers starts two nodes on loopback ports, observed as in the daemon. Node 2 answers with the given fake.
-// connected returns the observed connection from node 1 to node 2, and node 1's Peers.
+// connectPeers starts two nodes on loopback ports, instrumented as in the daemon. Node 2 answers with the given fake.
+// connectPeers returns the instrumented connection from node 1 to node 2, and node 1's Peers.
 func connectPeers(t *testing.T, o *observe.Observer, local *fakeLocal) (coordinator.Peer, *peer.Peers) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

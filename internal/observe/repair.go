@@ -97,7 +97,7 @@ func (o *Observer) blockedLogger() func(ctx context.Context, k key.Key, err erro
 	}
 }
 
-// roundCallback returns a callback that counts repair rounds. It also logs each round that tried to repair a key.
+// roundCallback returns a callback that counts repair rounds. A round is one comparison of copies with a peer. The callback also logs each round that tried to repair a key.
 func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 	m := o.metrics
 	return func(_ context.Context, r repair.Round) {
@@ -110,7 +110,7 @@ func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 		case r.Divergent > 0:
 			result = RepairDivergent
 			if r.Taught+r.Settled+r.Failed == 0 {
-				break // the partition was being written, or the peer is behind and must fetch the keys itself
+				break // nothing to log: writes were in progress, or the peer lags and must fetch the keys itself
 			}
 			o.logger.Info("copies differed", "peer", o.nameOf(r.Node), "partitions", r.Divergent, "lacking", r.Lacking,
 				"taught", r.Taught, "settled", r.Settled, "failed", r.Failed, "took", r.Took.Round(time.Millisecond).String())

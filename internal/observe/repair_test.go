@@ -81,7 +81,7 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 func TestEndOfOutageIsLogged(t *testing.T) {
 	log := &logBuffer{}
 	o := newLoggingObserver(t, observe.NewMetrics(observe.Build{}), log, "info")
-	o.RepairEvents().Drained(repair.ReplayResult{Node: 2, Keys: 1, Took: time.Second}) // the peer was only slow
+	o.RepairEvents().Drained(repair.ReplayResult{Node: 2, Keys: 1, Took: time.Second}) // no outage, so no info line
 	o.RepairEvents().Drained(repair.ReplayResult{Node: 2, Keys: 40, Left: 2, Bytes: 700, Away: true, Took: 1_234_567 * time.Microsecond})
 	got := log.withMessage(t, "a peer has received the writes that it missed")
 	if len(got) != 1 {

@@ -126,12 +126,12 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 	m, t := ro.metrics, telemetry.TraceOf(ctx)
 	route, method := state.route, Methods.Index(s.Method)
 	if s.Method == http.MethodOptions && s.Route != api.RouteKey {
-		method = MethodGet // a load balancer's probe
+		method = MethodGet // OPTIONS here is a load balancer's probe, so count it with the GET probes
 	}
 	m.HTTPInFlight.At(route).Dec()
 	m.HTTPRequests.At(route, method, int(ro.codeIndex[min(s.Status, len(ro.codeIndex)-1)])).Inc()
 	m.HTTPDuration.At(route, method, statusClass(s.Status)).Observe(s.Elapsed.Seconds(), t)
-	bodyRoute := min(route, 1) // route index: 0 for keys, 1 for everything else
+	bodyRoute := min(route, 1) // the size histograms have only two routes: 0 for keys, 1 for the rest
 	if s.BytesIn > 0 {
 		m.HTTPRequestBytes.At(bodyRoute).Observe(float64(s.BytesIn), t)
 	}
@@ -306,13 +306,13 @@ func (l *perSecondLimiter) allow(now time.Time) bool {
 	return l.count.Add(1) <= maxLogLinesPerSecond
 }
 
-// intervalLimiter is a rate limiter that enforces a minimum pause between log lines.
+// intervalLimiter is a rate limiter that enforces a minimum interval between log lines.
 type intervalLimiter struct {
 	interval time.Duration
 	next     atomic.Int64 // earliest time for the next line, in Unix nanoseconds
 }
 
-// allow reports whether a line may be logged now. If so, it starts a new pause.
+// allow reports whether a line may be logged now. If so, it starts a new interval.
 func (l *intervalLimiter) allow(now time.Time) bool {
 	next := l.next.Load()
 	return now.UnixNano() >= next && l.next.CompareAndSwap(next, now.Add(l.interval).UnixNano())

@@ -42,7 +42,7 @@ func TestRequestsAreCounted(t *testing.T) {
 	s.do(t, "PUT", "/_x", "")
 	s.do(t, "PUT", "/k", "", "If-Match", `"1-1"`)
 	entries := func() float64 { return metricValue(t, s.metrics, "journal_batch_entries") }
-	eventually(t, func() error { // a batch is counted after the writes that waited for it were answered
+	eventually(t, func() error { // poll, because a journal batch is counted only after its writes were answered
 		if waited := metricValue(t, s.metrics, "journal_wait_seconds"); waited != entries() {
 			return fmt.Errorf("%v of %v entries have waited", waited, entries())
 		}

@@ -79,8 +79,7 @@ func endSpan(span telemetry.Span, result int, err error, attributes ...attribute
 	span.End()
 }
 
-// backdateSpan creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace
-// is not sampled, or if the lookup was quick and did not fail.
+// backdateSpan creates a span, with a start time in the past, for a step that has already finished. A step gets such a span only if it failed or took longer than Config.Quick. For other steps, and for unsampled traces, backdateSpan returns the zero Span.
 func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
 	if took <= o.quickThreshold && !isNodeFault(result) || !o.tracer.IsSampled(ctx) {
 		return telemetry.Span{}

@@ -32,7 +32,7 @@ func storeSpanName(op int) string {
 	}[op]
 }
 
-// record records a call that began at start, and returns its duration.
+// record updates the metrics for a store call that has just finished, and returns the call's duration.
 func (s *instrumentedStore) record(ctx context.Context, op, result int, start stopwatch) time.Duration {
 	took := start.elapsed()
 	s.metrics.StoreDuration.At(op).Observe(took.Seconds(), telemetry.TraceOf(ctx))

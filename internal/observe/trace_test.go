@@ -95,7 +95,7 @@ func TestSpansOfRequestFormOneTree(t *testing.T) {
 func checkSpansEnded(s *testNode, want []string) error {
 	spans := 0.0
 	if slices.ContainsFunc(want, func(path string) bool { return strings.HasSuffix(path, "journal sync") }) {
-		spans = 1 // journal commit
+		spans = 1 // the "journal commit" span, which belongs to another trace
 	}
 	if got := s.endedSpans(); got < spans+float64(len(want)) {
 		return fmt.Errorf("%v spans have ended, want %v", got, spans+float64(len(want)))
@@ -103,7 +103,7 @@ func checkSpansEnded(s *testNode, want []string) error {
 	return nil
 }
 
-// checkSpans checks what all trees have in common. The root is a server span that continues the caller's span. No span
+// checkSpans checks the rules that hold for the spans of every request. The root is a server span that continues the caller's span. No span
 // contains the key, and none begins before its parent.
 func checkSpans(t *testing.T, spans []*otlp.Span) {
 	t.Helper()

@@ -21,7 +21,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// A fakePart stands in for an observed part. It returns what the test has set, and records its arguments.
+// A fakePart stands in for a component that the Observer wraps. It returns what the test has set, and records its arguments.
 type fakePart struct {
 	record  register.Record
 	value   register.Value
@@ -50,7 +50,7 @@ func bodyText(body io.Reader) any {
 	return fmt.Sprint(string(b), err)
 }
 
-// A fakeStore is a part that implements replica.Store.
+// A fakeStore is a fakePart that implements replica.Store.
 type fakeStore struct{ fakePart }
 
 func (st *fakeStore) Head(_ context.Context, k key.Key) (register.Record, error) {
@@ -151,7 +151,7 @@ func TestObserverChangesNoCallOrResult(t *testing.T) {
 	}
 }
 
-// A valueBody returns its bytes, then an error.
+// A valueBody returns its bytes, and then err if that is set. It counts the calls to Close.
 type valueBody struct {
 	*bytes.Reader
 	err    error
@@ -272,7 +272,7 @@ func TestObservingUnsampledWorkRarelyAllocates(t *testing.T) {
 		{"put", 0, func() { st.Put(ctx, "k", 1, rec) }},
 		{"get", 0, func() { k.Read(ctx, "k", false) }},
 		{"delete", 0, func() { k.Write(ctx, "k", register.Change{Kind: register.Tombstone}, nil, 0) }},
-		{"write", 1, func() { k.Write(ctx, "k", register.Change{Kind: register.Data}, body, 0) }}, // the body wrapper
+		{"write", 1, func() { k.Write(ctx, "k", register.Change{Kind: register.Data}, body, 0) }}, // the uploadReader
 		{"request", 2, func() { // allocates the trace context and the request context
 			ctx := requests.Started(context.Background(), r, api.RouteKey)
 			requests.Finished(ctx, api.Summary{Route: api.RouteKey, Method: "PUT", Status: 201})
@@ -282,14 +282,14 @@ func TestObservingUnsampledWorkRarelyAllocates(t *testing.T) {
 			events.Synced(store.Synced{Entries: 1, Sync: time.Millisecond, Members: members})
 		}},
 	} {
-		tc.fn() // native buckets are allocated once
+		tc.fn() // warm-up; only later calls are measured
 		if n := testing.AllocsPerRun(200, tc.fn); n > tc.maxAllocs {
 			t.Errorf("%s: %v allocations, %v allowed", tc.name, n, tc.maxAllocs)
 		}
 	}
 }
 
-// noopStore and noopKeys are parts that allocate nothing themselves.
+// noopStore and noopKeys are fakes that allocate nothing themselves.
 type noopStore struct{ record register.Record }
 
 func (*noopStore) Peek(key.Key, bool) (register.Stamp, bool) { return register.Stamp{}, true }
@@ -330,7 +330,7 @@ func (emptyKeys) Read(context.Context, key.Key, bool) (register.Record, io.ReadS
 	return register.Record{}, nil, nil
 }
 
-// newQuietObserver returns an observer that keeps no traces and logs nothing.
+// newQuietObserver returns an observer that samples no traces and logs nothing.
 func newQuietObserver(t testing.TB, m *observe.Metrics) *observe.Observer {
 	t.Helper()
 	tracer, err := telemetry.NewTracer(t.Context(), telemetry.TraceConfig{Getenv: func(string) string { return "" }}, m.Metrics, nullLogger())
@@ -340,7 +340,7 @@ func newQuietObserver(t testing.TB, m *observe.Metrics) *observe.Observer {
 	return observe.New(observe.Config{Metrics: m, Tracer: tracer, Logger: nullLogger(), Hash: func(k key.Key) uint64 { return hashOf(string(k)) }})
 }
 
-// newLoggingObserver returns an observer that keeps no traces, but has a log.
+// newLoggingObserver returns an observer that samples no traces, but has a log.
 func newLoggingObserver(t *testing.T, m *observe.Metrics, log io.Writer, level string) *observe.Observer {
 	t.Helper()
 	getenv := func(string) string { return "" }

@@ -14,7 +14,7 @@ const reserveBytes = 12 << 10
 func Grow() { grow(false) }
 
 // grow has a large frame, so the runtime enlarges the stack at the call. The array below only makes the frame large.
-// Grow passes false, to skip the cost of zeroing it.
+// Grow passes false, so the array is never zeroed, which would cost time.
 //
 //go:noinline
 func grow(touchFrame bool) {

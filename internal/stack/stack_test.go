@@ -20,12 +20,12 @@ func TestGrow(t *testing.T) {
 			moved <- uintptr(unsafe.Pointer(&marker)) != before
 		}()
 		if <-moved == callGrow {
-			t.Errorf("Grow called: %v, stack moved: %v; want it to move only without Grow", callGrow, !callGrow)
+			t.Errorf("Grow called: %v, stack moved: %v; want it to move only without Grow", callGrow, callGrow)
 		}
 	}
 }
 
-const frameBytes = 256 // minimum stack usage of one call of dig, in bytes
+const frameBytes = 256 // minimum stack usage of one call of recurse, in bytes
 
 //go:noinline
 func recurse(depth int) byte {

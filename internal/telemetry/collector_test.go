@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A sink is a collector that keeps the spans that it receives.
+// A sink is a fake OTLP collector that stores the spans that it receives.
 type sink struct {
 	collector.UnimplementedTraceServiceServer
 	endpoint string

@@ -17,8 +17,7 @@ import (
 )
 
 // Spans are encoded directly as protobuf. The OpenTelemetry SDK's exporter builds a Go message for each span and
-// attribute, which costs five times as much. The encoded bytes are attached to a message as unknown protobuf fields,
-// which the SDK's client sends unchanged.
+// attribute, which costs five times as much. The SDK's client accepts only Go messages, though. The encoded bytes are therefore attached to a message as unknown fields, which protobuf marshals unchanged.
 
 // An exportRequest is the payload of one OTLP export call.
 type exportRequest = []*otlp.ResourceSpans

@@ -16,8 +16,7 @@ import (
 )
 
 // An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which the garbage
-// collector need not scan. The counters satisfy ended = exported + failed + dropped + pending, except while add or send
-// is updating them.
+// collector need not scan. The counters satisfy ended = exported + failed + dropped + pending, except while exportQueue.add or exportQueue.send is updating them.
 type exportQueue struct {
 	client       otlptrace.Client
 	buildRequest func(spans []byte) exportRequest
@@ -66,8 +65,7 @@ func newExportQueue(client otlptrace.Client, buildRequest func([]byte) exportReq
 	return q
 }
 
-// positiveEnvInt reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns the
-// default.
+// positiveEnvInt reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns fallback.
 func positiveEnvInt(getenv func(string) string, name string, fallback int) int {
 	if n, err := strconv.Atoi(strings.TrimSpace(getenv(name))); err == nil && n > 0 && n <= math.MaxInt32 {
 		return n
@@ -75,7 +73,7 @@ func positiveEnvInt(getenv func(string) string, name string, fallback int) int {
 	return fallback
 }
 
-// scratchPool holds memory for encoding a span before the pipe is locked.
+// scratchPool holds buffers, so that a span can be encoded without holding exportQueue.mu.
 var scratchPool = sync.Pool{New: func() any { return new([]byte) }}
 
 // add queues a span, or drops it; it never waits.
@@ -144,7 +142,7 @@ func (q *exportQueue) run() {
 	}
 }
 
-// send sends one batch. Every failure is added to p.failed, but log lines about failures are rate-limited.
+// send sends one batch. Every span of a failed batch is counted in q.failed, but log lines about failures are rate-limited.
 func (q *exportQueue) send(b batch) {
 	ctx, cancel := context.WithTimeout(q.ctx, q.exportTimeout)
 	defer cancel()
@@ -209,7 +207,7 @@ func (q *exportQueue) lastSuccess() float64 {
 	return float64(q.lastSuccessMillis.Load()) / 1000
 }
 
-// exportErrorLogger logs export errors, with a minimum pause between lines. Each line says how many errors were suppressed
+// exportErrorLogger logs export errors, with a minimum interval between lines. Each line says how many errors were suppressed
 // since the previous line.
 type exportErrorLogger struct {
 	logger   hclog.Logger
@@ -220,7 +218,7 @@ type exportErrorLogger struct {
 	skipped int
 }
 
-// Handle logs err, unless another error was logged less than c.interval ago.
+// Handle logs err, unless another error was logged less than l.interval ago.
 func (l *exportErrorLogger) Handle(err error) {
 	l.mu.Lock()
 	now := time.Now()

@@ -74,14 +74,13 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warnFunc) (otlptrace.C
 		}))...)
 		return client, client.Start(ctx)
 	}
-	// The OTLP exporter specification says to append v1/traces to a general endpoint, but to use a traces-only endpoint
-	// unchanged.
+	// The OTLP exporter specification says to append v1/traces to OTEL_EXPORTER_OTLP_ENDPOINT, but to use OTEL_EXPORTER_OTLP_TRACES_ENDPOINT unchanged.
 	if !fullPath && !strings.HasSuffix(u.Path, "/v1/traces") {
 		u = u.JoinPath("v1/traces")
 	}
 	client := otlptracehttp.NewClient(
 		otlptracehttp.WithEndpointURL(u.String()),
-		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // our spans are always protobuf
+		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // JSON would lose our pre-encoded spans; see encode.go
 		otlptracehttp.WithProxy(func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }),
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
 			Enabled: true, InitialInterval: initialRetryInterval, MaxInterval: maxRetryInterval, MaxElapsedTime: retryTimeout,

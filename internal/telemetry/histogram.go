@@ -51,10 +51,10 @@ func nativeIndex(v float64) int {
 }
 
 // A scale maps a value to a cell, which is one counter in a series' array. The i-th native bucket of the scale has two
-// cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell.
+// cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell. All other values go to the first. Each native or classic bucket is therefore a sum of whole cells.
 // Classic bounds must be far enough apart that no native bucket contains two.
 type scale struct {
-	lowest int       // index of the first native bucket, which serves as the zero bucket for all lower values
+	lowest int       // index of the first native bucket; it takes all lower values and is exported as the zero bucket
 	splits []float64 // the classic bound inside each native bucket, or +Inf
 	bounds []float64 // upper bounds of the classic buckets
 }
@@ -132,7 +132,7 @@ func (h Histogram) Observe(v float64, t Trace) {
 	}
 }
 
-// exemplarInterval is the minimum time between two exemplars of a series, unless the second has a higher value. Storing an
+// exemplarInterval is the minimum time between two exemplars of a series. It does not apply to a value that exceeds the latest exemplar's. Storing an
 // exemplar is slower than ten calls to Observe, and a scrape reports only one exemplar per bucket anyway.
 const exemplarInterval = time.Second
 
@@ -174,7 +174,7 @@ func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 			classic = append(classic, &dto.Bucket{UpperBound: new(split), CumulativeCount: new(count)})
 		}
 	}
-	for _, bound := range s.bounds[len(classic):] { // a series without events gets empty buckets
+	for _, bound := range s.bounds[len(classic):] { // a series without observations gets empty buckets
 		classic = append(classic, &dto.Bucket{UpperBound: new(bound), CumulativeCount: new(uint64(0))})
 	}
 	threshold := math.Exp2(float64(s.lowest) / bucketsPerDoubling)

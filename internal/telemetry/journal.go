@@ -34,7 +34,7 @@ func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, w *logWr
 	return logger
 }
 
-// Type countingWriter is a log output that counts messages and discards them. The journalSink does the writing.
+// A countingWriter is a log output that counts messages and discards them. The journalSink does the writing.
 type countingWriter struct{ *logWriter }
 
 func (c countingWriter) LevelWrite(level hclog.Level, p []byte) (int, error) {

@@ -60,7 +60,7 @@ func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 	return logger, nil
 }
 
-// Type logWriter receives hclog's output: one formatted message per call, under hclog's own lock.
+// A logWriter receives hclog's output: one formatted message per call, under hclog's own lock.
 type logWriter struct {
 	out       io.Writer
 	isJournal bool
@@ -69,7 +69,7 @@ type logWriter struct {
 	guard timeoutGuard
 }
 
-// Write is for output without a level, which hclog never produces.
+// Write exists only to implement io.Writer. hclog always calls LevelWrite instead.
 func (w *logWriter) Write(p []byte) (int, error) { return w.out.Write(p) }
 
 // LevelWrite counts a message and writes it.
@@ -104,7 +104,7 @@ func (w *logWriter) withPriorityPrefix(level hclog.Level, p []byte) []byte {
 	return text.Bytes()
 }
 
-// Type timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks,
+// A timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks,
 // and so does a pipe that nobody reads.
 type timeoutGuard struct {
 	blocked   chan struct{}      // closed when the blocked message has been written; nil if none is blocked
@@ -121,7 +121,7 @@ func (g *timeoutGuard) runWithTimeout(write func()) {
 		select {
 		case <-g.blocked:
 			if g.dropped > 0 {
-				go g.onDropped(g.dropped) // needs its own goroutine, because p.onDropped logs and so re-enters p.runWithTimeout
+				go g.onDropped(g.dropped) // needs its own goroutine, because onDropped logs and so re-enters runWithTimeout
 			}
 			g.blocked, g.dropped = nil, 0
 		default:

@@ -15,8 +15,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-// proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The
-// exporters would normally select it themselves, but the daemon disables proxies for its whole process.
+// proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. OpenTelemetry's exporters would normally use the process-wide proxy settings, but the daemon disables those.
 func proxyFromEnv(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	_, httpProxy := firstEnv(getenv, "HTTP_PROXY", "http_proxy")
 	_, httpsProxy := firstEnv(getenv, "HTTPS_PROXY", "https_proxy")

@@ -27,12 +27,12 @@ var omittedRuntimeMetrics = regexp.MustCompile(`^/gc/heap/.*-by-size:|^/sched/pa
 // Metrics holds a registry and this package's own metrics. Each Metrics has a registry of its own, so that two nodes
 // can live in one process.
 type Metrics struct {
-	Spans          Counters // result
+	Spans          Counters // labelled by result
 	SpanQueue      ScrapedGauge
 	SpanQueueLimit ScrapedGauge
 	ExportDuration Histograms
 	ExportSuccess  ScrapedGauge
-	LogMessages    Counters // level
+	LogMessages    Counters // labelled by level
 
 	registry *prometheus.Registry
 

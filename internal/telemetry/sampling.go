@@ -6,22 +6,22 @@ import (
 	"strings"
 )
 
-// A sampler decides which traces are kept for export. It decides once, when a request arrives, before any span is
+// A sampler decides which traces are sampled, which means recorded and exported. It decides once, when a request arrives, before any span is
 // built.
 type sampler struct {
-	fraction    float64 // fraction of new traces to keep
-	bound       uint64  // a trace is kept if 63 bits of its id, read as a number, are below this bound
+	fraction    float64 // fraction of new traces to sample
+	bound       uint64  // a trace is sampled if 63 bits of its id, read as a number, are below this bound
 	parentBased bool    // whether to follow the remote caller's sampling decision
 }
 
-// ratioSampler returns a sampler that keeps the given fraction of traces. As in the OpenTelemetry SDK, the choice depends on
-// the trace id, so services with the same fraction keep the same traces.
+// ratioSampler returns a sampler that samples the given fraction of traces. As in the OpenTelemetry SDK, the choice depends on
+// the trace id, so services with the same fraction sample the same traces.
 func ratioSampler(fraction float64, parentBased bool) sampler {
 	return sampler{fraction, uint64(fraction * (1 << 63)), parentBased}
 }
 
 // newSampler builds a sampler from OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG, as OpenTelemetry specifies. If the
-// sampler name is unset or unknown, newSampler returns the default sampler. The default keeps the given fraction of new
+// sampler name is unset or unknown, newSampler returns the default sampler. The default samples the given fraction of new
 // traces, and follows the remote caller's decision for a trace that came with a request.
 func newSampler(fraction float64, getenv func(string) string, warn warnFunc) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
@@ -56,7 +56,7 @@ func parseRatio(text string, warn warnFunc) float64 {
 	return ratio
 }
 
-// shouldSample decides whether t is kept. fromCaller is true if t came with the request.
+// shouldSample decides whether t is sampled. fromCaller is true if t came with the request.
 func (s sampler) shouldSample(t Trace, fromCaller bool) bool {
 	if fromCaller && s.parentBased {
 		return t.Sampled

@@ -14,11 +14,11 @@ import (
 // A Span is a step of a trace that is being recorded. The zero Span is safe to use and records nothing. A Span is safe
 // for concurrent use.
 type Span struct {
-	ctx *traceContext // the context that Open returned
+	ctx *traceContext // the context that StartWithOptions returned
 }
 
 // A record holds a span's data until the span ends and is encoded. Records replace the OpenTelemetry SDK's spans, which
-// cost several times as much. Records are reused, so a span's record must be accessed only through Span.lock.
+// cost several times as much. Once a span has ended, another span reuses its record. So access a record only through Span.lock, which returns nil for an ended span.
 type record struct {
 	tracer              *Tracer
 	spanContext, parent trace.SpanContext
@@ -48,7 +48,7 @@ type event struct {
 type SpanOptions struct {
 	Kind  trace.SpanKind      // zero means SpanKindInternal
 	At    time.Time           // start time; zero means now
-	Links []trace.SpanContext // retained by Open, not copied
+	Links []trace.SpanContext // the span retains this slice without copying it
 }
 
 // Start begins a span in ctx's trace, if the trace is sampled. Otherwise it returns ctx and the zero Span.

@@ -12,12 +12,12 @@ import (
 )
 
 // A Trace identifies a request. It appears in the response, in log lines, in exemplars and in messages to other nodes.
-// Every request has a Trace, whether or not its spans are kept for export. The zero Trace stands for work that belongs
+// Every request has a Trace, whether or not it is sampled for export. The zero Trace stands for work that belongs
 // to no request.
 type Trace struct {
 	ID      trace.TraceID
 	Span    trace.SpanID // this node's current span, if it records one; otherwise the caller's span or a random id
-	Sampled bool         // this node or another service keeps the trace
+	Sampled bool         // this node or another service records the trace's spans
 	Flags   byte         // the caller's trace flags without the sampled bit; propagated unchanged
 }
 
@@ -113,9 +113,9 @@ func randomSpanID() (id trace.SpanID) {
 type traceContext struct {
 	context.Context
 	trace      Trace
-	state      trace.TraceState // the caller's tracestate, if it is valid and the trace is kept
-	localSpan  bool             // trace.Span is a span of this node
-	callerSpan bool             // trace.Span is the caller's span
+	state      trace.TraceState // the caller's tracestate, if it is valid and the trace is sampled
+	localSpan  bool             // the Span id in the trace field belongs to this node
+	callerSpan bool             // the Span id in the trace field belongs to the remote caller
 
 	mu     sync.Mutex // guards record and its contents
 	record *record    // this node's span; nil once it has ended
@@ -151,7 +151,7 @@ func withTrace(ctx context.Context, t Trace) context.Context {
 	return &traceContext{Context: ctx, trace: t}
 }
 
-// traceContextOf returns the nearest *traced among ctx and its ancestors, or nil.
+// traceContextOf returns the nearest *traceContext among ctx and its ancestors, or nil.
 func traceContextOf(ctx context.Context) *traceContext {
 	if c, ok := ctx.(*traceContext); ok {
 		return c

@@ -144,7 +144,7 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 	for _, tc := range []struct {
 		sampler, arg        string
 		fraction            float64
-		root, kept, notKept string // which are kept of: new traces, callers' sampled traces, callers' unsampled traces
+		root, kept, notKept string // how many are sampled if the caller sent no trace, a sampled one, or an unsampled one
 		warned              string // the variable that the warning names
 	}{
 		{"", "", 1, all, all, none, ""},
@@ -157,7 +157,7 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 		{"traceidratio", "", 0, all, all, all, ""},
 		{" ParentBased_TraceIDRatio ", " 1 ", 0, all, all, none, ""},
 		{"parentbased_traceidratio", "0", 1, none, all, none, ""},
-		{"traceidratio", "1.5", 0, all, all, all, "OTEL_TRACES_SAMPLER_ARG"}, // counts as not set
+		{"traceidratio", "1.5", 0, all, all, all, "OTEL_TRACES_SAMPLER_ARG"}, // an invalid ratio defaults to 1
 		{"traceidratio", "NaN", 0, all, all, all, "OTEL_TRACES_SAMPLER_ARG"},
 		{"parentbased_traceidratio", "some", 0, all, all, none, "OTEL_TRACES_SAMPLER_ARG"},
 		{"jaeger_remote", "", 1, all, all, none, "OTEL_TRACES_SAMPLER"},
@@ -170,12 +170,12 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 				t.Errorf("warned of %q, want %q", warned, tc.warned)
 			}
 			for name, got := range map[string]bool{
-				"root " + tc.root:        s.shouldSample(randomTrace(), false),
-				"kept " + tc.kept:        s.shouldSample(Trace{ID: randomTraceID(), Sampled: true}, true),
-				"not kept " + tc.notKept: s.shouldSample(randomTrace(), true),
+				"new trace: " + tc.root:                s.shouldSample(randomTrace(), false),
+				"caller sampled: " + tc.kept:           s.shouldSample(Trace{ID: randomTraceID(), Sampled: true}, true),
+				"caller did not sample: " + tc.notKept: s.shouldSample(randomTrace(), true),
 			} {
 				if got != strings.HasSuffix(name, all) {
-					t.Errorf("%s: kept is %v, want %v", name, got, !got)
+					t.Errorf("%s: shouldSample = %v, want %v", name, got, !got)
 				}
 			}
 		})
@@ -190,8 +190,8 @@ func TestSamplerKeepsItsShareOfTraces(t *testing.T) {
 			kept++
 		}
 	}
-	if kept < 4500 || kept > 5500 { // five standard deviations are 306
-		t.Errorf("%d of 20000 traces were kept, 5000 expected", kept)
+	if kept < 4500 || kept > 5500 { // the margin exceeds five standard deviations (306)
+		t.Errorf("%d of 20000 traces were sampled, want about 5000", kept)
 	}
 }
 
@@ -209,7 +209,7 @@ func newTracerWithoutExport(t *testing.T) *Tracer {
 	return tracer
 }
 
-// newNeverSamplingTracer returns a tracer that has an exporter, but keeps no trace.
+// newNeverSamplingTracer returns a tracer that has an exporter, but a sampling fraction of 0.
 func newNeverSamplingTracer(t *testing.T) *Tracer {
 	t.Helper()
 	tracer := newTracerWithoutExport(t)

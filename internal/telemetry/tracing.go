@@ -23,7 +23,7 @@ type TraceConfig struct {
 	// those are unset too, no traces are exported.
 	Endpoint string
 
-	Sample  float64 // -trace-sample: the fraction of new traces to keep, 0 to 1
+	Sample  float64 // -trace-sample: the fraction of new traces to sample, 0 to 1
 	Node    string
 	Cluster string // omitted from spans if empty
 	Version string
@@ -33,20 +33,20 @@ type TraceConfig struct {
 // A warnFunc reports an environment variable with an invalid value, and lists the valid values.
 type warnFunc func(setting, value, validValues string)
 
-// A Tracer gives every request a trace, and records the spans of the traces that are kept (sampled). Without an export
-// endpoint, a Tracer keeps no trace and uses neither memory nor goroutines.
+// A Tracer gives every request a trace, and records the spans of sampled traces. Without an export
+// endpoint, a Tracer records no spans and uses neither memory nor goroutines.
 type Tracer struct {
 	sampler atomic.Pointer[sampler]
 	getenv  func(string) string
 
-	clientSampleLimiter *rate.Limiter // limits the traces that are kept at a client's request
+	clientSampleLimiter *rate.Limiter // limits the traces that are sampled at a client's request
 
 	queue *exportQueue // export queue; nil without an endpoint
 
 	limits sdktrace.SpanLimits // per-span limits, from OpenTelemetry's environment variables
 }
 
-// maxClientSampleRate limits how many traces per second are kept because a client set the sampled flag in its traceparent header.
+// maxClientSampleRate limits how many traces per second are sampled because a client set the sampled flag in its traceparent header.
 const maxClientSampleRate = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
@@ -79,7 +79,7 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 	return t, nil
 }
 
-// startExport starts sending the spans of kept traces through the given client.
+// startExport starts sending the spans of sampled traces through the given client.
 func (t *Tracer) startExport(client otlptrace.Client, cfg TraceConfig, m *Metrics, logger hclog.Logger, maxQueued int) error {
 	errorLog := &exportErrorLogger{logger: logger, interval: errorLogInterval}
 	// OpenTelemetry has one error handler for the whole process. If several nodes share the process, the node that set
@@ -106,7 +106,7 @@ func spanLimitsFromEnv() sdktrace.SpanLimits {
 	return l
 }
 
-// truncate truncates a string attribute that exceeds the length limit.
+// truncate shortens a string attribute that exceeds the length limit.
 func (t *Tracer) truncate(a attribute.KeyValue) attribute.KeyValue {
 	limit := t.limits.AttributeValueLengthLimit
 	if a.Value.Type() != attribute.STRING || len(a.Value.AsString()) <= limit {
@@ -116,7 +116,7 @@ func (t *Tracer) truncate(a attribute.KeyValue) attribute.KeyValue {
 	return a.Key.String(string(runes[:min(len(runes), limit)]))
 }
 
-// SetSample changes the fraction of new traces to keep; see TraceConfig.Sample.
+// SetSample changes the fraction of new traces to sample; see TraceConfig.Sample.
 func (t *Tracer) SetSample(fraction float64) {
 	t.sampler.Store(new(newSampler(fraction, t.getenv, func(_, _, _ string) {}))) // NewTracer has warned already
 }
@@ -129,10 +129,9 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 	return t.queue.Shutdown(ctx)
 }
 
-// Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is kept.
+// Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is sampled.
 // traceparent and tracestate are the request's header values, or "" if a header is missing. A client's sampled flag is
-// honored for at most maxClientSampleRate traces a second. Above that rate, the trace is sampled like a new one. Unless the trace
-// is kept, Begin allocates only the context.
+// honored for at most maxClientSampleRate traces a second. Above that rate, the flag is ignored, and the sampler decides as it does for a new trace. For an unsampled trace, Begin allocates only the context.
 func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) context.Context {
 	return t.begin(ctx, traceparent, tracestate, t.clientSampleLimiter.Allow)
 }
@@ -142,7 +141,7 @@ func (t *Tracer) Continue(ctx context.Context, traceparent string) context.Conte
 	return t.begin(ctx, traceparent, "", func() bool { return true })
 }
 
-// begin does the work of Begin and Continue. If the sender wants the trace to be kept, begin calls allowSampling to check
+// begin does the work of Begin and Continue. If the sender set the sampled flag, begin calls allowSampling to check
 // the rate limit.
 func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, allowSampling func() bool) context.Context {
 	tr, fromCaller := parseTraceparent(traceparent)
@@ -160,8 +159,8 @@ func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, allo
 	return c
 }
 
-// NewRoot starts a new trace for work that belongs to no single request. The trace is always kept. If no export endpoint
-// is configured, Root returns ctx unchanged.
+// NewRoot starts a new trace for work that belongs to no single request. The trace is always sampled. If no export endpoint
+// is configured, NewRoot returns ctx unchanged.
 func (t *Tracer) NewRoot(ctx context.Context) context.Context {
 	if t.queue == nil {
 		return ctx

@@ -135,9 +135,9 @@ func TestClientsCannotHaveAllTracesKept(t *testing.T) {
 		}
 	}
 	if kept < maxClientSampleRate || kept > 4*maxClientSampleRate { // the rate limiter refills while the test runs
-		t.Errorf("%d of %d traces are kept, want about %d", kept, 5*maxClientSampleRate, maxClientSampleRate)
+		t.Errorf("%d of %d traces are sampled, want about %d", kept, 5*maxClientSampleRate, maxClientSampleRate)
 	}
 	if !tracer.IsSampled(tracer.Continue(t.Context(), parent)) {
-		t.Error("a trace that another node keeps is not kept here")
+		t.Error("a trace that another node sampled is not sampled here")
 	}
 }
