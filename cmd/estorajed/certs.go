@@ -24,7 +24,7 @@ type certsCommand struct {
 }
 
 // parseCerts separates the arguments of 'estorajed certs' from the flags. For any other command it returns args
-// unchanged and a nil *certs.
+// unchanged and a nil command.
 func parseCerts(args []string) ([]string, *certsCommand, error) {
 	if len(args) == 0 || args[0] != "certs" {
 		return args, nil, nil

@@ -29,9 +29,8 @@ func plannableCommands() []string { return []string{"drain", "undrain", "remove"
 
 const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
-// parseChange separates a change and its arguments from the flags that select the node. It returns those flags with
-// "health" prepended, so that Parse treats them as flags of the health command. For any other command it returns args
-// unchanged and a nil change.
+// parseChange separates a changeCommand and its arguments from the flags that select the node. It returns those flags with "health" prepended, so that Parse finds the node as it does for 'estorajed health'. For any other command it returns args
+// unchanged and a nil command.
 func parseChange(args []string) ([]string, *changeCommand, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {
@@ -74,7 +73,7 @@ func parseChange(args []string) ([]string, *changeCommand, error) {
 	return append([]string{"health"}, rest...), c, nil
 }
 
-// run sends the change to the node on this machine, prints its answer, and returns the exit code.
+// run sends the command to the node on this machine, prints its answer, and returns the exit code.
 func (ch *changeCommand) run(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	message, err := ch.post(ctx, c)
 	if err != nil {
@@ -100,7 +99,7 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	if code == http.StatusUnauthorized {
 		return "", responseError(c.localAddress(), code, statusBody)
 	}
-	// Name the intended cluster in the request, because nodes of several clusters may share this machine.
+	// Name the intended cluster in the request, because the admin port may belong to another cluster's node on this machine.
 	if code == http.StatusOK && json.Unmarshal(statusBody, &target) == nil && target.Cluster != "" {
 		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(target.Cluster)
 	}

@@ -171,7 +171,7 @@ func TestFlagsListTheirChoices(t *testing.T) {
 }
 
 func TestCompletionInBash(t *testing.T) {
-	for _, tc := range []struct{ line, want string }{ // each line ends at the cursor, split as readline would
+	for _, tc := range []struct{ line, want string }{ // line is the text before the cursor, with a space wherever readline splits words
 		{"", "check-config health status explain drain undrain remove plan forget certs rescue weight pause cancel resume token load"},
 		{"he", "health"},
 		{"-log", "-log-level -log-format"},

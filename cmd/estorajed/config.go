@@ -50,7 +50,7 @@ type Config struct {
 	ScrubPeriod    time.Duration
 
 	debug           bool
-	literalDataPath bool // ~ and $NAME in DataPath were not expanded, because the unexpanded path holds a node's data
+	literalDataPath bool // set if ~ or $NAME was left in DataPath, because the unexpanded path holds a node's data
 }
 
 // A Command is what the daemon is asked to do.
@@ -123,7 +123,7 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 	if err := c.check(); err != nil {
 		return Config{}, err
 	}
-	if c.Name != "" { // if the name is not known yet, Named calls applyInitialCluster later
+	if c.Name != "" { // if the name is not known yet, WithName calls applyInitialCluster later
 		if err := c.applyInitialCluster(); err != nil {
 			return Config{}, err
 		}

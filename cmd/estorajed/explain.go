@@ -40,8 +40,7 @@ func (v *viewCommand) explain(ctx context.Context, c client, address string, std
 	return nil
 }
 
-// keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It returns ""
-// unless every replica reports that it does not have the key.
+// keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It does so only if every replica reports the key as absent. Otherwise it returns "".
 func (v *viewCommand) keyHint(copies []api.Copy) string {
 	if slices.ContainsFunc(copies, func(c api.Copy) bool { return c.State != "none" }) {
 		return ""
@@ -56,7 +55,7 @@ func (v *viewCommand) keyHint(copies []api.Copy) string {
 	return fmt.Sprintf(" Give the key without the server address or a leading slash: try estorajed explain %s", printable(k))
 }
 
-// summarizeCopies summarizes the state of a key's copies: whether they agree, and whether clients can read the key.
+// summarizeCopies says whether a key's copies agree, and whether clients can read the key.
 func summarizeCopies(copies []api.Copy) string {
 	states := map[[2]string]int{}
 	known := 0

@@ -6,15 +6,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A flag describes one command-line flag. It is one row of the table below. The table drives the parsing of the command
+// A flag describes one command-line flag. It is one row of the table in flagGroups. The table drives the parsing of the command
 // line, the environment and the configuration file, and the output of -help and check-config. The flag list in
 // packaging/README.md is generated from the table. So are the configuration file, manual page and completions in
 // packaging/deb.
 type flag struct {
 	name         string
-	placeholder  string // placeholder for the value in -help; "" marks a boolean flag
+	placeholder  string // stands for the value in -help, such as PORT; "" marks a boolean flag
 	defaultValue string // the default value, as text
-	defaultHelp  string // describes the default in -help if fallback is empty
+	defaultHelp  string // describes the default in -help if defaultValue is empty
 	description  string
 	set          func(c *Config, text string) error
 }

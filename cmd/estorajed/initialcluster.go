@@ -49,7 +49,7 @@ func parseMembers(text string) ([]Member, error) {
 	return list, nil
 }
 
-// defaultEtcdPeerPort is etcd's default peer port.
+// defaultEtcdPeerPort is the port that error messages suggest when an entry of -initialCluster has none.
 const defaultEtcdPeerPort = "2380"
 
 func parseMember(part string) (Member, error) {

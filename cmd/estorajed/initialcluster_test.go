@@ -36,7 +36,7 @@ func TestMembers(t *testing.T) {
 			got = "! " + err.Error()
 		}
 		if got != tc.want {
-			t.Errorf("members(%q)\n gives %s\n want  %s", tc.text, got, tc.want)
+			t.Errorf("parseMembers(%q)\n gives %s\n want  %s", tc.text, got, tc.want)
 		}
 	}
 }
@@ -100,7 +100,7 @@ func FuzzMembers(f *testing.F) {
 			formatted = append(formatted, fmt.Sprintf("%s=%s://%s", m.Name, scheme, net.JoinHostPort(m.Host, strconv.Itoa(m.Port))))
 		}
 		if reparsed, err := parseMembers(strings.Join(formatted, ",")); err != nil || !slices.Equal(reparsed, list) {
-			t.Errorf("members(%q) = %v, but formatting and parsing that list gives %v, %v", text, list, reparsed, err)
+			t.Errorf("parseMembers(%q) = %v, but formatting and parsing that list gives %v, %v", text, list, reparsed, err)
 		}
 	})
 }

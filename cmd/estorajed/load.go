@@ -32,7 +32,7 @@ const (
 
 // A loadGenerator sends traffic to one address.
 type loadGenerator struct {
-	baseURL        string // base URL: scheme, host and port
+	baseURL        string // scheme, host and port
 	client         http.Client
 	sent, failures atomic.Int64
 	denied         chan error // receives an error when the server responds with 401 or 403

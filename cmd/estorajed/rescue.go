@@ -24,7 +24,7 @@ type rescueCommand struct {
 }
 
 // parseRescue separates the arguments of 'estorajed rescue' from the flags. For any other command it returns args
-// unchanged and a nil rescue.
+// unchanged and a nil command.
 func parseRescue(args []string) ([]string, *rescueCommand, error) {
 	if len(args) == 0 || args[0] != "rescue" {
 		return args, nil, nil

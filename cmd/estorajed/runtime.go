@@ -6,7 +6,7 @@ import (
 	"runtime/metrics"
 )
 
-// tuneRuntime adjusts GOMAXPROCS and GOGC. It leaves each of them alone if it is set in the environment.
+// tuneRuntime adjusts GOMAXPROCS and GOGC. A value that is set in the environment stays unchanged.
 func tuneRuntime(getenv func(string) string) {
 	if runtime.GOMAXPROCS(0) == 1 && getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(2) // with GOMAXPROCS=1, a request that waits for the disk would block all others
@@ -17,8 +17,7 @@ func tuneRuntime(getenv func(string) string) {
 }
 
 // The daemon tries to let the heap grow by at least heapHeadroom bytes between garbage collections.
-// The daemon's live heap is small and bounded, so with Go's default settings the collector would run many times a
-// second under load.
+// By default, Go collects whenever the heap has doubled. The daemon's live heap is small and bounded, so under load that would happen many times a second.
 const heapHeadroom = 64 << 20
 
 // startGCTuner adjusts the GC percentage after each garbage collection, based on the size of the live heap.
@@ -40,6 +39,5 @@ func gcPercent(live uint64) int {
 	return int(max(100, heapHeadroom*100/max(live, heapHeadroom/maxGCFactor)))
 }
 
-// maxGCFactor caps gcPercent at 100*maxGCFactor. A cap is needed because the live heap is reported as 0 before the
-// first collection.
+// maxGCFactor caps gcPercent at 100*maxGCFactor. A cap is needed because gcPercent divides by the size of the live heap, which is reported as 0 before the first collection.
 const maxGCFactor = 16

@@ -19,7 +19,7 @@ type overview struct {
 	node.Status
 	Members []nodeRow `json:"members"`
 
-	nodesByTokenDigest map[string][]string // node names, grouped by the digest of their token file
+	nodesByTokenDigest map[string][]string // node names, keyed by the hash of their token file, or by "" if they have none
 }
 
 // A nodeRow is one node of an overview.

@@ -19,7 +19,7 @@ func TestQuotesAndSpacesAroundValuesAreTrimmed(t *testing.T) {
 		`"`: `"`, `"n1`: `"n1`, "“n1\"": "“n1\"", "": "", `""`: "", "a b": "a b",
 	} {
 		if got := trimValue(text); got != want {
-			t.Errorf("trimmed(%q) = %q, want %q", text, got, want)
+			t.Errorf("trimValue(%q) = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -84,7 +84,7 @@ func TestDataPathExpandsHomeLikeAShell(t *testing.T) {
 			got = "! " + err.Error()
 		}
 		if got != want {
-			t.Errorf("expanded(%q) = %q, want %q", path, got, want)
+			t.Errorf("expandPath(%q) = %q, want %q", path, got, want)
 		}
 	}
 }
@@ -99,7 +99,7 @@ func TestExistingLiteralDataPathIsNotExpanded(t *testing.T) {
 	if expanded, err := c.withDataPath(getenv); err != nil || expanded.DataPath != "/home/ann/data" || expanded.setting("dataPath").Text != expanded.DataPath {
 		t.Errorf("data path %s, error %v; want /home/ann/data", expanded.DataPath, err)
 	}
-	if err := os.MkdirAll("~/data", 0o700); err != nil { // a folder literally named "~", as earlier releases created
+	if err := os.MkdirAll("~/data", 0o700); err != nil { // a folder literally named "~", which existing installations may have
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join("~/data", "lock"), nil, 0o600); err != nil {

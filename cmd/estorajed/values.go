@@ -24,7 +24,7 @@ import (
 // A parser converts a flag's text to a T.
 type parser[T any] = func(text string) (T, error)
 
-// optional wraps a reader so that it also accepts the empty string, which yields the zero T.
+// optional wraps a parser so that it also accepts the empty string, which yields the zero T.
 func optional[T any](parse parser[T]) parser[T] {
 	return func(text string) (T, error) {
 		if text == "" {
@@ -35,7 +35,7 @@ func optional[T any](parse parser[T]) parser[T] {
 	}
 }
 
-// inRange wraps a reader so that it rejects values outside [low, high].
+// inRange wraps a parser so that it rejects values outside [low, high].
 func inRange[T cmp.Ordered](parse parser[T], low, high T) parser[T] {
 	return func(text string) (T, error) {
 		v, err := parse(text)
@@ -245,7 +245,7 @@ func hostHint(text string) string {
 	return ": write " + quoteValue(h)
 }
 
-// parseReachableHost is like host, but rejects 0.0.0.0 and ::, which other nodes cannot connect to.
+// parseReachableHost is like parseHost, but rejects 0.0.0.0 and ::, which other nodes cannot connect to.
 func parseReachableHost(text string) (string, error) {
 	if a, err := netip.ParseAddr(text); err == nil && a.IsUnspecified() {
 		return "", errors.New("nobody can connect to this address; to listen on all interfaces use -bind")

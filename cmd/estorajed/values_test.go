@@ -129,7 +129,7 @@ func TestErrorsShortenLongValues(t *testing.T) {
 	long := strings.Repeat("x", 101)
 	for text, want := range map[string]string{"a:b/c": "a:b/c", "": `""`, "a b": `"a b"`, "a\nb": `"a\nb"`, `a"`: `"a\""`, "é": "é", long: long[:100] + "..."} {
 		if got := quoteValue(text); got != want {
-			t.Errorf("shown(%q) = %s, want %s", text, got, want)
+			t.Errorf("quoteValue(%q) = %s, want %s", text, got, want)
 		}
 	}
 }

@@ -96,7 +96,7 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 		}
 		return nil
 	})
-	// A real node keeps serving for 3 s after it announces that it is draining.
+	// Like a real draining node (for 3 s), this one still answers requests. The balancer must keep avoiding it anyway.
 	for began := time.Now(); time.Since(began) < time.Second; {
 		if checkGetsRequests() == nil {
 			t.Fatal("a node that is not ready gets requests")

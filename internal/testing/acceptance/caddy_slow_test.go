@@ -14,7 +14,7 @@ import (
 type pacedReader struct {
 	io.Reader
 	pause     time.Duration
-	chunkSize int // size of a chunk
+	chunkSize int // bytes between two pauses
 
 	left int // bytes until the next pause
 }

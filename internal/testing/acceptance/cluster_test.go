@@ -101,7 +101,7 @@ func (c testCluster) clients(conns int) (list []harness.Client) {
 	return list
 }
 
-// startBalancer starts a balancer in front of the cluster.
+// startBalancer starts Caddy in front of the cluster.
 func (c testCluster) startBalancer() *harness.Balancer {
 	c.t.Helper()
 	return startBalancer(c.t, c.Addresses())

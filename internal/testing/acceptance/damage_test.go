@@ -84,8 +84,7 @@ func logHasField(s testNode, field, value string) bool {
 	return false
 }
 
-// TestKeyWithTwoOfThreeCopiesDamaged checks that the answers name the damage and the remedy. The third copy can still
-// be read with eventual consistency. Then one key is overwritten, and another is deleted.
+// TestKeyWithTwoOfThreeCopiesDamaged checks that error responses report the damage and the remedy, which is to overwrite or delete the key. The third copy can still be read with eventual consistency. The test then overwrites one damaged key and deletes another.
 func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
@@ -98,7 +97,7 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	for i := range 2 {
 		c.node(i).stop()
 		for _, key := range keys {
-			flipBit(t, c.Nodes[i].DataPath, "k-"+key, func(length int) int { return length - 3 }) // in the trailer, so any request detects it
+			flipBit(t, c.Nodes[i].DataPath, "k-"+key, func(length int) int { return length - 3 }) // in the file's trailer, which every request reads
 		}
 	}
 	for i := range 2 {

@@ -56,7 +56,7 @@ func (c testCluster) awaitProblem(t *testing.T, i int, metric string, value floa
 func (c testCluster) checkServes(t *testing.T, i int, key string) {
 	t.Helper()
 	client := c.client(i, 1)
-	eventually(t, outageTimeout, func() error { // until the others notice the outage, the outcome may be unknown
+	eventually(t, outageTimeout, func() error { // a write's outcome may be unknown until the live nodes notice an outage
 		got, err := client.Put(t.Context(), key, "value")
 		if err == nil && got.Status >= 300 {
 			err = errors.New(got.String())
@@ -178,8 +178,7 @@ func (c testCluster) writeUntilEtcdFails() {
 	})
 }
 
-// TestNodeSurvivesDamagedEtcdDatabase damages etcd's database. etcd reads it in goroutines whose panics the node
-// cannot recover, so such a panic would end the whole node.
+// TestNodeSurvivesDamagedEtcdDatabase damages etcd's database. The damage could make etcd panic in one of its own goroutines, which would crash the whole node. So the node must find the damage before it starts etcd.
 func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
@@ -204,8 +203,7 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 	}
 }
 
-// TestHangingVoterDelaysNoLease checks that a hanging voter does not stop other nodes from renewing their leases. Some
-// requests go to the hanging voter, but they must not delay renewal through a healthy voter.
+// TestHangingVoterDelaysNoLease checks that a hanging voter does not stop other nodes from renewing their etcd leases. Some renewal requests go to the hanging voter, but they must not delay renewal through a healthy voter.
 func TestHangingVoterDelaysNoLease(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)

@@ -49,7 +49,7 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 			case first:
 				return []string{entry}
 			}
-			return []string{entry, holders[0]} // depends on how long ago the last write was
+			return []string{entry, holders[0]} // the write is forwarded if another node wrote the key recently
 		}
 		for i := range 5 {
 			entry, client := harness.NodeName(i), c.client(i, 1)
@@ -100,7 +100,7 @@ func (c testCluster) writeBursts() {
 }
 
 // TestOneTraceCoversAForwardedWrite writes through the balancer to a node without a copy. One trace must lead from the
-// client through the balancer, entry node and coordinator down to the journal sync of each replica that was needed.
+// client through the balancer, entry node and coordinator down to the journal sync of each replica in the write's quorum.
 func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	sink := newSpanSink(t)
 	c := startTestCluster(t, 5, "-otlp-endpoint="+sink.url, "-trace-sample=0")
@@ -128,7 +128,7 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 }
 
 // checkForwardedWrite returns an error if the trace of a forwarded write is incomplete. The root is the client, which exports no
-// span. All spans must descend from it, and they must include the journal syncs at the coordinator and at another
+// span. All spans must descend from clientSpanID. They must include the journal syncs at the coordinator and at another
 // replica.
 func (t spanTree) checkForwardedWrite(clientSpanID string) error {
 	const forwardPath, syncPath = "balance > PUT /{key} > coordinate put > peer carry > peer carry > ", "store put > journal sync"

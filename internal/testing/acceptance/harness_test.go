@@ -143,7 +143,7 @@ func notReady(node testNode, readyText *string) func() error {
 		}
 		defer resp.Body.Close()
 		body := make([]byte, 1<<10)
-		n, _ := resp.Body.Read(body) // after a failed read, the caller's check of the text fails
+		n, _ := resp.Body.Read(body) // a read error shows up as missing text, which the caller checks
 		if resp.StatusCode != http.StatusServiceUnavailable {
 			return fmt.Errorf("/_ready returned %d, want 503", resp.StatusCode)
 		}

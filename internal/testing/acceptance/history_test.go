@@ -44,7 +44,7 @@ func (c testCluster) checkHistoriesUnderFaults(eras int) {
 		clients = append(clients, repeatServer(d, eraClientsPerNode)...)
 	}
 	total, unknown, causes := 0, 0, map[string]int{}
-	const minOpsPerEra = 200 // operations per era
+	const minOpsPerEra = 200
 	for era := 0; era < eras || total < minOpsPerEra*eras && era < 2*eras; era++ {
 		rec := c.runEra(strconv.Itoa(era), clients, rng, nil, func() { c.injectFault(rng, era%2 == 0) })
 		ops, unknownOps := rec.Operations()
@@ -62,7 +62,7 @@ func (c testCluster) checkHistoriesUnderFaults(eras int) {
 	}
 }
 
-// repeatServer returns the server n times, for n clients.
+// repeatServer lists the server n times, so that runEra starts n clients for it.
 func repeatServer(server harness.Server, n int) (list []harness.Server) {
 	for range n {
 		list = append(list, server)

@@ -12,7 +12,7 @@ import (
 const (
 	kills              = 10
 	writerCount        = 16
-	keysPerWriter      = 25                     // per client
+	keysPerWriter      = 25
 	loadTimeout        = 60 * time.Second       // timeout for the load between two kills, which takes about 1 s
 	recoveryKillWindow = 100 * time.Millisecond // a second kill comes within this time, while the daemon recovers
 )

@@ -12,7 +12,7 @@ import (
 const (
 	clusterHugeValues = 4         // number of maximum-size values in flight at once
 	clusterMaxRSS     = 200 << 20 // RSS limit per node, in bytes; the values total 256 MiB and are stored three times
-	streamedValueSize = 1 << 20   // a value size large enough to be sent on a separate stream
+	streamedValueSize = 1 << 20   // large enough that nodes send the value to each other on a separate stream
 )
 
 // TestClusterMemoryDoesNotGrowWithValueSize writes and reads values of 64 MiB at nodes that hold them and at

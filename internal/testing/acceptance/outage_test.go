@@ -22,8 +22,8 @@ const (
 	beforeOutage     = time.Second / 2        // duration of the load before the outage, for baseline latencies
 	duringOutage     = 5 * time.Second / 2    // duration of the load while the node is down
 	detectionTime    = time.Second            // time to detect a dead node; later requests must not wait for it
-	maxNormalLatency = 600 * time.Millisecond // above any latency on a busy machine, below any wait for a dead node
-	maxSlowOutages   = 2                      // how many outages per test case may exceed these limits
+	maxNormalLatency = 600 * time.Millisecond // enough for a busy machine, but too short to wait for a dead node
+	maxSlowOutages   = 2                      // outages per test case that may exceed the two limits above
 	outageTimeout    = 20 * time.Second       // general timeout for recovery
 )
 
@@ -62,7 +62,7 @@ func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 					if slow > maxSlowOutages {
 						t.Errorf("the slowest request took %v in the first second of the outage and %v later, want at most %v and %v", first, later, detectionTime+maxNormalLatency, max(maxNormalLatency, 3*baseline))
 					} else {
-						n-- // retry: busy nodes wait longer before they declare a silent peer dead
+						n-- // repeat this outage: on a busy machine, nodes take longer to declare a peer dead
 					}
 				}
 				tc.bringBack(c, missing)
@@ -100,14 +100,14 @@ func (c testCluster) checkNoStaleReads(i int) {
 	})
 }
 
-// A requestResult is one request of a load, with its outcome.
+// A requestResult holds the timing and the outcome of one request.
 type requestResult struct {
 	began time.Time
 	took  time.Duration
 	err   error // nil if it succeeded
 }
 
-// A traffic is a set of clients that send requests until its end method is called.
+// A traffic is a set of clients that send requests until its stop method is called.
 type traffic struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -118,7 +118,7 @@ type traffic struct {
 	requests []requestResult
 }
 
-// traffic starts clients that write, read and delete at the chosen nodes.
+// traffic starts clients that write, read and delete at each node i for which include(i) is true.
 func (c testCluster) traffic(t *testing.T, include func(i int) bool) *traffic {
 	tr := newTraffic(t)
 	for i := range c.Nodes {
@@ -151,7 +151,7 @@ func (tr *traffic) count() int {
 	return len(tr.requests)
 }
 
-// work sends requests in a loop. Ending the load does not cancel the request in flight, because that request would then
+// work sends requests in a loop. Stopping the traffic does not cancel the request in flight, because that request would then
 // count as failed.
 func (tr *traffic) work(client harness.Client, first int) {
 	for n := first; tr.ctx.Err() == nil; n++ {
@@ -164,7 +164,7 @@ func (tr *traffic) work(client harness.Client, first int) {
 	}
 }
 
-// mixedOperation does the n-th operation of a mix. All operations in the mix must succeed.
+// mixedOperation sends the n-th request of a fixed sequence of GETs, PUTs and DELETEs. It returns an error if the request fails.
 func mixedOperation(ctx context.Context, client harness.Client, n int) error {
 	key := fmt.Sprint("load/", n*7%outageKeys)
 	method, want, body := http.MethodGet, []int{http.StatusOK, http.StatusNotFound}, io.Reader(nil)

@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// TestOneDiskIsLeft wipes the disks of two of three nodes. After a rescue, the survivor runs alone with all keys, and
+// TestOneDiskIsLeft wipes the disks of two of three nodes. After 'estorajed rescue', the survivor runs alone with all keys, and
 // the other two rejoin it.
 func TestOneDiskIsLeft(t *testing.T) {
 	t.Parallel()
@@ -25,7 +25,7 @@ func TestOneDiskIsLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, repairTimeout, c.checkDigestsEqual) // a write is acknowledged once any two nodes have it
+	eventually(t, repairTimeout, c.checkDigestsEqual) // a write needs only two nodes, so the survivor may still lack some
 	c.Kill()
 	for _, d := range c.Nodes[1:] {
 		if err := os.RemoveAll(d.DataPath); err != nil {
@@ -109,7 +109,7 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 	wipeSecond()
 	join()
 	wipeSecond()
-	c.Nodes[0].Kill() // restarting needs an answer from the lost node, so a rescue is required
+	c.Nodes[0].Kill() // without a rescue, this node would wait for the lost node at its next start
 	command := exec.CommandContext(t.Context(), binary, append([]string{"rescue", "-yes", harness.NodeName(1)}, c.Nodes[0].Args()[1:]...)...)
 	if out, err := command.CombinedOutput(); err != nil || !strings.Contains(string(out), "no key is lost") {
 		t.Fatalf("%v: %s", err, out)
@@ -128,8 +128,7 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 }
 
 // TestFirstNodeDoesNotServeAnEmptyStore wipes the disk of a node that started alone and was later joined by a second
-// node. With its usual flags, the wiped node would create a new, empty store at the same address, so it must refuse to
-// start. After a rescue, the second node can continue alone.
+// node. With its usual flags, the wiped node would create a new, empty store at the same address, and clients would find their keys missing. So the node must refuse to start. After a rescue, the second node can continue alone.
 func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2)

@@ -29,7 +29,7 @@ const (
 func TestRingChangesFailNoRequest(t *testing.T) {
 	c := startTestCluster(t, 3)
 	etcd := c.etcdClient(t)
-	if _, err := etcd.Put(t.Context(), wishesKey, `{"hold":"paused"}`); err != nil { // otherwise the nodes would undo the changes
+	if _, err := etcd.Put(t.Context(), wishesKey, `{"hold":"paused"}`); err != nil { // pause rebalancing, which would undo the test's changes
 		t.Fatal(err)
 	}
 	load := c.traffic(t, func(int) bool { return true })
@@ -45,7 +45,7 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	eventually(t, outageTimeout, func() error {
 		err := notReady(c.node(2), &readyText)()
 		if err != nil {
-			blockFile(t, tempFile) // on every attempt, because a write in progress may rename the blocking directory
+			blockFile(t, tempFile) // repeated, because a save in progress may rename the directory that blockFile creates
 			c.changeRing(t, etcd)
 		}
 		return err

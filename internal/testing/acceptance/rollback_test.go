@@ -30,7 +30,7 @@ func (c testCluster) copyDataDir(i int) string {
 	return dst
 }
 
-// snapshotDataDir copies the data directory while the process is stopped, as a snapshot of a running machine's disk would.
+// snapshotDataDir copies the data directory while the process is frozen by SIGSTOP, as a snapshot of a running machine's disk would.
 func (c testCluster) snapshotDataDir(i int) string {
 	c.t.Helper()
 	c.signal(i, syscall.SIGSTOP)
@@ -38,8 +38,7 @@ func (c testCluster) snapshotDataDir(i int) string {
 	return c.copyDataDir(i)
 }
 
-// awaitProgressSaved waits until the i-th node has saved what it knows about the other nodes' progress (the file "heard"). The
-// node checks for changes every two seconds. If the file stays untouched for longer, it was already up to date.
+// awaitProgressSaved waits until the i-th node has updated its file "heard". That file records how far the other nodes' journals have advanced, so the node can tell if one of them returns with older data. The node saves any changes every two seconds, so a file that stays untouched for longer is already up to date.
 func (c testCluster) awaitProgressSaved(i int) {
 	c.t.Helper()
 	const quietPeriod = 5 * time.Second
@@ -53,7 +52,7 @@ func (c testCluster) awaitProgressSaved(i int) {
 	})
 }
 
-// checkRefusesDataDir launches the i-th node, which must be down, three times with dataPath as its data directory. Each time, the
+// checkRefusesDataDir launches the i-th node three times with dataPath as its data directory. The node must be down before the call. Each time, the
 // node must refuse to start, explain why, and serve no client.
 func (c testCluster) checkRefusesDataDir(t *testing.T, i int, dataPath string, want ...string) {
 	t.Helper()
@@ -65,7 +64,7 @@ func (c testCluster) checkRefusesDataDir(t *testing.T, i int, dataPath string, w
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 3 { // retry as a supervisor would; failed starts must not make the copy look newer
+	for range 3 { // retry as a supervisor would; failed starts must not make an old directory look up to date
 		if err := checkRefusesToStart(testNode{d, t}, want); err != nil {
 			t.Error(err)
 		}
@@ -108,7 +107,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		c.node(2).stop()
 		older := c.copyDataDir(2)
 		restartAndVerify(t)
-		c.Nodes[2].Kill() // nothing was written meanwhile, but the others know of its latest start
+		c.Nodes[2].Kill() // the copy lacks no write, but the other nodes have seen a higher start number
 		c.checkRefusesDataDir(t, 2, older, "is an older copy", "start", "restore the newest copy", "start the node with -add")
 		restartAndVerify(t)
 	})
@@ -133,7 +132,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			}
 			return err
 		})
-		c.awaitProgressSaved(0) // node_1 learns of writes that node_3 coordinated only from node_3's next heartbeat
+		c.awaitProgressSaved(0) // node_3 coordinated the last write, so node_1 learns node_3's progress only from the next heartbeat
 		c.Nodes[2].Kill()
 		c.checkRefusesDataDir(t, 2, older, "is an older copy", "its journal ends at")
 		restartAndVerify(t)
@@ -206,7 +205,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Nodes[2].DataPath = original
-		c.checkRefusesDataDir(t, 2, original, "was already seen") // the original directory lacks any writes acknowledged from the snapshot
+		c.checkRefusesDataDir(t, 2, original, "was already seen") // the original lacks any writes that the node acknowledged while it ran on the snapshot
 	})
 }
 
@@ -265,7 +264,7 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 }
 
 // TestNodeStartsWithATornJournal kills a node under load, again and again. Each time it adds a torn batch to the
-// journal and starts the node with its own directory.
+// journal and restarts the node, which must accept the directory.
 func TestNodeStartsWithATornJournal(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)

@@ -14,10 +14,10 @@ import (
 
 const (
 	maxNoticeDelay = time.Second // time allowed for all nodes to notice that a node's state has changed
-	noticeRetries  = 4           // number of retries; busy nodes wait longer before they declare a silent peer dead
+	noticeRetries  = 4           // retries of a slow measurement; busy nodes take longer to declare a peer dead
 )
 
-// eventuallyWithin is like eventually, but also enforces a time limit that the product promises, measured from the call.
+// eventuallyWithin is like eventually, but checks a time limit that the product promises. If the condition is met too late, the test fails and reports how long it took.
 func eventuallyWithin(t testing.TB, limit time.Duration, try func() error) {
 	t.Helper()
 	began := time.Now()
@@ -27,7 +27,7 @@ func eventuallyWithin(t testing.TB, limit time.Duration, try func() error) {
 	}
 }
 
-// checkListed checks whether the i-th node's discovery endpoints list d as serving. It returns nil if both match wantListed.
+// checkListed checks whether the i-th node's two discovery endpoints (JSON and plain text) list d as serving. It returns nil if both match wantListed.
 func (c testCluster) checkListed(i int, d *harness.Daemon, wantListed bool) error {
 	addresses, err := c.discoveredAddresses(c.t.Context(), i)
 	if err != nil {
@@ -57,7 +57,7 @@ func (c testCluster) awaitMembers() {
 	}
 }
 
-// checkMemberState returns nil if /_cluster_status of the i-th node shows the other node in the given state.
+// checkMemberState returns nil if /_cluster_status of the i-th node shows c.Nodes[other] in the given state.
 func (c testCluster) checkMemberState(i, other int, state string) error {
 	s, err := c.status(c.t.Context(), i)
 	if err != nil {

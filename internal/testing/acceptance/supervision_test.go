@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeSystemd stands in for systemd. It records the notifications from a daemon that has env in its environment.
+// fakeSystemd stands in for systemd. It records a daemon's notifications. To connect a daemon, add the env field to the daemon's environment.
 type fakeSystemd struct {
 	env []string
 

@@ -30,7 +30,7 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	s.start()
 	load := newWriters(harness.NewClient(s.Daemon, shortageClients), shortageClients, shortageKeys, seed)
 
-	acknowledged := runDespiteFailures(t, load) // there are too few descriptors for files
+	acknowledged := runDespiteFailures(t, load) // the clients' connections leave too few descriptors for files
 	if acknowledged == 0 {
 		t.Error("no write was acknowledged during the shortage of file descriptors")
 	}

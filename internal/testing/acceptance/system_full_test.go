@@ -107,7 +107,7 @@ func writeFillerFiles(t *testing.T, dir string, files, size int) {
 // errDiskFull stands for a write that was answered with 507.
 var errDiskFull = errors.New("507")
 
-// writeUntilFull writes new keys until a write is refused. It returns an account (the expected state) for each key, including
+// writeUntilFull writes new keys until a write is refused. It returns a ledger (the expected state) for each key, including
 // the refused key.
 func writeUntilFull(t *testing.T, c harness.Client, prefix string, size int) []*harness.KeyLedger {
 	t.Helper()
@@ -144,7 +144,7 @@ func putNextValue(ctx context.Context, c harness.Client, ledger *harness.KeyLedg
 	return fmt.Errorf("write %s: %s", ledger.Key, got)
 }
 
-// checkLedgers reads every key and compares it with the expected state in its account.
+// checkLedgers reads every key and compares it with the expected state in its ledger.
 func checkLedgers(t *testing.T, c harness.Client, ledgers []*harness.KeyLedger) {
 	t.Helper()
 	for _, ledger := range ledgers {

@@ -78,7 +78,7 @@ func TestSystemVanishedFileIsRestored(t *testing.T) {
 	if got := requireStatus(t, http.StatusOK)(c.client(2, 1).GetEventual(t.Context(), "key-7")); string(got.Body) != "value" {
 		t.Errorf("the restored key reads %q, want \"value\"", got.Body)
 	}
-	eventually(t, damageRepairTimeout, func() error { // writeback creates the file later
+	eventually(t, damageRepairTimeout, func() error { // the store writes the journal first, and the key's file later
 		_, err := os.Stat(files[0])
 		return err
 	})

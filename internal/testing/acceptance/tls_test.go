@@ -196,7 +196,7 @@ func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 	}
 }
 
-// acceptsConnection reports whether a server accepts a connection, that is, it either responds or waits for more input. If config
+// acceptsConnection sends the HTTP/2 preface to a server. It returns true if the server responds or waits for more input. If config
 // is nil, the connection does not use TLS.
 func acceptsConnection(address string, config *tls.Config) bool {
 	c, err := net.DialTimeout("tcp", address, time.Second)
@@ -216,7 +216,7 @@ func acceptsConnection(address string, config *tls.Config) bool {
 	return err == nil || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// awaitAllVoters waits until every node reports that all nodes are etcd voters and have a leader.
+// awaitAllVoters waits until every node reports that all nodes are healthy etcd voters.
 func (c testCluster) awaitAllVoters(client *http.Client) {
 	c.t.Helper()
 	for _, d := range c.Nodes {

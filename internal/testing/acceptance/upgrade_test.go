@@ -23,7 +23,7 @@ import (
 const (
 	mixedDuration     = 3 * time.Second // how long each mix of versions stays under load
 	mixedKeys         = 300             // keys per ledger client, which is the only writer of its keys
-	mixedFaults       = 4               // nodes that are killed or stopped while both versions run
+	mixedFaults       = 4               // how often a node is killed or paused while both versions run
 	mixedMissedWrites = 200             // writes that a node misses
 	mixedTimeout      = time.Minute
 )
@@ -106,7 +106,7 @@ func (u *upgradeCluster) runStage(name string, change func()) {
 	}
 	u.runEra(strings.ReplaceAll(name, " ", "-"), repeatServer(u.balancer, eraBalancerClients), u.rng, u.recordResult, func() {
 		change()
-		<-time.After(mixedDuration) // not waiting for anything: this is the length of the load
+		<-time.After(mixedDuration) // deliberate sleep: let the load run
 	})
 	cancel()
 	if err := group.Wait(); err != nil {
@@ -148,8 +148,7 @@ func (c testCluster) versions() (all []string) {
 	return all
 }
 
-// TestUpgradeMixedFromTheStart forms clusters that mix a released version with the current build. Nodes are killed and
-// stopped under load, miss writes, and are all stopped and started again.
+// TestUpgradeMixedFromTheStart forms clusters that mix a released version with the current build. It kills and pauses nodes under load, checks that nodes catch up on missed writes, and finally restarts the whole cluster.
 func TestUpgradeMixedFromTheStart(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, released string) {
 		for upgraded := 1; upgraded < 3; upgraded++ {

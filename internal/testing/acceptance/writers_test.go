@@ -40,7 +40,7 @@ func newWriters(client harness.Client, clients, keys int, seed uint64) *writers 
 	return load
 }
 
-// keyName returns the n-th key. Some keys are allowed but awkward.
+// keyName returns the n-th key. Some keys are valid but unusual: very long, or with special characters.
 func keyName(n int) string {
 	switch n % 10 {
 	case 7:
@@ -160,7 +160,7 @@ func (w *writer) step(ctx context.Context) error {
 	ledger := w.ledgers[w.rng.IntN(len(w.ledgers))]
 	op := w.pickOp()
 	if !ledger.IsCertain() && (op == harness.OpIfMatch || op == harness.OpIfStale || op == harness.OpIfNoneMatch) {
-		op = harness.OpGet // the result of the condition cannot be known
+		op = harness.OpGet // an earlier write's outcome is unknown, so the condition may or may not hold
 	}
 	switch op {
 	case harness.OpPutLarge:
@@ -235,7 +235,7 @@ func (w *writer) delete(ctx context.Context, ledger *harness.KeyLedger) error {
 	return w.recordResponse(harness.OpDelete, ledger, got, http.StatusNoContent)
 }
 
-// recordResponse checks the response to a write and records it in the key's account.
+// recordResponse checks the response to a write and records it in the key's ledger.
 func (w *writer) recordResponse(op int, ledger *harness.KeyLedger, got harness.Response, want ...int) error {
 	ledger.Note("answer %d", got.Status)
 	if w.ignoreResponses.Load() {

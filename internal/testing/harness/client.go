@@ -34,7 +34,7 @@ func NewClient(server Server, conns int) Client {
 	}
 }
 
-// A Response is a response whose body was read to its end.
+// A Response holds the status, the headers and the complete body that a server sent.
 type Response struct {
 	Status int
 	Header http.Header
@@ -43,7 +43,7 @@ type Response struct {
 
 func (r Response) ETag() string { return r.Header.Get("ETag") }
 
-// String describes the answer for error messages.
+// String describes the response for error messages.
 func (r Response) String() string {
 	if r.Status < http.StatusBadRequest {
 		return fmt.Sprintf("%d (%d bytes)", r.Status, len(r.Body))
@@ -105,8 +105,7 @@ func (r Response) TraceID() string {
 }
 
 // NothingChanged reports whether the answer to a failed write says that nothing was changed. Tests then verify that claim.
-// Untouched is false for an 'outcome unknown' answer, even if that answer quotes one replica's report that nothing was
-// changed.
+// An 'outcome unknown' answer may quote the same claim from a single replica. NothingChanged returns false for such an answer.
 func (r Response) NothingChanged() bool {
 	return bytes.Contains(r.Body, []byte("; nothing was ")) && !bytes.Contains(r.Body, []byte("outcome unknown"))
 }

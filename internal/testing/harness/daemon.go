@@ -5,13 +5,12 @@
 // of them. The acceptance tests, the bench, `make cluster` and `make chaos` use these types.
 //
 // Clients check the product's guarantees in two ways. First, if a key has a single writer, that writer keeps a ledger
-// of acknowledged writes (see [Account]). After a crash, a read of the key must return the last acknowledged write or
+// of acknowledged writes (see [KeyLedger]). After a crash, a read of the key must return the last acknowledged write or
 // the one that was in flight. Unlike a linearizability check, this check does not have to search for a valid order of
 // operations. It finds every lost write, torn value and deleted key that reappears. A LedgerClient keeps such ledgers,
 // and continues after failed requests.
 //
-// Second, several [Witness] clients read and write the same keys. A Historian records their requests and answers, and
-// porcupine checks that this history is linearizable.
+// Second, several clients read and write the same keys (see [HistoryClient]). A Recorder collects their requests and answers, and the porcupine library checks that this history is linearizable.
 package harness
 
 import (
@@ -117,10 +116,9 @@ func (d *Daemon) URL(path string) string {
 func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa(d.Ports.API)) }
 
 const (
-	minPollInterval = 5 * time.Millisecond // the initial pause between two attempts
+	minPollInterval = 5 * time.Millisecond // Await's initial pause between two attempts
 	maxPollInterval = 50 * time.Millisecond
-	// The pause is the elapsed time divided by pollDivisor, within the limits above. So polling adds about 2 % to a
-	// measured duration.
+	// Await pauses for the elapsed time divided by pollDivisor, within the limits above. It notices a success up to one pause late, which adds about 2 % to a measured duration.
 	pollDivisor = 50
 )
 

@@ -40,7 +40,7 @@ type Request struct {
 	Kind         string // get, put, delete, if-match, if-absent
 	Key          string
 	Server       string // host:port
-	What         string // a description of the request and its answer; set only by a Witness
+	What         string // a description of the request and its answer; set only by a HistoryClient
 	Began, Ended time.Time
 	Result       Result
 	Cause        string // why it failed, see CauseOf
@@ -58,7 +58,7 @@ type Recorder struct {
 	timeout       time.Duration
 	unknownCounts []atomic.Int64
 	Clients       int
-	lastValueID   atomic.Uint64 // the number of value IDs assigned so far
+	lastValueID   atomic.Uint64 // each put increments this counter and writes the result as its value
 
 	mu     sync.Mutex // guards the fields below
 	ops    []porcupine.Operation
@@ -70,14 +70,14 @@ func NewRecorder(era string, keys int, timeout time.Duration) *Recorder {
 	return &Recorder{era: era, began: time.Now(), timeout: timeout, unknownCounts: make([]atomic.Int64, keys), Causes: map[string]int{}}
 }
 
-// CheckLinearizable returns an error if the history is not known to be linearizable. In that case it writes a visualization to dir.
+// CheckLinearizable returns an error if the history is not linearizable, or if the check times out. It then writes a visualization to dir.
 // All clients must have stopped.
 func (rec *Recorder) CheckLinearizable(dir string) error {
 	ops, _ := rec.Operations()
 	return CheckLinearizable(ops, dir)
 }
 
-// Operations returns the history. Operations with an unknown outcome get an end time later than all other operations.
+// Operations returns the history. An operation with an unknown outcome may still take effect, so it gets an end time after all other operations.
 func (rec *Recorder) Operations() (ops []porcupine.Operation, unknown int) {
 	end := time.Since(rec.began).Nanoseconds() + 1
 	for _, op := range rec.ops {
@@ -98,7 +98,7 @@ func (rec *Recorder) HistoryClient(server Server, rng *rand.Rand, onRequest func
 	return &HistoryClient{recorder: rec, client: c, id: rec.Clients, rng: rng, onRequestDone: onRequest, seen: map[string]version{}}
 }
 
-// A HistoryClient is a client whose requests and answers a Historian records.
+// A HistoryClient is a client whose requests and answers a Recorder collects.
 type HistoryClient struct {
 	recorder      *Recorder
 	client        Client
@@ -155,7 +155,7 @@ func RandomDuration(rng *rand.Rand, d time.Duration) time.Duration {
 	return time.Duration(rng.Int64N(int64(d)))
 }
 
-// generation returns how many times the era's n-th key has been replaced by a fresh key.
+// generation returns how many times the era's n-th key has been replaced by a fresh key (see maxUnknownPerKey).
 func (rec *Recorder) generation(n int) int {
 	return int(rec.unknownCounts[n].Load() / maxUnknownPerKey)
 }
@@ -164,7 +164,7 @@ func (rec *Recorder) key(n, generation int) string {
 	return fmt.Sprintf("era/%s/%d/%d", rec.era, n, generation)
 }
 
-// operationKinds lists the kinds of operations that a Witness draws from.
+// operationKinds lists the kinds of operations that a HistoryClient picks from at random.
 var operationKinds = [...]history.Kind{history.Get, history.Put, history.Delete, history.PutIfMatch, history.PutIfAbsent}
 
 // kindName returns the name that statistics use for k.
@@ -172,7 +172,7 @@ func kindName(k history.Kind) string {
 	return [...]string{history.Get: "get", history.Put: "put", history.Delete: "delete", history.PutIfMatch: "if-match", history.PutIfAbsent: "if-absent"}[k]
 }
 
-// do sends one request and records it, unless it is known to have had no effect. It returns false if the request failed
+// do sends one request and adds it to the history. A request that is known to have had no effect is left out. The method returns false if the request failed
 // or its outcome is unknown. An unmet condition does not count as a failure.
 func (c *HistoryClient) do(ctx context.Context, kind history.Kind, n, generation int) bool {
 	rec := c.recorder
@@ -269,7 +269,7 @@ const (
 	visualizeTimeout = 20 * time.Second
 )
 
-// CheckLinearizable returns an error if a history is not known to be linearizable. In that case it writes a visualization to dir.
+// CheckLinearizable returns an error if a history is not linearizable, or if the check times out. It then writes a visualization to dir.
 func CheckLinearizable(ops []porcupine.Operation, dir string) error {
 	err := history.Check(ops, checkTimeout)
 	if err == nil {

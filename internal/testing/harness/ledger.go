@@ -33,7 +33,7 @@ type KeyLedger struct {
 	Key   string
 	Tried uint64 // sequence number of the last write that was tried
 	Acked state  // the newest state that was acknowledged or read
-	ETag  string // the ETag of the state Acked; "" if unknown
+	ETag  string // the ETag that belongs to Acked; "" if unknown
 	// openWrites holds the writes whose outcome is unknown, called open writes. Each may still take effect while the daemon
 	// runs.
 	openWrites   []state
@@ -56,8 +56,7 @@ type Violation string
 func (v Violation) Error() string { return string(v) }
 
 // Check compares the answer to a GET with the allowed states: the acknowledged state and the open writes. If the answer
-// shows an open write, that write counts as acknowledged from now on: a state that was read must be durable. An answer
-// that is neither a value nor 'not found' is an error, but not a Violation.
+// shows an open write, that write counts as acknowledged from now on: a state that was read must be durable. For a status other than 200 or 404, Check returns an ordinary error instead of a Violation.
 func (l *KeyLedger) Check(got Response) error {
 	seen, err := l.observedState(got)
 	if err != nil {
@@ -75,15 +74,13 @@ func (l *KeyLedger) Check(got Response) error {
 	return nil
 }
 
-// DropOpenWrites drops the open writes. Call it when the daemon that received them has died and a later read has not found
-// them.
+// DropOpenWrites declares that the open writes can no longer take effect. Call it only after the daemon that received them has died, and a later read has shown none of them.
 func (l *KeyLedger) DropOpenWrites() {
 	l.openWrites = nil
 	l.Note("restart")
 }
 
-// observedState returns the state that an answer shows. A 404 carries no sequence number, so seen matches it to the acknowledged
-// state or to an open delete, if either fits.
+// observedState returns the state that an answer shows. A 404 carries no sequence number, so it could stand for any state without a value. observedState picks the first that fits: the acknowledged state, an open delete, or 'never written'.
 func (l *KeyLedger) observedState(got Response) (state, error) {
 	switch got.Status {
 	case http.StatusNotFound:
@@ -123,10 +120,10 @@ func (l *KeyLedger) describeViolation(seen state) string {
 	return "a write that was refused has taken effect"
 }
 
-// IsCertain reports whether Acked is the only state that is allowed.
+// IsCertain reports whether there are no open writes, so that a read must show the acknowledged state.
 func (l *KeyLedger) IsCertain() bool { return len(l.openWrites) == 0 }
 
-// BeginWrite records the start of a put, or of a delete if present is false. The write is open until Settle or Refuse is
+// BeginWrite records the start of a put, or of a delete if present is false. The write is open until AckWrite or RejectWrite is
 // called.
 func (l *KeyLedger) BeginWrite(present bool) state {
 	l.Tried++
@@ -144,7 +141,7 @@ func (l *KeyLedger) AckWrite(etag string) {
 	l.Note("acknowledged %s, version %s", l.Acked, etag)
 }
 
-// RejectWrite notes that the latest write was answered with 'nothing was changed'.
+// RejectWrite notes that the latest write is known to have had no effect.
 func (l *KeyLedger) RejectWrite() {
 	last := len(l.openWrites) - 1
 	l.Note("refused %s", l.openWrites[last])

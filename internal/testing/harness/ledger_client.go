@@ -14,7 +14,7 @@ import (
 
 // A LedgerClient is a test client that works on many keys of its own. Most keys are written once and left alone, and a
 // few are written again or deleted. No other client writes them, so each answer can be checked against a ledger of the
-// client's own writes (one Account per key). The client's methods are not safe for concurrent use, except Keys.
+// client's own writes (one KeyLedger per key). The client's methods are not safe for concurrent use, except Keys.
 type LedgerClient struct {
 	clients       []Client // used round-robin
 	ledgers       []*KeyLedger
@@ -40,7 +40,7 @@ func NewLedgerClient(servers []Server, prefix string, maxKeys int, timeout time.
 // Keys returns how many keys the client has written.
 func (lc *LedgerClient) Keys() int { return int(lc.keyCount.Load()) }
 
-// These are the percentages of steps that read, write or delete an existing key. The other steps write a new key.
+// These are the percentages of requests that read, overwrite or delete an existing key. The other requests write a new key, until keyLimit is reached.
 const (
 	ledgerReadPercent      = 35
 	ledgerOverwritePercent = 10

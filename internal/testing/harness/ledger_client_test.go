@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// A faultyStore is an in-memory store that a test can make lose or corrupt values.
+// A faultyStore is an in-memory store in which a test can drop or corrupt values.
 type faultyStore struct {
 	*httptest.Server
 
 	mu        sync.Mutex // guards the fields below
 	values    map[string]string
-	failOneIn int // if n > 0, every n-th write gets status 500, whether or not it was applied
+	failOneIn int // if set to n > 0, every n-th write gets status 500, whether or not it was applied
 	writes    int
 }
 
@@ -118,7 +118,7 @@ func TestUntouched(t *testing.T) {
 		{`{"error":"no node gave an answer; the outcome of a write is unknown: read the key before writing again"}`, false},
 	} {
 		if got := (Response{Body: []byte(tc.body)}).NothingChanged(); got != tc.want {
-			t.Errorf("Untouched() = %v, want %v for %s", got, tc.want, tc.body)
+			t.Errorf("NothingChanged() = %v, want %v for %s", got, tc.want, tc.body)
 		}
 	}
 }

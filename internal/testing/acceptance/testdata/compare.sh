@@ -1,11 +1,12 @@
 #!/bin/sh
 # usage: compare.sh DATA ORIGINALS LIST
 #
-# Compares the values in the data directory DATA of a stopped node with original files, with nothing but standard tools. LIST
-# holds paths below ORIGINALS, one a line; the keys are these paths. Each must have its file in DATA that begins with the original's
-# bytes, and DATA must hold no other value. Prints what differs, then 'N values, D differences'; the exit code is 0 if D is.
+# Compares the values in the data directory DATA of a stopped node with original files, using only standard tools.
+# LIST holds one key per line. Each key is also the path of its original file below ORIGINALS. The key's file in DATA
+# must begin with the original's bytes, and DATA must hold no other value.
+# Prints what differs, then 'N values, D differences'. The exit code is 0 if there are no differences.
 #
-# A value lies in DATA/keys/pPARTITION.gGENERATION/NAME. The last line of the file tells how long the value is:
+# A value is stored in DATA/keys/pPARTITION.gGENERATION/NAME. The last line of the file gives the value's length:
 #	estoraje1 value     length 00000000000000001024 trailer ...
 set -eu
 export LC_ALL=C
@@ -13,7 +14,7 @@ data=$1 originals=$2 list=$3
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-# The file name of a key is k- and the key, in which all but A-Z a-z 0-9 - . _ ~ are written as % and two digits.
+# A key's file name is k- followed by the key. Characters other than A-Z a-z 0-9 - . _ ~ are percent-encoded.
 sed -e 's/%/%25/g' -e 's/ /%20/g' -e 's/!/%21/g' -e 's/"/%22/g' -e 's/#/%23/g' -e 's/\$/%24/g' -e 's/&/%26/g' \
 	-e "s/'/%27/g" -e 's/(/%28/g' -e 's/)/%29/g' -e 's/\*/%2A/g' -e 's/+/%2B/g' -e 's/,/%2C/g' -e 's,/,%2F,g' \
 	-e 's/:/%3A/g' -e 's/;/%3B/g' -e 's/</%3C/g' -e 's/=/%3D/g' -e 's/>/%3E/g' -e 's/?/%3F/g' -e 's/@/%40/g' \
@@ -27,7 +28,7 @@ fi
 # Wanted: name and checksum of each original. (sha256sum begins a line with \ if there is one in the file's name.)
 (cd "$originals" && tr '\n' '\0' <"$list" | xargs -0 sha256sum) | sed -e 's/^\\//' | cut -c 1-64 | paste -d ' ' "$work/names" - | sort >"$work/want"
 
-# Found: name and checksum of each value, as long as its last line says. Deleted keys are in subfolders.
+# Found: name and checksum of each value, without the file's trailer. Deleted keys are in subfolders, and are skipped.
 cd "$data/keys"
 find . -mindepth 2 -maxdepth 2 -type f >"$work/files"
 xargs tail -q -n 1 <"$work/files" | paste -d ' ' "$work/files" - |
