@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
@@ -28,6 +29,10 @@ func (s *Store) load() (Recovered, error) {
 	state, err := s.loadCheckpoint(&stats)
 	if err != nil {
 		return stats, err
+	}
+	// The steps above tolerate a full disk. But a failed sync is fatal, even if it reported a full disk.
+	if s.m.failed != nil {
+		return stats, fmt.Errorf("%w: %w", register.ErrFailed, s.m.failed)
 	}
 	segments, err := s.segmentIDs()
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -242,6 +243,32 @@ func TestDamagedCheckpointIsReadFromItsCopy(t *testing.T) {
 		if usedCopy != (name == checkpointName) {
 			t.Errorf("with %s damaged, Recovered.Spare is %v; want the copy used only if the main checkpoint is damaged", name, usedCopy)
 		}
+	}
+}
+
+// A sync that fails for lack of space may have lost data, like any other failed sync.
+func TestFailedSyncDuringCheckpointRepairStopsTheStart(t *testing.T) {
+	for _, damaged := range []string{checkpointName, checkpointCopy} {
+		t.Run(damaged, func(t *testing.T) {
+			d := newSimDisk(t)
+			s := startStore(t, Config{FS: d})
+			s.mustPut("k", 1, []byte("v"))
+			s.stop()
+			if !d.Corrupt(damaged, 100) {
+				t.Fatal("there is no file to damage")
+			}
+			d.Inject(func(op, name string) error {
+				if op == "sync" && name == checkpointTemp {
+					return syscall.ENOSPC
+				}
+				return nil
+			})
+			if _, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate}); !errors.Is(err, register.ErrFailed) {
+				t.Fatalf("Open returned %v, want ErrFailed", err)
+			}
+			d.Inject(nil)
+			startStore(t, Config{FS: d}).mustGet("k", []byte("v"))
+		})
 	}
 }
 

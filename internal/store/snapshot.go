@@ -96,7 +96,7 @@ func (s *Store) loadCheckpoint(stats *Recovered) (snapshot, error) {
 		state, err = s.loadCheckpointCopy(err)
 		stats.Spare = err == nil
 	}
-	if errors.Is(err, errCheckpointDamaged) || errors.Is(err, errCheckpointVersion) {
+	if errors.Is(err, errCheckpointDamaged) {
 		return snapshot{}, fmt.Errorf("%w: restore the data directory from a backup, or start with an empty one", err)
 	}
 	if err != nil {
@@ -216,7 +216,7 @@ func (d *doubts) append(b []byte) []byte {
 
 var (
 	errCheckpointDamaged = errors.New("the checkpoint file is damaged")
-	errCheckpointVersion = errors.New("the checkpoint file comes from another version of estorajed: start the version that wrote it")
+	errCheckpointVersion = errors.New("the checkpoint file comes from another version of estorajed: start the version that wrote it, or restore the data directory from a backup")
 )
 
 func decodeSnapshot(b []byte) (snapshot, error) {

@@ -335,7 +335,7 @@ func isResourceShortage(err error) bool {
 }
 
 // retryable reports whether an operation may succeed later, because the disk was full or the system lacked resources. A
-// failed sync or another disk error is not retryable.
+// failed sync may report a full disk too, but Store.fail has then already stopped all writes.
 func retryable(err error) bool { return isFull(err) || isResourceShortage(err) }
 
 // isCorruption reports whether err indicates corruption: the disk or the file system cannot return the file's contents.
