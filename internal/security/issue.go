@@ -14,6 +14,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 )
 
@@ -163,11 +164,27 @@ func writeFileAtomic(path string, contents []byte, mode fs.FileMode) error {
 		return err
 	}
 	_, err = f.Write(contents)
-	if err = errors.Join(err, f.Chmod(mode), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
+	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+		err = renameDurably(f.Name(), path)
 	}
 	if err != nil {
 		os.Remove(f.Name())
 	}
 	return err
+}
+
+// renameDurably renames a file and syncs its folder. Without the sync, a power cut could undo the rename.
+func renameDurably(from, to string) error {
+	folder, err := os.Open(filepath.Dir(to))
+	if err != nil {
+		return err
+	}
+	defer folder.Close()
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	if err := folder.Sync(); !errors.Is(err, syscall.EINVAL) { // some shared file systems cannot sync folders
+		return err
+	}
+	return nil
 }

@@ -229,5 +229,5 @@ func (tf tokenFile) write() error {
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), tf.path)
+	return renameDurably(f.Name(), tf.path)
 }

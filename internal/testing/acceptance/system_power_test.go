@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -17,6 +18,35 @@ const (
 	imageBytes      = 2 << 30 // the file is sparse
 	powerCutTimeout = 20 * time.Second
 )
+
+func TestSystemPowerCutKeepsCertificatesAndTokens(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	disk := newTestImage(t)
+	disk.must(disk.Mount())
+	cutPower := func() {
+		disk.must(disk.CutPower())
+		disk.must(disk.Unmount())
+		disk.must(disk.Mount())
+	}
+	certs, tokens := filepath.Join(disk.Dir, "certs"), filepath.Join(disk.Dir, "tokens.yaml")
+
+	if _, err := security.Issue(certs, []security.Holder{{Name: "node_1", Hosts: []string{"localhost"}}}); err != nil {
+		t.Fatal(err)
+	}
+	cutPower()
+	if _, err := security.OpenCertificates(filepath.Join(certs, "node_1")); err != nil {
+		t.Errorf("the certificates after a power cut: %v", err)
+	}
+
+	if _, err := security.AddToken(tokens, security.Token{Name: "prometheus", Metrics: true}); err != nil {
+		t.Fatal(err)
+	}
+	cutPower()
+	if got, err := security.OpenTokens(tokens); err != nil || got.Count() != 1 {
+		t.Errorf("the token is missing after a power cut (%v)", err)
+	}
+}
 
 func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
