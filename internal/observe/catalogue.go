@@ -277,13 +277,13 @@ func foldRequestCode(labels []int) {
 }
 
 // foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
-// only RouteKey can return 3xx. On the other routes, the method _OTHER normally means a refused request, so its 2xx class is merged into 4xx.
+// only RouteKey can return 3xx. Read-only routes refuse the method _OTHER, so there its 2xx class is merged into 4xx.
 func foldDuration(labels []int) {
 	foldRequest(labels)
 	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
 		labels[2] = Class2xx
 	}
-	if labels[0] != RouteKey && labels[1] == MethodOther && labels[2] == Class2xx {
+	if labels[0] != RouteKey && labels[0] != RouteDelete && labels[1] == MethodOther && labels[2] == Class2xx {
 		labels[2] = Class4xx
 	}
 }

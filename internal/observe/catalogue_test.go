@@ -155,6 +155,15 @@ func TestImpossibleLabelCombinationsAreFolded(t *testing.T) {
 	}
 }
 
+func TestRemovalOfANodeIsNotTimedAsAClientError(t *testing.T) {
+	m := newTestMetrics()
+	m.HTTPDuration.At(observe.RouteDelete, observe.MethodDelete, observe.Class2xx).Observe(0.001, telemetry.Trace{})
+	const want = `estorajed_http_request_duration_seconds_count{code_class="2xx",method="_OTHER",route="/_nodes/delete/{node}"} 1`
+	if !strings.Contains(scrape(t, m, "text/plain"), want) {
+		t.Errorf("the metrics lack %s", want)
+	}
+}
+
 func TestRareSeriesAppearWithTheirFirstEvent(t *testing.T) {
 	m := newTestMetrics()
 	const want = `estorajed_http_request_duration_seconds_count{code_class="5xx",method="GET",route="/{key}"} 1`
