@@ -83,6 +83,7 @@ func (r *rig) checkHealthy(t *testing.T) {
 	if err != nil || len(names) > 0 {
 		t.Errorf("the cluster is healthy, but %v fired (%v)", names, err)
 	}
+	r.checkNodeSelection(t)
 }
 
 const damagedKey = "damaged"

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -116,4 +117,34 @@ func (r *rig) variableValues(t *testing.T, d Dashboard) map[string]string {
 		vars[v.Name] = v.ExpandAll(texts)
 	}
 	return vars
+}
+
+// checkNodeSelection selects one node of a healthy cluster. The panel of node states must then show only that node.
+func (r *rig) checkNodeSelection(t *testing.T) {
+	t.Helper()
+	dashboards, err := LoadDashboards("../../../dashboards/grafana")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range dashboards {
+		for _, q := range d.Queries() {
+			if !strings.Contains(q.Place, "State of the nodes") {
+				continue
+			}
+			vars := r.variableValues(t, d)
+			vars["instance"] = "node_1"
+			expr, err := Interpolate(q.Expr, vars, time.Since(r.began))
+			if err != nil {
+				t.Fatal(err)
+			}
+			eventually(t, dataTimeout, func(ctx context.Context) error {
+				if states, err := r.queryInstant(ctx, expr); err != nil || len(states) != 1 {
+					return fmt.Errorf("with one node selected, the states are %v (%v)", states, err)
+				}
+				return nil
+			})
+			return
+		}
+	}
+	t.Error("no dashboard shows the state of the nodes")
 }

@@ -29,7 +29,8 @@ func nodeStateExpr() string {
 		selfReported = append(selfReported, fmt.Sprintf(`%d * sum by (instance) (estorajed_state{$nodes,state=%q})`, i, state))
 	}
 	peerReported := `max by (instance) (label_replace(max by (peer) (estorajed_peer_up{$cluster}), "instance", "$1", "peer", "(.+)"))`
-	return fmt.Sprintf("%s or %d * %s %d", strings.Join(selfReported, " + "), stateNoMetrics-stateDown, peerReported, stateDown)
+	// Without the "unless", a healthy node that is not selected on the dashboard would show as stateNoMetrics.
+	return fmt.Sprintf("%s or %d * %s %d unless on (instance) estorajed_state{$cluster}", strings.Join(selfReported, " + "), stateNoMetrics-stateDown, peerReported, stateDown)
 }
 
 func nodeStateMapping() dashboard.ValueMapping {
