@@ -120,7 +120,7 @@ func responseForNodeError(err error) errorResponse {
 	if d, ok := errors.AsType[*register.DamageError](err); ok {
 		return errorResponse{
 			status: http.StatusServiceUnavailable, report: true,
-			text: fmt.Sprintf("the copy of this key is damaged (%s) and is not served; a PUT or POST without a condition, or a DELETE, makes the key usable again", d.What),
+			text: fmt.Sprintf("the copy of this key is damaged (%s) and is not served; a PUT, POST or DELETE without a condition makes the key usable again", d.What),
 		}
 	}
 	if n, ok := errors.AsType[*register.NotReadyError](err); ok {

@@ -45,7 +45,7 @@ func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 			m := c.nodes[1]
 			quorumErr := (*register.QuorumError)(nil)
 			_, _, err := m.Coordinator.Read(t.Context(), "k", false)
-			if !errors.As(err, &quorumErr) || !strings.Contains(err.Error(), "a PUT or POST without a condition, or a DELETE, makes the key usable again") {
+			if !errors.As(err, &quorumErr) || !strings.Contains(err.Error(), "a PUT, POST or DELETE without a condition makes the key usable again") {
 				t.Errorf("read: got %v, want a QuorumError that explains how to recover", err)
 			}
 			_, err = m.Write(t.Context(), "k", putAbsent, strings.NewReader("new"), 3)

@@ -65,7 +65,7 @@ func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *regist
 }
 
 // overwriteAdvice is added to the error if damaged copies prevent a quorum.
-const overwriteAdvice = "a PUT or POST without a condition, or a DELETE, makes the key usable again"
+const overwriteAdvice = "a PUT, POST or DELETE without a condition makes the key usable again"
 
 // noAnswerReason returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered.
 func (c *Coordinator) noAnswerReason(node ring.NodeID, exchanges []exchange) string {

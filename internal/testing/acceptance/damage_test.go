@@ -104,7 +104,7 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 		c.node(i).start()
 	}
 
-	const advice = "a PUT or POST without a condition, or a DELETE, makes the key usable again"
+	const advice = "a PUT, POST or DELETE without a condition makes the key usable again"
 	for _, key := range keys {
 		for name, send := range map[string]func() (harness.Response, error){
 			"GET":                func() (harness.Response, error) { return client.Get(t.Context(), key) },
