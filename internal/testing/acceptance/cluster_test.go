@@ -36,6 +36,9 @@ func (c testCluster) initialClusterEntry(i int) string {
 // are printed if t failed.
 func newTestCluster(t testing.TB, n int, flags ...string) testCluster {
 	t.Helper()
+	if err := dependOnSource(); err != nil {
+		t.Fatal(err)
+	}
 	c, err := harness.NewCluster(binary, t.TempDir(), n, append([]string{"-drain-delay=0s"}, flags...)...)
 	if err != nil {
 		t.Fatal(err)

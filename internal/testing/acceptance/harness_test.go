@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,10 +31,6 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	if err := dependOnSource(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
 	if binary != "" {
 		return m.Run()
 	}
@@ -49,10 +46,10 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// dependOnSource makes the test cache depend on the daemon's source, by listing all source directories. The daemon is not
-// linked into this test, so 'go test' would otherwise reuse a cached result after the daemon has changed. 'go test'
-// records which directories a test lists, and reruns the test when a file in them changes.
-func dependOnSource() error {
+// dependOnSource makes the test cache depend on the daemon's source, by listing all source directories. The daemon is
+// not linked into this test, so 'go test' would otherwise reuse a cached result after the daemon has changed. 'go test'
+// records only the directories that are listed while tests run, so a call from TestMain would have no effect.
+var dependOnSource = sync.OnceValue(func() error {
 	for _, folder := range []string{"../../../cmd", "../.."} {
 		err := filepath.WalkDir(folder, func(_ string, _ fs.DirEntry, err error) error { return err })
 		if err != nil {
@@ -61,7 +58,7 @@ func dependOnSource() error {
 	}
 	_, err := os.Stat("../../../go.sum")
 	return err
-}
+})
 
 const (
 	startTimeout = 30 * time.Second // from launch to ready, on a busy machine
@@ -78,6 +75,9 @@ type testNode struct {
 // printed if t failed.
 func newTestNode(t testing.TB, dir string, flags ...string) testNode {
 	t.Helper()
+	if err := dependOnSource(); err != nil {
+		t.Fatal(err)
+	}
 	d, err := harness.New(binary, dir, append([]string{"-name", "n1", "-drain-delay", "0s"}, flags...)...)
 	if err != nil {
 		t.Fatal(err)
@@ -149,5 +149,15 @@ func notReady(node testNode, readyText *string) func() error {
 		}
 		*readyText = string(body[:n])
 		return nil
+	}
+}
+
+// awaitReady fails the test unless the daemon becomes ready within the timeout.
+func awaitReady(t *testing.T, timeout time.Duration, d *harness.Daemon) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	if err := d.AwaitReady(ctx); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -72,7 +72,7 @@ func underLoad(t testing.TB, load *writers, acks int64, injectFault func()) {
 	if violation := <-done; violation != nil {
 		t.Fatal(violation)
 	}
-	if err != nil {
+	if err != nil || load.total() < target {
 		t.Fatalf("%d of %d operations acknowledged within %v: %v", load.total()-target+acks, acks, loadTimeout, load.stopReason())
 	}
 }

@@ -67,7 +67,7 @@ func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 				}
 				tc.bringBack(c, missing)
 				c.checkNoStaleReads(missing) // reads must be current even before the node reports that it is ready
-				eventually(t, outageTimeout, func() error { return c.Nodes[missing].Ready(t.Context()) })
+				awaitReady(t, outageTimeout, c.Nodes[missing])
 			}
 		})
 	}

@@ -63,7 +63,7 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	if err := os.RemoveAll(tempFile); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, outageTimeout, func() error { return c.Nodes[2].Ready(t.Context()) })
+	awaitReady(t, outageTimeout, c.Nodes[2])
 	epoch := c.changeRing(t, etcd)
 	eventually(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
 

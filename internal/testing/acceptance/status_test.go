@@ -190,6 +190,6 @@ func TestFormingNodeNamesMissingNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 3 {
-		eventually(t, formTimeout, func() error { return c.Nodes[i].Ready(t.Context()) })
+		awaitReady(t, formTimeout, c.Nodes[i])
 	}
 }

@@ -150,7 +150,7 @@ var mutants = []mutant{
 	{name: "blindExact", desc: "a blind write reports that there was no value before", changes: oneChange(writeFile, "o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.noRecord, lostBound, Stamp{}, false)"), pkg: "register", test: "TestBlindWriteReplacesDamagedCopies"},
 	{name: "damagedFromOne", desc: "a damaged copy is repaired from a single other copy", changes: oneChange(operationFile, "set = set.Without(o.damagedNode)\n", "set = set.Without(o.damagedNode)\n		set.Current = set.Current[:min(1, len(set.Current))]\n"), profile: "mend", seeds: 400},
 	{name: "damagedByRead", desc: "a damaged copy is repaired by reading the other copies without a Paxos round", changes: []mutation.Change{
-		{File: mendFile, Old: "return &Operation{task: task{damagedNode: self}}", New: "return &Operation{task: task{damagedNode: self}, look: true}"},
+		{File: mendFile, Old: "return &Operation{task: task{damagedNode: self}}", New: "return &Operation{task: task{damagedNode: self}, lookNext: true}"},
 		{File: operationFile, Old: "o.lookNext = !o.isWrite && o.damagedNode == 0", New: "o.lookNext = !o.isWrite"},
 		{File: "testing/simulation/proposer.go", Old: "a.Record = register.Record{", New: "_ = register.Record{"},
 	}, profile: "mend", seeds: 400},

@@ -60,9 +60,12 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	if *oldDataDir != "" {
-		if err := moveDataDir(*oldDataDir, *dataDir); err != nil || *moveOnly {
+		if err := moveDataDir(*oldDataDir, *dataDir); err != nil {
 			return err
 		}
+	}
+	if *moveOnly {
+		return nil
 	}
 	if err := os.MkdirAll(*dataDir, 0o700); err != nil {
 		return err
