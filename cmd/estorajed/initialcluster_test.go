@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func TestMembers(t *testing.T) {
+func TestParseMembers(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
 		{"", "[]"},
 		{"n1=http://127.0.0.1:2380", "[{n1 127.0.0.1 2380 false}]"},

@@ -95,7 +95,7 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 		if status.Node != "" {
 			o.nodesByTokenDigest[status.Tokens] = append(o.nodesByTokenDigest[status.Tokens], status.Node)
 		}
-		if status.Rebalance != nil && status.Node == status.Rebalance.Decides {
+		if status.Rebalance != nil && status.Node == status.Rebalance.Decider {
 			o.Rebalance, o.Moves = status.Rebalance, status.Moves // the node that schedules moves has the best data
 		}
 		if status.Repair == nil {
@@ -169,16 +169,16 @@ const maxMovesShown = 5
 // rebalanceSummary describes the progress of rebalancing.
 func (o *overview) rebalanceSummary() string {
 	r := o.Rebalance
-	if r == nil || r.Left == 0 && r.Hold == "" && r.Waits == "" {
+	if r == nil || r.Left == 0 && r.Hold == "" && r.WaitReason == "" {
 		return ""
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Moves: %d of %d partitions have arrived", r.Done, r.Done+r.Left)
-	if r.End > 0 && r.Hold == "" {
-		fmt.Fprintf(&b, ", about %v to go", time.Duration(r.End*float64(time.Second)))
+	if r.ExpectedSeconds > 0 && r.Hold == "" {
+		fmt.Fprintf(&b, ", about %v to go", time.Duration(r.ExpectedSeconds*float64(time.Second)))
 	}
-	if r.Waits != "" {
-		fmt.Fprintf(&b, "; %s", printable(r.Waits))
+	if r.WaitReason != "" {
+		fmt.Fprintf(&b, "; %s", printable(r.WaitReason))
 	}
 	b.WriteString(".\n")
 	for i, m := range o.Moves {
@@ -196,8 +196,8 @@ func (o *overview) healthSummary() string {
 	switch {
 	case o.Waiting != "":
 		return printable(o.Waiting)
-	case o.Etcd.Trouble != "":
-		return "Trouble: " + printable(o.Etcd.Trouble) + "."
+	case o.Etcd.Problem != "":
+		return "Trouble: " + printable(o.Etcd.Problem) + "."
 	case o.Degraded > 0:
 		return fmt.Sprintf("All keys can be served; %d of %d partitions are missing a copy.", o.Degraded, o.Partitions)
 	}
@@ -218,7 +218,7 @@ func (r *nodeRow) state() string {
 // drainSuffix returns a suffix for the STATE column if the node is draining, drained or being removed.
 func (r *nodeRow) drainSuffix() string {
 	switch {
-	case r.Leaves:
+	case r.Leaving:
 		return ", being removed"
 	case r.Drained && r.Partitions == 0:
 		return ", drained"

@@ -87,9 +87,9 @@ type Config struct {
 	// Ready implements /_ready. It returns an error if the node should get no requests now. If Ready is nil, the node
 	// is always ready.
 	Ready func() error
-	// Trouble describes any problem that does not stop the node from serving. /_ready includes this text in its
-	// response. Trouble returns "" if there is no such problem. Trouble may be nil.
-	Trouble func() string
+	// Problem describes any problem that does not stop the node from serving. /_ready includes this text in its
+	// response. Problem returns "" if there is no such problem. Problem may be nil.
+	Problem func() string
 	Metrics http.Handler
 	Nodes   func() []Node                         // for /_nodes_discovery and /_nodes_discovery_plain
 	Locate  func(key.Key) (Placement, error)      // for /_nodes/{key}
@@ -111,12 +111,12 @@ type Limits struct {
 	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
 	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted separately from InFlight, so that they do
 	// not block short requests.
-	Transfers    int
-	Stalled      int           // maximum clients that are making no progress; further ones are disconnected
-	AdmitTimeout time.Duration // how long a request waits for a slot before it gets 429
-	Refusals     int           // maximum 429 responses being written at once; further ones wait
-	GuessDelay   time.Duration // delay before a wrong token is refused
-	Guesses      int           // maximum clients waiting out GuessDelay at once; further ones are disconnected
+	Transfers         int
+	Stalled           int           // maximum clients that are making no progress; further ones are disconnected
+	AdmitTimeout      time.Duration // how long a request waits for a slot before it gets 429
+	Refusals          int           // maximum 429 responses being written at once; further ones wait
+	WrongTokenDelay   time.Duration // delay before a wrong token is refused
+	WrongTokenWaiters int           // maximum clients waiting out WrongTokenDelay at once; further ones are disconnected
 }
 
 const (
@@ -157,8 +157,8 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.Stalled, defaultStalled)
 	setDefault(&l.AdmitTimeout, admitTimeout)
 	setDefault(&l.Refusals, defaultRefusals)
-	setDefault(&l.GuessDelay, guessDelay)
-	setDefault(&l.Guesses, defaultGuesses)
+	setDefault(&l.WrongTokenDelay, guessDelay)
+	setDefault(&l.WrongTokenWaiters, defaultGuesses)
 	return l
 }
 
@@ -179,7 +179,7 @@ type Server struct {
 	transfers semaphore          // transfers of long values
 	stalled   semaphore          // clients without progress
 	refusals  semaphore          // 429 responses being written
-	guesses   semaphore          // requests with a wrong token that are waiting out GuessDelay
+	guesses   semaphore          // requests with a wrong token that are waiting out WrongTokenDelay
 	// connLimiter limits the number of open connections. At the limit, it evicts unauthenticated clients. If
 	// Config.Tokens is nil, a client counts as authenticated once it has completed any required TLS handshake.
 	connLimiter *security.ConnLimiter
@@ -202,7 +202,7 @@ func New(c Config) (*Server, error) {
 	s := &Server{config: c, limits: c.Limits.withDefaults()}
 	s.requests, s.transfers = make(semaphore, s.limits.InFlight), make(semaphore, s.limits.Transfers)
 	s.stalled, s.refusals = make(semaphore, s.limits.Stalled), make(semaphore, s.limits.Refusals)
-	s.guesses = make(semaphore, s.limits.Guesses)
+	s.guesses = make(semaphore, s.limits.WrongTokenWaiters)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
 	s.connLimiter = security.NewConnLimiter(s.limits.Connections, evict)
 	s.router = s.newRouter()

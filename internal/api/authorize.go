@@ -52,7 +52,7 @@ func (x *exchange) refuseWrongToken() error {
 	defer func() { <-x.server.guesses }()
 	began := time.Now()
 	select {
-	case <-time.After(x.server.limits.GuessDelay):
+	case <-time.After(x.server.limits.WrongTokenDelay):
 	case <-x.ctx.Done():
 	}
 	x.body.waited += time.Since(began) // the delay counts as the client's time, so the request is not logged as slow

@@ -137,7 +137,7 @@ func TestRefusedUploadIsNotAskedFor(t *testing.T) {
 func TestWrongTokensWaitButOnlyAFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, bearer := configWithTokens(t, nil, security.Token{Name: "reader", Read: security.Prefixes{""}})
-		c.Limits.Guesses = 3
+		c.Limits.WrongTokenWaiters = 3
 		s := newTestServer(t, c)
 		wrong := headers("Authorization", "Bearer esto_reader_1")
 		var wg sync.WaitGroup
@@ -151,7 +151,7 @@ func TestWrongTokensWaitButOnlyAFew(t *testing.T) {
 		}
 		synctest.Wait()
 		if r := callHandler(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "close" {
-			t.Errorf("wrong token over the Guesses limit: %d %v, want 401 and Connection: close", r.Code, r.Header())
+			t.Errorf("wrong token over the WrongTokenWaiters limit: %d %v, want 401 and Connection: close", r.Code, r.Header())
 		}
 		if r := callHandler(s, "GET", "/k", bearer["reader"], nil); r.Code != 404 {
 			t.Errorf("valid token: %d %s, want 404", r.Code, r.Body)
@@ -194,7 +194,7 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 
 // At the connection limit, a new connection evicts a stranger: a connection that has not sent a valid token.
 // Authenticated connections stay open.
-func TestStrangersDoNotKeepOthersOut(t *testing.T) {
+func TestUnauthenticatedClientsDoNotKeepOthersOut(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	secret, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
 	if err != nil {

@@ -63,7 +63,7 @@ func (s *Server) newRouter() *httprouter.Router {
 	}
 	c := &s.config
 	add(RouteHealth, RouteHealth, true, func(x *exchange) error { return x.probe("live", c.Health, nil) })
-	add(RouteReady, RouteReady, true, func(x *exchange) error { return x.probe("ready", c.Ready, c.Trouble) })
+	add(RouteReady, RouteReady, true, func(x *exchange) error { return x.probe("ready", c.Ready, c.Problem) })
 	add(RouteMetrics, RouteMetrics, c.Metrics != nil, (*exchange).metrics)
 	add(RouteDiscovery, RouteDiscovery, c.Nodes != nil, (*exchange).discovery)
 	add(RouteDiscoveryPlain, RouteDiscoveryPlain, c.Nodes != nil, (*exchange).discoveryPlain)

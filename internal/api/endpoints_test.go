@@ -20,7 +20,7 @@ func TestEndpointsAnswer(t *testing.T) {
 	c := testConfig(&memKeys{}, newEventRecorder())
 	c.Health = func() error { return healthErr }
 	c.Ready = func() error { return readyErr }
-	c.Trouble = func() string { return problemText }
+	c.Problem = func() string { return problemText }
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Context().Value(testTraceKey{}) == nil {
 			t.Error("the metrics handler was called without the request's trace context")
@@ -79,7 +79,7 @@ func TestEndpointsAnswer(t *testing.T) {
 
 	problemText = "etcd has no quorum"
 	if r := doRequest(t, addr, "GET", "/_ready", nil, ""); r.StatusCode != 200 || strings.TrimSuffix(r.body, "\n") != `{"status":"ready","trouble":"etcd has no quorum"}` {
-		t.Errorf("GET /_ready with Trouble set = %d %s, want 200 and the trouble text", r.StatusCode, r.body)
+		t.Errorf("GET /_ready with Problem set = %d %s, want 200 and the trouble text", r.StatusCode, r.body)
 	}
 	healthErr = errors.New("no heartbeat for 40s")
 	readyErr = errors.Join(errors.New("the disk is full"), errors.New("n3 is missing"))

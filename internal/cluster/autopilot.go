@@ -21,7 +21,7 @@ import (
 // up. The autopilot removes a voter whose node has left the cluster or is being removed. It also removes a voter that
 // has been down for longer than voterGoneAfter, if another node can vote instead.
 //
-// Each node's registration records whether the node is a voter (Member.Vote). The choice of voters depends only on
+// Each node's registration records whether the node is a voter (Member.VoterID). The choice of voters depends only on
 // etcd's state, so a new leader continues the work of the old one.
 
 const (
@@ -38,7 +38,7 @@ type candidate struct {
 	Initial string      `json:"initial"` // all members of etcd, in the form of etcd's setting initial-cluster
 }
 
-// memberID formats an etcd member id for Member.Vote. "0" means that the node is not a voter.
+// memberID formats an etcd member id for Member.VoterID. "0" means that the node is not a voter.
 func memberID(id uint64) string { return strconv.FormatUint(id, 16) }
 
 const noVote = "0"
@@ -138,7 +138,7 @@ func (e *electorate) pickRemoval(list, voters []*pb.Member) *pb.Member {
 // owner returns the node that runs etcd member v. It returns nil if that node was removed or replaced, or has not registered as a voter yet.
 func (e *electorate) owner(v *pb.Member) *Member {
 	for i, m := range e.nodes {
-		if m.Vote == memberID(v.ID) || m.Vote == "" && m.Name == v.Name {
+		if m.VoterID == memberID(v.ID) || m.VoterID == "" && m.Name == v.Name {
 			return &e.nodes[i]
 		}
 	}
@@ -164,12 +164,12 @@ func (e *electorate) wantedVoters(current int) int {
 func (e *electorate) spares(filter func(Member) bool) (list []Member) {
 	zones := map[string]int{}
 	for _, m := range e.nodes {
-		if m.Vote != noVote && m.Zone != "" {
+		if m.VoterID != noVote && m.Zone != "" {
 			zones[m.Zone]++
 		}
 	}
 	for _, m := range e.nodes {
-		if m.Vote == noVote && !e.leaving(m) && filter(m) {
+		if m.VoterID == noVote && !e.leaving(m) && filter(m) {
 			list = append(list, m)
 		}
 	}

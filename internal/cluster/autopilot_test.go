@@ -42,12 +42,12 @@ func newFakeCluster(founders, maxVoters int) *fakeCluster {
 
 func (c *fakeCluster) join() {
 	id := ring.NodeID(len(c.nodes) + 1)
-	c.nodes = append(c.nodes, Member{Node: id, Name: fmt.Sprint("node_", uint32(id)), Vote: noVote, EtcdPeerPort: 1})
+	c.nodes = append(c.nodes, Member{Node: id, Name: fmt.Sprint("node_", uint32(id)), VoterID: noVote, EtcdPeerPort: 1})
 }
 
 func (c *fakeCluster) addLearner(m *Member) {
 	c.lastID++
-	m.Vote = memberID(c.lastID)
+	m.VoterID = memberID(c.lastID)
 	c.etcd = append(c.etcd, &pb.Member{ID: c.lastID, Name: m.Name, IsLearner: true})
 }
 
@@ -76,7 +76,7 @@ func (c *fakeCluster) converge(t *testing.T) {
 			next.promote.IsLearner = false
 		case next.remove != nil:
 			if m := c.owner(next.remove); m != nil {
-				m.Vote = noVote
+				m.VoterID = noVote
 			}
 			c.etcd = slices.DeleteFunc(c.etcd, func(v *pb.Member) bool { return v == next.remove })
 		case next.add != nil && slices.ContainsFunc(c.etcd, func(v *pb.Member) bool { return !c.up(v) }):
@@ -123,8 +123,8 @@ func TestVotersFollowTheNodes(t *testing.T) {
 		{"one of four is down and leaves", 3, func(c *fakeCluster) { c.join(); c.down[3], c.leavingNodes[3] = true, true }, []ring.NodeID{1, 2, 4}},
 		{"one of four leaves while another is down", 3, func(c *fakeCluster) { c.join(); c.down[3], c.leavingNodes[2] = true, true }, []ring.NodeID{1}},
 		{"the only voter of two leaves", 1, func(c *fakeCluster) { c.join(); c.leavingNodes[1] = true }, []ring.NodeID{2}},
-		{"a voter was replaced", 3, func(c *fakeCluster) { c.nodes[1] = Member{Node: 4, Name: "node_2", Vote: noVote} }, []ring.NodeID{1, 3, 4}},
-		{"a voter of the first release", 3, func(c *fakeCluster) { c.nodes[1].Vote = "" }, []ring.NodeID{1, 2, 3}},
+		{"a voter was replaced", 3, func(c *fakeCluster) { c.nodes[1] = Member{Node: 4, Name: "node_2", VoterID: noVote} }, []ring.NodeID{1, 3, 4}},
+		{"a voter of the first release", 3, func(c *fakeCluster) { c.nodes[1].VoterID = "" }, []ring.NodeID{1, 2, 3}},
 		{"a zone without a voter comes first", 3, func(c *fakeCluster) {
 			c.join()
 			c.join()

@@ -17,7 +17,7 @@ func checkRefusal(t *testing.T, err error, want string) {
 	switch {
 	case want == "" && err != nil:
 		t.Errorf("got %v, want no error", err)
-	case want != "" && (!errors.As(err, &refusal) || !strings.HasPrefix(refusal.What, want) || strings.Contains(refusal.What, "\n")):
+	case want != "" && (!errors.As(err, &refusal) || !strings.HasPrefix(refusal.Reason, want) || strings.Contains(refusal.Reason, "\n")):
 		t.Errorf("refusal is %v, want one line that begins with %q", err, want)
 	}
 }

@@ -65,14 +65,14 @@ type Config struct {
 	Join    bool              // on the first start, join the existing cluster of the nodes in Initial
 	// Wanted holds the settings that this node proposes or expects. Wanted.Cluster and Wanted.HashSeed come from the data directory,
 	// and the other fields from the flags.
-	Wanted Settings
-	Known  *View  // the view stored in the data directory; nil on a first start
-	Self   Member // this node's registration; Self.Node is 0 until a number is assigned
-	// Check verifies etcd's database file in a separate process before etcd opens it. If Check is nil, the file is not
+	Wanted     Settings
+	StoredView *View  // the view stored in the data directory; nil on a first start
+	Self       Member // this node's registration; Self.Node is 0 until a number is assigned
+	// CheckDatabase verifies etcd's database file in a separate process before etcd opens it. If Check is nil, the file is not
 	// verified.
-	Check   func(database string) error
-	Changed func(View) // called by Run with each new view, one call at a time; may be nil
-	Events  Events
+	CheckDatabase func(database string) error
+	OnViewChange  func(View) // called by Run with each new view, one call at a time; may be nil
+	Events        Events
 }
 
 // Events holds callbacks for events of interest to operators. A nil func is not called. The calls come from many
@@ -86,7 +86,7 @@ type Events struct {
 	LeaseLost         func(cause error)                         // the lease was lost, so others may consider this node dead
 	Full              func()                                    // etcd accepts no changes: its database reached the quota
 	SpaceReclaimed    func(err error)                           // etcd has space again (err is nil), or freeing space failed
-	Votes             func(isVoter bool)                        // this node became a voter, or stopped being one
+	VoterChanged      func(isVoter bool)                        // this node became a voter, or stopped being one
 	Defragmented      func(before, after int64, err error)      // etcd's database was defragmented; sizes are in bytes
 }
 
@@ -108,11 +108,11 @@ type Member struct {
 	Scheme         string      `json:"scheme,omitempty"`         // URL scheme of the API: "https", or "" for http
 	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
 	Start          uint64      `json:"start"`                    // number of starts with this data directory
-	Moves          bool        `json:"moves,omitempty"`          // supports partition moves (the first release does not)
+	SupportsMoves  bool        `json:"moves,omitempty"`          // supports partition moves (the first release does not)
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
-	// Vote is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.
-	Vote string `json:"vote,omitempty"`
+	// VoterID is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.
+	VoterID string `json:"vote,omitempty"`
 }
 
 // clientURL is where that node's etcd serves clients, if the node is a voter.
@@ -153,7 +153,7 @@ type Cluster struct {
 // Start opens etcd's ports, if this node is a voter. It neither waits for other nodes nor starts etcd: Form and Run do.
 // Its errors are one-line messages for the user.
 func Start(ctx context.Context, c Config) (*Cluster, error) {
-	if len(c.Initial) == 0 && c.Known == nil {
+	if len(c.Initial) == 0 && c.StoredView == nil {
 		c.Initial = []Initial{{c.Name, c.Host, c.PeerPort}}
 	}
 	if err := c.check(); err != nil {
@@ -162,9 +162,9 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network)}
 	// The client needs no handler for fatal messages. Only etcd's server logs such messages, and the server has its own logger.
 	cl.log = newLogger(cl.forwardLog, func(error) {})
-	if c.Known != nil {
-		cl.setView(*c.Known)
-		if name := voterWithoutTLS(c.Known.Members); name != "" && c.Network.Strict() {
+	if c.StoredView != nil {
+		cl.setView(*c.StoredView)
+		if name := voterWithoutTLS(c.StoredView.Members); name != "" && c.Network.Strict() {
 			return nil, refuse("%s votes in etcd and had no certificates when %s last read the cluster state, so the voters do not use TLS yet: start with -tls=optional until all voters have certificates; remove any node that will not come back", name, c.Name)
 		}
 	}
@@ -173,7 +173,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if hasEtcdFiles && c.isJoining() {
 		return nil, refuse("-add is for a new node, but the data directory of %s was already used to start a cluster: start without -add, or give an empty directory", c.Name)
 	}
-	if !hasEtcdFiles && isVoter && c.Known != nil {
+	if !hasEtcdFiles && isVoter && c.StoredView != nil {
 		cl.etcdFailed(fmt.Errorf("etcd's files are gone from %s: this node keeps running, but not as an etcd voter", c.Dir), 0)
 		return cl, nil
 	}

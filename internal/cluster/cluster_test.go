@@ -73,7 +73,7 @@ func newNodes(t *testing.T, n int) []*node {
 			n.config.Initial = append(slices.Clone(initial[i:]), initial[:i]...) // the order must not matter
 		}
 		n.config.Wanted = cluster.Settings{Cluster: strings.Repeat(strconv.Itoa(i), 32), HashSeed: uint64(i), Partitions: 16, Replicas: 3, MaxVoters: 5}
-		n.config.Changed = n.onViewChange
+		n.config.OnViewChange = n.onViewChange
 		n.config.Events = cluster.Events{
 			Log: func(level, message string, fields []any) {
 				n.mu.Lock()
@@ -136,10 +136,10 @@ func (n *node) lastView() (v cluster.View, count int) {
 func (n *node) start() error {
 	n.starts++
 	c := n.config
-	c.Known = n.storedView
+	c.StoredView = n.storedView
 	c.Self = n.self
 	c.Self.Name, c.Self.Directory, c.Self.Start = n.name, n.directory, n.starts
-	c.Self.Host, c.Self.EtcdClientPort, c.Self.Weight, c.Self.Version, c.Self.Moves = n.host, c.ClientPort, 1, "test", true
+	c.Self.Host, c.Self.EtcdClientPort, c.Self.Weight, c.Self.Version, c.Self.SupportsMoves = n.host, c.ClientPort, 1, "test", true
 	instance, err := cluster.Start(n.t.Context(), c)
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func TestClusterForms(t *testing.T) {
 					t.Errorf("%s got the number %v; want a unique number between 1 and the cluster size", n.name, n.self.Node)
 				}
 				assigned[n.self.Node] = true
-				if n.instance.Status().Votes {
+				if n.instance.Status().IsVoter {
 					voters++
 				}
 			}

@@ -14,14 +14,14 @@ import (
 // A RefusalError says why this node cannot take part in the cluster with its current flags and data directory, and what
 // to do. Trying again does not help.
 type RefusalError struct {
-	What    string
+	Reason  string
 	Removed bool // the node is no longer a member, so its data directory is of no use
 }
 
-func (e *RefusalError) Error() string { return e.What }
+func (e *RefusalError) Error() string { return e.Reason }
 
 func refuse(format string, args ...any) error {
-	return &RefusalError{What: fmt.Sprintf(format, args...)}
+	return &RefusalError{Reason: fmt.Sprintf(format, args...)}
 }
 
 // ExplainUnreachable explains to the operator why a node did not answer.

@@ -50,7 +50,7 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 			undo()
 			waitUntil(t, "the node votes again", func() bool {
 				s := faulty.instance.Status()
-				return s.Votes && s.Failed == nil && s.Tries > 0 && s.Problem() == ""
+				return s.IsVoter && s.Failed == nil && s.Tries > 0 && s.Problem() == ""
 			})
 			waitUntil(t, "node_1 sees three healthy voters", func() bool {
 				healthy := 0
@@ -89,7 +89,7 @@ func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 			t.Errorf("Problem() = %q, want it to contain %q", s.Problem(), want)
 		}
 	}
-	if conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort))); err == nil || s.Votes {
+	if conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort))); err == nil || s.IsVoter {
 		if err == nil {
 			conn.Close()
 		}

@@ -190,7 +190,7 @@ func preallocate(dir string) {
 }
 
 // ReadDatabase reads all pages of a stopped etcd's database, as etcd does when it starts. A damaged page may crash the
-// process, from a goroutine where no recover is possible. So call ReadDatabase in a separate process: see Config.Check.
+// process, from a goroutine where no recover is possible. So call ReadDatabase in a separate process: see Config.CheckDatabase.
 func ReadDatabase(name string) error {
 	if err := walkDatabase(name); err != nil {
 		return err
@@ -227,8 +227,8 @@ func walkDatabase(name string) (err error) {
 // this process on a damaged database.
 func checkDatabase(c Config) error {
 	name := databaseFile(c.Dir)
-	if _, err := os.Stat(name); c.Check == nil || errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(name); c.CheckDatabase == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return c.Check(name)
+	return c.CheckDatabase(name)
 }

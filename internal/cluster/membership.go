@@ -39,7 +39,7 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if i < 0 || !wishes.Nodes[view.Members[i].Name].Remove || view.Table.HasNode(node) {
 		return errConflict
 	}
-	if member, err := findMember(ctx, etcd, view.Members[i].Vote); err != nil || member != nil {
+	if member, err := findMember(ctx, etcd, view.Members[i].VoterID); err != nil || member != nil {
 		return errors.Join(errConflict, err) // the autopilot must first remove the node from the voters
 	}
 	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[i].Name)
@@ -85,7 +85,7 @@ func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, 
 	}
 	c.predecessorLastSeen = now
 	if now.Sub(c.predecessorFirstSeen) > 2*leaseTTL {
-		return &RefusalError{What: fmt.Sprintf("%s is alive, and this node has the same name: give this node another name", name), Removed: true}
+		return &RefusalError{Reason: fmt.Sprintf("%s is alive, and this node has the same name: give this node another name", name), Removed: true}
 	}
 	c.setWaiting("waiting for the previous node named %s to stop, so that this node can replace it: stop that node if it still runs; once it is down, its lease expires within %v", name, leaseTTL)
 	return errWaiting
@@ -190,7 +190,7 @@ func (c *Cluster) checkMembership(a agreement) error {
 }
 
 func removedError(format string, args ...any) error {
-	return &RefusalError{What: fmt.Sprintf(format, args...), Removed: true}
+	return &RefusalError{Reason: fmt.Sprintf(format, args...), Removed: true}
 }
 
 // Latest reads the current view from etcd, and can be called before Run. A node needs it after downtime, when its

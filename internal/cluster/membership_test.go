@@ -80,7 +80,7 @@ func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 		ports := freePorts(t, predecessor.host, 2)
 		n := &node{t: t, name: predecessor.name, host: predecessor.host, config: predecessor.config, directory: strings.Repeat("f", 32)}
 		n.config.Join, n.config.ClientPort, n.config.PeerPort, n.config.Dir = true, ports[0], ports[1], t.TempDir()
-		n.config.Changed, n.config.Events, n.config.Wanted = nil, cluster.Events{}, cluster.Settings{}
+		n.config.OnViewChange, n.config.Events, n.config.Wanted = nil, cluster.Events{}, cluster.Settings{}
 		n.config.Initial = slices.Clone(predecessor.config.Initial)
 		for i := range n.config.Initial {
 			if n.config.Initial[i].Name == n.name {

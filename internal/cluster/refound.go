@@ -119,8 +119,8 @@ func putView(ctx context.Context, client *clientv3.Client, name, selfID string, 
 	maxNode := ring.NodeID(0)
 	for i := range v.Members {
 		m := &v.Members[i]
-		if m.Vote = noVote; m.Name == name {
-			m.Vote = selfID
+		if m.VoterID = noVote; m.Name == name {
+			m.VoterID = selfID
 		}
 		if !m.Joined {
 			founders = append(founders, m.Name)

@@ -17,7 +17,7 @@ import (
 func checkRefused(t *testing.T, err error, want string) {
 	t.Helper()
 	var refusal *cluster.RefusalError
-	if !errors.As(err, &refusal) || !strings.Contains(refusal.What, want) || strings.Contains(refusal.What, "\n") {
+	if !errors.As(err, &refusal) || !strings.Contains(refusal.Reason, want) || strings.Contains(refusal.Reason, "\n") {
 		t.Errorf("refusal is %v, want one line with %q", err, want)
 	}
 }
@@ -45,7 +45,7 @@ func TestWipedNodeIsRefused(t *testing.T) {
 			w.wipe()
 			w.mustStart()
 			checkRefused(t, w.form(t.Context()), w.name+" is registered with a different data directory")
-			if w.starts = 1; tc.index == 0 && w.instance.Status().Votes {
+			if w.starts = 1; tc.index == 0 && w.instance.Status().IsVoter {
 				t.Error("the wiped node started its etcd; want it refused first")
 			}
 		})

@@ -29,7 +29,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 			return false, err
 		}
 		for _, m := range members {
-			if !m.Moves && m.Name != c.config.Name {
+			if !m.SupportsMoves && m.Name != c.config.Name {
 				c.setWaiting("waiting for %s to be upgraded, as its version cannot give partitions to a node that joins", m.Name)
 				return false, errWaiting
 			}
@@ -44,7 +44,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 		return false, fmt.Errorf("etcd key %s: %w", numberKey, err)
 	}
 	self := c.config.Self
-	self.Joined, self.Vote = c.config.isJoining() || a.joinedLater(self.Name), c.voterID("")
+	self.Joined, self.VoterID = c.config.isJoining() || a.joinedLater(self.Name), c.voterID("")
 	if self.Node == 0 { // otherwise the node has run standalone before, and keeps its number; see Cluster.agree
 		number++
 		self.Node = ring.NodeID(number)
@@ -65,7 +65,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 // renewRegistration updates this node's registration: its address, its version and its number of starts.
 func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, a agreement, old Member) (changed bool, err error) {
 	self, err := old.renewed(c.config.Self)
-	self.Joined, self.Vote = old.Joined || a.joinedLater(self.Name), c.voterID(old.Vote)
+	self.Joined, self.VoterID = old.Joined || a.joinedLater(self.Name), c.voterID(old.VoterID)
 	if err != nil || self == old {
 		return false, err
 	}

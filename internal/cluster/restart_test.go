@@ -62,7 +62,7 @@ func TestStateSurvivesRestarts(t *testing.T) {
 			}
 			for i := range nodes { // in the opposite order
 				n := nodes[len(nodes)-1-i]
-				n.config.Changed, n.views = n.onViewChange, nil
+				n.config.OnViewChange, n.views = n.onViewChange, nil
 				n.restart()
 			}
 			waitConnected(t, nodes...)
@@ -104,7 +104,7 @@ func TestStartDoesNotWaitForOtherNodes(t *testing.T) {
 	}
 	waitUntil(t, "the node reports that it is not connected", func() bool { return alone.instance.Status().LastError != nil })
 	s := alone.instance.Status()
-	if s.Connected || s.HasLeader || !s.Votes || s.Epoch != 1 || s.Members != 3 || s.Primary+s.Replicas != 16 {
+	if s.Connected || s.HasLeader || !s.IsVoter || s.Epoch != 1 || s.Members != 3 || s.Primary+s.Replicas != 16 {
 		t.Errorf("the lone node's status is %+v; want a disconnected voter that remembers the members and the ring", s)
 	}
 	began = time.Now()
@@ -322,7 +322,7 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 		return err == nil && broken.instance.Status().Failed != nil
 	})
 	s := broken.instance.Status()
-	if s.Votes || !s.FailedPermanently || !strings.Contains(s.Failed.Error(), "failed to save") {
+	if s.IsVoter || !s.FailedPermanently || !strings.Contains(s.Failed.Error(), "failed to save") {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
 	waitUntil(t, "Events.FailedPermanently is called", func() bool {
@@ -410,7 +410,7 @@ func TestVoterWithoutItsFilesServesWithoutVote(t *testing.T) {
 	}
 	lost.restart()
 	waitConnected(t, lost)
-	if s := lost.instance.Status(); s.Votes || s.Failed == nil {
+	if s := lost.instance.Status(); s.IsVoter || s.Failed == nil {
 		t.Errorf("status is %+v; want a failed etcd and no vote", s)
 	}
 }

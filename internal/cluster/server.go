@@ -189,7 +189,7 @@ func (s *server) fail(err error) {
 	close(s.down)
 }
 
-// closeProxy closes the proxy on etcd's ports, if there is one; see front.go.
+// closeProxy closes the proxy on etcd's ports, if there is one; see tls_proxy.go.
 func (s *server) closeProxy() {
 	s.mu.Lock()
 	proxy := s.state.proxy

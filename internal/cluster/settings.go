@@ -57,8 +57,8 @@ func (c Config) check() error {
 	if idx >= 0 && c.Initial[idx].Port != c.PeerPort {
 		return refuse("-initialCluster gives %s the port %d, but -etcd-peer-port is %d: make them the same", c.Name, c.Initial[idx].Port, c.PeerPort)
 	}
-	if c.Known != nil {
-		return c.Known.Settings.checkFlags(c.Wanted)
+	if c.StoredView != nil {
+		return c.StoredView.Settings.checkFlags(c.Wanted)
 	}
 	if c.isJoining() {
 		return nil

@@ -12,7 +12,7 @@ import (
 // A Status describes the state of etcd and this node's share of the ring. It comes from cached data, so it is cheap to
 // get but may be a few seconds old.
 type Status struct {
-	Votes     bool    // this node runs an etcd, which has not failed
+	IsVoter   bool    // this node runs an etcd, which has not failed
 	Voters    []Voter // sorted by name
 	HasLeader bool
 	Leader    string // name of etcd's leader, or "" if there is none
@@ -31,11 +31,11 @@ type Status struct {
 	Tries             uint64        // number of attempts to restart etcd
 	Lease             time.Duration // time until this node's lease expires; 0 if there is none
 
-	Members  int
-	Epoch    uint64 // epoch of the ring table in use; 0 before the first table
-	Ring     int    // number of partitions in that table
-	Primary  int    // partitions for which this node is first in preference order
-	Replicas int    // other partitions of which this node holds a copy
+	Members    int
+	Epoch      uint64 // epoch of the ring table in use; 0 before the first table
+	Partitions int    // number of partitions in that table
+	Primary    int    // partitions for which this node is first in preference order
+	Replicas   int    // other partitions of which this node holds a copy
 
 	ExpectedPrimary, ExpectedReplicas float64 // ideal values of Primary and Replicas, given weights and zones
 }
@@ -83,8 +83,8 @@ type state struct {
 	view              View
 	wishes            Wishes
 	candidate         candidate
-	revision          int64 // etcd revision of the newest key when Config.Changed was last called
-	keys              int   // number of etcd keys when Config.Changed was last called
+	revision          int64 // etcd revision of the newest key when Config.OnViewChange was last called
+	keys              int   // number of etcd keys when Config.OnViewChange was last called
 	connected         bool
 	watchRestarts     uint64
 	lastError         error
@@ -111,7 +111,7 @@ func (c *Cluster) Status() Status {
 		s.HasLeader = s.HasLeader || v.Healthy // a healthy voter knows a leader
 	}
 	if embedded := c.localEtcd().running(); embedded != nil {
-		s.Votes = true
+		s.IsVoter = true
 		s.Size = embedded.Server.Backend().Size()
 	}
 	c.mu.Lock()
@@ -125,7 +125,7 @@ func (c *Cluster) Status() Status {
 	s.Lease = max(0, time.Until(st.leaseExpiry))
 	s.Members = len(st.view.Members)
 	if t := st.view.Table; t != nil {
-		s.Epoch, s.Ring, s.Primary, s.Replicas = t.Epoch, len(t.Sets), st.primary, st.replicas
+		s.Epoch, s.Partitions, s.Primary, s.Replicas = t.Epoch, len(t.Sets), st.primary, st.replicas
 		s.ExpectedPrimary = st.expected / float64(min(st.view.Settings.Replicas, len(st.view.Members)))
 		s.ExpectedReplicas = st.expected - s.ExpectedPrimary
 	}

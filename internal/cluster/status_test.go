@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-func TestTroubleNamesTheRemedy(t *testing.T) {
+func TestProblemNamesTheRemedy(t *testing.T) {
 	voters := []cluster.Voter{{Name: "a", Healthy: true}, {Name: "b"}, {Name: "c"}}
 	for _, tc := range []struct {
 		name   string

@@ -19,7 +19,7 @@ var errNotMember = errors.New("etcd ended by itself: this node is no longer an e
 // localEtcd returns the supervisor of this node's etcd, or nil if the node does not vote.
 func (c *Cluster) localEtcd() *supervisor { return c.supervisor.Load() }
 
-// voterID returns the value for this node's Member.Vote: its etcd member id, or noVote if it is not a voter. While a
+// voterID returns the value for this node's Member.VoterID: its etcd member id, or noVote if it is not a voter. While a
 // voter's etcd is down, the id is not available, so the result is prevVote.
 func (c *Cluster) voterID(prevVote string) string {
 	sup := c.localEtcd()
@@ -35,7 +35,7 @@ func (c *Cluster) voterID(prevVote string) string {
 // registerVote updates this node's registration after the node has become a voter, or has stopped being one.
 func (c *Cluster) registerVote(ctx context.Context, etcd *clientv3.Client) {
 	self, known := c.self()
-	if !known || self.Vote == c.voterID(self.Vote) {
+	if !known || self.VoterID == c.voterID(self.VoterID) {
 		return
 	}
 	if a, _, err := c.readAgreement(ctx, etcd); err == nil {
@@ -136,8 +136,8 @@ func (c *Cluster) stopVoting(ctx context.Context, etcd *clientv3.Client, sup *su
 }
 
 func (c *Cluster) notifyVoterChange(isVoter bool) {
-	if c.config.Events.Votes != nil {
-		c.config.Events.Votes(isVoter)
+	if c.config.Events.VoterChanged != nil {
+		c.config.Events.VoterChanged(isVoter)
 	}
 }
 

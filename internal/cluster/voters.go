@@ -38,17 +38,17 @@ func oddAtMost(n int) int {
 	return n
 }
 
-// voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters from c.Initial. Later, Member.Vote says who votes. Nodes that run estorajed's first release do not set that field. Such
+// voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters from c.Initial. Later, Member.VoterID says who votes. Nodes that run estorajed's first release do not set that field. Such
 // a node counts as a voter if chooseVoters picks it from the cluster's founding members. An address in c.Initial overrides the address that the node has registered.
 func (c Config) voters() []Initial {
 	if c.isJoining() { // a joining node does not know the voters yet, so it tries all other nodes
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })
 	}
-	if c.Known == nil {
+	if c.StoredView == nil {
 		return chooseVoters(c.Initial, c.Wanted.MaxVoters)
 	}
 	var list []Initial
-	for _, i := range c.Known.voters() {
+	for _, i := range c.StoredView.voters() {
 		if containsName(c.Initial, i.Name) {
 			list = append(list, findByName(c.Initial, i.Name))
 		} else if i.Port != 0 {
@@ -68,7 +68,7 @@ func (v *View) voters() (list []Initial) {
 	}
 	founders = chooseVoters(founders, v.Settings.MaxVoters)
 	for _, m := range v.Members {
-		if m.Vote != noVote && (m.Vote != "" || containsName(founders, m.Name)) {
+		if m.VoterID != noVote && (m.VoterID != "" || containsName(founders, m.Name)) {
 			list = append(list, Initial{m.Name, m.Host, m.EtcdPeerPort})
 		}
 	}
@@ -76,7 +76,7 @@ func (v *View) voters() (list []Initial) {
 }
 
 // isJoining reports whether this is the first start of a node that joins an existing cluster.
-func (c Config) isJoining() bool { return c.Join && c.Known == nil }
+func (c Config) isJoining() bool { return c.Join && c.StoredView == nil }
 
 func containsName(list []Initial, name string) bool {
 	return slices.ContainsFunc(list, func(i Initial) bool { return i.Name == name })

@@ -62,7 +62,7 @@ func TestJoinedNodesDoNotVote(t *testing.T) {
 	if got := names(joining.voters()); !slices.Equal(got, []string{"b", "c", "d"}) {
 		t.Errorf("a node that joins looks for etcd at %v, want all others", got)
 	}
-	known := Config{Name: "a", Join: true, Initial: list, Known: &View{
+	known := Config{Name: "a", Join: true, Initial: list, StoredView: &View{
 		Settings: Settings{MaxVoters: 5},
 		Members:  []Member{{Name: "a", Joined: true}, {Name: "b"}, {Name: "c"}, {Name: "d"}},
 	}}
@@ -80,15 +80,15 @@ func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
 		members []Member
 		refused bool
 	}{
-		{"a voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: "1"}, {Name: "c", TLS: true}}, true},
-		{"a non-voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: noVote}, {Name: "c", TLS: true}}, false},
+		{"a voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", VoterID: "1"}, {Name: "c", TLS: true}}, true},
+		{"a non-voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", VoterID: noVote}, {Name: "c", TLS: true}}, false},
 	} {
 		c := &Cluster{config: Config{Name: "a", Network: strict}}
 		if got := c.votersUseTLS(tc.members); got == tc.refused {
 			t.Errorf("%s: votersUseTLS = %v, want %v", tc.name, got, !tc.refused)
 		}
-		_, err := Start(t.Context(), Config{Name: "a", Dir: t.TempDir(), Network: strict, Known: &View{Members: tc.members}})
-		if refusal, ok := errors.AsType[*RefusalError](err); ok != tc.refused || ok && !strings.Contains(refusal.What, "b votes in etcd") {
+		_, err := Start(t.Context(), Config{Name: "a", Dir: t.TempDir(), Network: strict, StoredView: &View{Members: tc.members}})
+		if refusal, ok := errors.AsType[*RefusalError](err); ok != tc.refused || ok && !strings.Contains(refusal.Reason, "b votes in etcd") {
 			t.Errorf("%s: Start returned %v; want a refusal that names b: %v", tc.name, err, tc.refused)
 		}
 	}

@@ -21,7 +21,7 @@ const watchPeriod = time.Minute
 // retries failed etcd operations. It returns early only with a *RefusalError, which no retry can fix.
 func (c *Cluster) Run(ctx context.Context) error {
 	c.localEtcd().start()
-	if c.config.Known != nil && len(c.monitor.urls()) == 0 {
+	if c.config.StoredView != nil && len(c.monitor.urls()) == 0 {
 		c.monitor.setVoters(c.knownVoters())
 	}
 	g, ctx := errgroup.WithContext(ctx)
@@ -38,7 +38,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 // knownVoters returns the voters according to the stored view. If no voter is known, it returns all members, since any
 // of them might be a voter.
 func (c *Cluster) knownVoters() (list []Voter) {
-	for _, m := range c.config.Known.Members {
+	for _, m := range c.config.StoredView.Members {
 		if len(c.voters) == 0 || containsName(c.voters, m.Name) {
 			list = append(list, Voter{Name: m.Name, URL: m.clientURL()})
 		}
@@ -196,14 +196,14 @@ func (c *Cluster) votersUseTLS(members []Member) bool {
 // voterWithoutTLS returns the name of a voter that has not been started with certificates yet, or "" if there is none.
 func voterWithoutTLS(members []Member) string {
 	for _, m := range members {
-		if !m.TLS && m.Vote != noVote {
+		if !m.TLS && m.VoterID != noVote {
 			return m.Name
 		}
 	}
 	return ""
 }
 
-// publish adopts a new view and passes it to Config.Changed. The ring table never goes back to an earlier epoch, even
+// publish adopts a new view and passes it to Config.OnViewChange. The ring table never goes back to an earlier epoch, even
 // if etcd has lost the newest table.
 func (c *Cluster) publish(a agreement) error {
 	v, err := a.view()
@@ -232,8 +232,8 @@ func (c *Cluster) publish(a agreement) error {
 	c.state.wishes, c.state.candidate = wishes, candidate
 	c.mu.Unlock()
 	c.setView(v)
-	if c.config.Changed != nil {
-		c.config.Changed(v)
+	if c.config.OnViewChange != nil {
+		c.config.OnViewChange(v)
 	}
 	return nil
 }

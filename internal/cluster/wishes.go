@@ -34,9 +34,9 @@ type Wish struct {
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag
-	// The Instead field records the value that the node's -weight flag had when Weight was set. The override applies
+	// FlagWeight records the value that the node's -weight flag had when Weight was set. The override applies
 	// only while the flag still has that value.
-	Instead float64 `json:"instead,omitempty"`
+	FlagWeight float64 `json:"instead,omitempty"`
 }
 
 // Clone returns a copy that can be changed.
@@ -55,7 +55,7 @@ func (w Wishes) IsDraining(m Member) bool {
 
 // Weight returns a member's effective weight: the operator's override, or else the member's own.
 func (w Wishes) Weight(m Member) float64 {
-	if wish := w.Nodes[m.Name]; wish.Weight > 0 && wish.Instead == m.Weight {
+	if wish := w.Nodes[m.Name]; wish.Weight > 0 && wish.FlagWeight == m.Weight {
 		return wish.Weight
 	}
 	return m.Weight

@@ -66,7 +66,7 @@ func TestTableHasOneSuccessor(t *testing.T) {
 
 func TestWishesHoldForTheirTime(t *testing.T) {
 	w := cluster.Wishes{Nodes: map[string]cluster.Wish{
-		"drained": {Drain: true}, "stopping": {Drain: true, Start: 3}, "heavy": {Weight: 5, Instead: 1},
+		"drained": {Drain: true}, "stopping": {Drain: true, Start: 3}, "heavy": {Weight: 5, FlagWeight: 1},
 	}}
 	for _, tc := range []struct {
 		name   string

@@ -31,7 +31,7 @@
 // # Takeover
 //
 // The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node sets
-// the highest ballot that the coordinator may use (register.Entry.Last), and waits for a report. If no report comes in
+// the highest ballot that the coordinator may use (register.Entry.MaxBallot), and waits for a report. If no report comes in
 // time, or the connection is lost, the entry node moves its clock past that ballot. Then it delegates the write to the
 // next coordinator, which is usually the entry node itself. The new coordinator first finds out what the earlier one
 // may have done. So a coordinator's crash delays the write, but does not make its outcome unknown. The entry node
@@ -94,21 +94,21 @@ type Config struct {
 	Table func() *ring.Table            // the newest ring table that this node knows
 	Hash  func(k key.Key) uint64        // hashes a key with the cluster's seed
 	Name  func(node ring.NodeID) string // names a node in error messages; defaults to the node's number
-	// Behind is called when a replica reports a newer ring epoch than this node has. Behind must be quick, and may be
+	// OnNewerEpoch is called when a replica reports a newer ring epoch than this node has. It must be quick, and may be
 	// nil.
-	Behind func(epoch uint64)
+	OnNewerEpoch func(epoch uint64)
 	// Outdated reports whether this node is stuck with an old ring table, because it cannot write the newest one to
 	// disk. In that case this node forwards requests, provided that another node can coordinate them. Outdated must be
 	// quick, and may be nil.
 	Outdated func() bool
-	// Missed is called when a replica may lack a write: it did not answer the accept, or it is in another epoch. Missed must be
+	// OnMissedWrite is called when a replica may lack a write: it did not answer the accept, or it is in another epoch. The callback must be
 	// quick, and may be nil.
-	Missed func(node ring.NodeID, k key.Key)
+	OnMissedWrite func(node ring.NodeID, k key.Key)
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
-	Jitter     func(limit time.Duration) time.Duration
-	Operations int           // limit of concurrent operations; defaults to OperationsMax
-	Patience   time.Duration // time limit of an operation; defaults to DefaultTimeout
-	Events     Events
+	Jitter        func(limit time.Duration) time.Duration
+	MaxOperations int           // limit of concurrent operations; defaults to OperationsMax
+	Timeout       time.Duration // time limit of an operation; defaults to DefaultTimeout
+	Events        Events
 }
 
 // A Coordinator runs the operations of this node. It is safe for concurrent use.
@@ -140,11 +140,11 @@ type Coordinator struct {
 
 // New makes a coordinator; it starts nothing.
 func New(c Config) *Coordinator {
-	if c.Operations == 0 {
-		c.Operations = OperationsMax
+	if c.MaxOperations == 0 {
+		c.MaxOperations = OperationsMax
 	}
-	if c.Patience == 0 {
-		c.Patience = DefaultTimeout
+	if c.Timeout == 0 {
+		c.Timeout = DefaultTimeout
 	}
 	if c.Peer == nil {
 		c.Peer = func(ring.NodeID) Peer { return nil }
@@ -152,14 +152,14 @@ func New(c Config) *Coordinator {
 	if c.Name == nil {
 		c.Name = ring.NodeID.String
 	}
-	if c.Behind == nil {
-		c.Behind = func(uint64) {}
+	if c.OnNewerEpoch == nil {
+		c.OnNewerEpoch = func(uint64) {}
 	}
 	if c.Outdated == nil {
 		c.Outdated = func() bool { return false }
 	}
-	if c.Missed == nil {
-		c.Missed = func(ring.NodeID, key.Key) {}
+	if c.OnMissedWrite == nil {
+		c.OnMissedWrite = func(ring.NodeID, key.Key) {}
 	}
 	if c.Jitter == nil {
 		c.Jitter = func(limit time.Duration) time.Duration { return rand.N(limit + 1) }
@@ -172,12 +172,12 @@ func New(c Config) *Coordinator {
 		table:         c.Table,
 		hash:          c.Hash,
 		name:          c.Name,
-		onNewerEpoch:  c.Behind,
+		onNewerEpoch:  c.OnNewerEpoch,
 		tableOutdated: c.Outdated,
-		onMissedWrite: c.Missed,
+		onMissedWrite: c.OnMissedWrite,
 		jitter:        c.Jitter,
-		maxOperations: int64(c.Operations),
-		timeout:       c.Patience,
+		maxOperations: int64(c.MaxOperations),
+		timeout:       c.Timeout,
 		events:        c.Events,
 		turns:         turns{queues: map[key.Key][]chan struct{}{}},
 	}
@@ -291,5 +291,5 @@ func (c *Coordinator) Status() Status {
 	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
 }
 
-// Wait waits for messages that are still in flight after their operation has ended. Each message times out within Config.Patience.
+// Wait waits for messages that are still in flight after their operation has ended. Each message times out within Config.Timeout.
 func (c *Coordinator) Wait() { c.stragglers.Wait() }

@@ -107,7 +107,7 @@ func TestWriteCancelledAfterAcceptReturnsItsOutcome(t *testing.T) {
 	}
 }
 
-func TestLostAcceptsEndInUnknownOutcomeWithinPatience(t *testing.T) {
+func TestLostAcceptsEndInUnknownOutcomeWithinTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var unknown, silent int
 		c := newCluster(t, 3, func(_ int, config *coordinator.Config, _ *replicatest.Store) {
@@ -137,7 +137,7 @@ func TestLostAcceptsEndInUnknownOutcomeWithinPatience(t *testing.T) {
 	})
 }
 
-func TestSilentQuorumIsGivenUpWithinPatience(t *testing.T) {
+func TestSilentQuorumFailsWithinTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		for _, m := range c.nodes[1:] {

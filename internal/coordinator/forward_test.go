@@ -143,7 +143,7 @@ func TestOutdatedNodeLeavesRequestsToOthers(t *testing.T) {
 			if i == 0 {
 				older := &ring.Table{Epoch: 1, Sets: slices.Repeat([]ring.Set{{Epoch: 1, Current: []ring.NodeID{1, 2, 3}}}, 4)}
 				config.Table, config.Outdated = func() *ring.Table { return older }, outdated.Load
-				config.Behind = func(uint64) { outdated.Store(true) }
+				config.OnNewerEpoch = func(uint64) { outdated.Store(true) }
 			}
 		})
 		c.table.Store(&ring.Table{Epoch: 2, Sets: slices.Repeat([]ring.Set{{Epoch: 2, Current: []ring.NodeID{1, 2, 3}}}, 4)})

@@ -22,9 +22,9 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 	f.allOK, f.preempted = true, false
 	f.setTimer(timeout)
 	if askInline {
-		localMsg.Now = true
+		localMsg.NoWait = true
 		resp := p.ask(ctx, f.requestCtx, p.k, localMsg, p.opensValue && localMsg.Phase == register.Look)
-		if localMsg.Now = false; resp.err == nil && resp.answer.Reply == 0 {
+		if localMsg.NoWait = false; resp.err == nil && resp.answer.Reply == 0 {
 			p.send(ctx, localMsg, now) // the local replica would have blocked, so ask it from a goroutine
 		} else {
 			p.handleReply(ctx, round, resp)

@@ -41,7 +41,7 @@ func formatCounts(counts []*atomic.Int32) string {
 	return strings.Join(s, " ")
 }
 
-func TestQuestionsGoToTheNearestMajority(t *testing.T) {
+func TestRequestsGoToTheNearestMajority(t *testing.T) {
 	for _, tc := range []struct {
 		name           string
 		current, next  []ring.NodeID
@@ -242,14 +242,14 @@ func TestNewerEpochIsReported(t *testing.T) {
 		fresh := c.table.Load()
 		c = newCluster(t, 3, func(_ int, config *coordinator.Config, _ *replicatest.Store) {
 			config.Table = func() *ring.Table { return old }
-			config.Behind = func(epoch uint64) {
+			config.OnNewerEpoch = func(epoch uint64) {
 				reportedEpoch.Store(epoch)
 				old = fresh
 			}
 		})
 		c.nodes[0].mustPut(t, "k", "value")
 		if reportedEpoch.Load() != 1 {
-			t.Errorf("Behind was called with epoch %d, want 1", reportedEpoch.Load())
+			t.Errorf("OnNewerEpoch was called with epoch %d, want 1", reportedEpoch.Load())
 		}
 	})
 }

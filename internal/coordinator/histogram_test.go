@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestRecentP99IsWithinAnEighth(t *testing.T) {
+func TestHistogramP99IsWithinAnEighth(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	var h latencyHistogram
 	for round := range 200 {
@@ -25,7 +25,7 @@ func TestRecentP99IsWithinAnEighth(t *testing.T) {
 	}
 }
 
-func TestRecentNeedsEnoughOperations(t *testing.T) {
+func TestHistogramNeedsEnoughOperations(t *testing.T) {
 	var h latencyHistogram
 	for _, tc := range []struct {
 		operations int

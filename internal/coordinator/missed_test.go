@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// missedWrites records the calls of Config.Missed. Each call names a replica and a key whose write the replica missed.
+// missedWrites records the calls of Config.OnMissedWrite. Each call names a replica and a key whose write the replica missed.
 type missedWrites struct {
 	mu   sync.Mutex // guards list
 	list []string
@@ -45,7 +45,7 @@ func TestReplicaThatMissedWriteIsReported(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				missed := &missedWrites{}
-				c := newCluster(t, 3, func(_ int, c *coordinator.Config, _ *replicatest.Store) { c.Missed = missed.record })
+				c := newCluster(t, 3, func(_ int, c *coordinator.Config, _ *replicatest.Store) { c.OnMissedWrite = missed.record })
 				c.nodes[0].mustPut(t, "all", "have it")
 				c.nodes[0].Wait() // until the last replica has the write, too
 				if got := missed.snapshot(); len(got) > 0 {

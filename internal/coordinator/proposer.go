@@ -139,7 +139,7 @@ func (p *proposer) deliver(ctx context.Context, resp reply) {
 		// cannot generate a ballot high enough for that replica.
 		_ = p.clock.Merge(resp.answer.Record.Ballot.Time)
 		if resp.answer.Reply == register.Refused {
-			resp.err = p.clock.Merge(resp.answer.Rests.Time)
+			resp.err = p.clock.Merge(resp.answer.Bound.Time)
 		}
 	}
 	p.recordReply(&resp)
@@ -152,7 +152,7 @@ func (p *proposer) deliver(ctx context.Context, resp reply) {
 	}
 	switch {
 	case resp.answer.Reply == register.Refused && p.events.Conflict != nil:
-		p.events.Conflict(ctx, m.To, m.Phase, resp.answer.Rests)
+		p.events.Conflict(ctx, m.To, m.Phase, resp.answer.Bound)
 	case resp.answer.Reply == register.Stale && resp.answer.Epoch > m.Epoch:
 		p.onNewerEpoch(resp.answer.Epoch)
 	}

@@ -95,8 +95,8 @@ func (c *Coordinator) noAnswerReason(node ring.NodeID, exchanges []exchange) str
 // shortReason describes a replica's error in a few words, without file names.
 func shortReason(err error) string {
 	for _, known := range []struct {
-		is   error
-		text string
+		match error
+		text  string
 	}{
 		{ErrLate, "gave no answer"},
 		{register.ErrFull, "has a full disk"},
@@ -105,11 +105,11 @@ func shortReason(err error) string {
 		{register.ErrStopped, "is shutting down"},
 		{register.ErrNoBytes, "does not have the value's bytes"},
 	} {
-		if errors.Is(err, known.is) {
+		if errors.Is(err, known.match) {
 			return known.text
 		}
 	}
-	if damage, is := errors.AsType[*register.DamageError](err); is {
+	if damage, match := errors.AsType[*register.DamageError](err); match {
 		return "has a damaged copy: " + damage.What
 	}
 	return "failed: " + err.Error()

@@ -233,7 +233,7 @@ func TestMissingMajorityIsExplained(t *testing.T) {
 func TestOverloadedCoordinatorIsNotTakenOver(t *testing.T) {
 	c := newCluster(t, 3, func(i int, config *coordinator.Config, _ *replicatest.Store) {
 		if i == 0 {
-			config.Operations = -1
+			config.MaxOperations = -1
 		}
 	})
 	if _, err := c.nodes[1].put(t.Context(), "k", "value"); !errors.Is(err, register.ErrOverload) {
@@ -317,7 +317,7 @@ func TestExpiredOrderIsNotBegun(t *testing.T) {
 		}
 		value := register.Value{Length: 1, Inline: []byte("v")}
 		order := register.Order{Change: put, Value: value, Clock: now.Time, Entry: register.Entry{
-			Operation: register.Stamp{Time: now.Time, Node: 2}, Last: register.LastBallot(now.Time.Add(time.Second)),
+			Operation: register.Stamp{Time: now.Time, Node: 2}, MaxBallot: register.LastBallot(now.Time.Add(time.Second)),
 		}}
 		time.Sleep(2 * time.Second)
 		if r := m.Execute(t.Context(), "k", order); r.Err == nil || r.Sent {

@@ -147,7 +147,7 @@ func TestSlowUploadDelaysNoOtherWrite(t *testing.T) {
 
 func TestTooManyOperationsAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, func(_ int, config *coordinator.Config, _ *replicatest.Store) { config.Operations = 2 })
+		c := newCluster(t, 1, func(_ int, config *coordinator.Config, _ *replicatest.Store) { config.MaxOperations = 2 })
 		m := c.nodes[0]
 		reader, writer := io.Pipe()
 		var wg sync.WaitGroup

@@ -21,17 +21,17 @@ const (
 
 // An Error says why a data directory cannot be used, and what to do.
 type Error struct {
-	Path string
-	What string
+	Path    string
+	Problem string
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("-dataPath %s %s", e.Path, e.What) }
+func (e *Error) Error() string { return fmt.Sprintf("-dataPath %s %s", e.Path, e.Problem) }
 
 // A Dir is a data directory that this process has locked.
 type Dir struct {
 	Path     string
 	Identity *Identity // nil: the directory is new
-	Mended   []string  // small files that were damaged and restored from their backup copies
+	Repaired []string  // small files that were damaged and restored from their backup copies
 	lock     *os.File
 }
 

@@ -65,7 +65,7 @@ func load[T any](d *Dir, name string, dst *T) error {
 		return nil
 	}
 	if valid, _ := verifyChecksum(backup); err == nil && valid && decode(backup, dst) == nil {
-		d.Mended = append(d.Mended, name)
+		d.Repaired = append(d.Repaired, name)
 		return d.writeError(d.replace(name, backup))
 	}
 	remedy := "restore the directory from a backup, or give an empty directory"

@@ -126,8 +126,8 @@ func TestFileAndCopyRepairEachOther(t *testing.T) {
 			t.Fatalf("with %s damaged: %v, %v", damaged, got, err)
 		}
 	}
-	if !slices.Equal(d.Mended, []string{PeerProgressFile, PeerProgressFile}) {
-		t.Errorf("repaired files: %v, want PeerProgressFile twice", d.Mended)
+	if !slices.Equal(d.Repaired, []string{PeerProgressFile, PeerProgressFile}) {
+		t.Errorf("repaired files: %v, want PeerProgressFile twice", d.Repaired)
 	}
 }
 

@@ -50,9 +50,9 @@ type Digests struct {
 	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if it rejects the Inquiry's epoch
 	Values []uint64 // the digests, in the order of Inquiry.Places
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
-	// Catching is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if the
+	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if the
 	// responder is not catching up.
-	Catching time.Duration
+	CatchingUpFor time.Duration
 	// Floor is the time up to which the responder may have purged tombstones. The responder reads its floor after
 	// computing the digests. Nodes of the first release do not set it.
 	Floor register.Time
@@ -81,11 +81,11 @@ type Listing struct {
 
 // Entries is the answer to a Listing.
 type Entries struct {
-	Epoch uint64 // the Listing's epoch, or the responder's table epoch if it rejects the Listing
-	List  []Entry
-	Cut   bool // the entries do not fit in one answer: ask for fewer
+	Epoch    uint64 // the Listing's epoch, or the responder's table epoch if it rejects the Listing
+	List     []Entry
+	TooLarge bool // the entries do not fit in one answer: ask for fewer
 
-	Doubted bool // a requested leaf is suspect at the responder, so List may be incomplete
+	Suspect bool // a requested leaf is suspect at the responder, so List may be incomplete
 	// Floor is the time up to which the responder may have purged tombstones. The responder reads its floor after
 	// listing the entries. A key may be missing from List because its tombstone lay below the floor and was purged.
 	Floor register.Time

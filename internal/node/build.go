@@ -46,9 +46,9 @@ type instrumentation struct{ *observe.Observer }
 func (n *Node) initObserver() {
 	n.observer = instrumentation{observe.New(observe.Config{
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
-		Name: n.identity.Name, NameOf: n.nameOf, Scrub: n.config.ScrubPeriod,
+		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod,
 	})}
-	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Impaired: n.impaired, Expires: n.certificateExpires, Tokens: n.config.Tokens.Refused})
+	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Impaired: n.impaired, CertExpiry: n.certificateExpires, TokensRefused: n.config.Tokens.Refused})
 }
 
 // newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still nil.
@@ -62,7 +62,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: o.Keys(readiness{n}), MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
 		Events: o.Requests(), Trace: observe.Trace, Hop: o.Hop,
-		Health: func() error { return nil }, Ready: n.ready, Trouble: n.problem, Metrics: n.config.Metrics.Handler(),
+		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
 		Nodes:  n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
 		Remove: commands{n}.Remove,
@@ -89,14 +89,14 @@ func (n *Node) build(view *cluster.View) (err error) {
 		return err
 	}
 	p.replica = replica.New(replica.Config{
-		Node: n.identity.Node, Store: o.Store(p.store), Events: o.ReplicaEvents(), Fetch: n.fetch, Behind: n.onPeerEpoch,
+		Node: n.identity.Node, Store: o.Store(p.store), Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
-		Node: n.identity.Node, Local: p.replica, Clock: p.replica, Peer: n.peerFor, Behind: n.onPeerEpoch,
+		Node: n.identity.Node, Local: p.replica, Clock: p.replica, Peer: n.peerFor, OnNewerEpoch: n.onPeerEpoch,
 		Outdated: func() bool { return n.outdatedTable() != nil },
 		Table:    n.table, Hash: n.hash, Name: n.nameOf, Events: o.CoordinatorEvents(n.identity.Node),
-		Missed: func(node ring.NodeID, k key.Key) { p.repair.Missed(node, k) },
+		OnMissedWrite: func(node ring.NodeID, k key.Key) { p.repair.Missed(node, k) },
 	})
 	p.repair = repair.New(repair.Config{
 		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerFor, Coordinator: p.coord, Clock: p.replica,
@@ -111,8 +111,8 @@ func (n *Node) build(view *cluster.View) (err error) {
 	p.progressAtStart = n.storedProgress(p.store.LSN(), view.Table.Epoch)
 	p.peers = peer.New(peer.Config{
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
-		Life: n.identity.Life, Past: p.progressAtStart, Known: peerProgress, WaitForBegin: true, LSN: p.store.LSN, Outdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
-		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, Started: n.startNumberOf, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
+		Life: n.identity.Life, InitialProgress: p.progressAtStart, Known: peerProgress, WaitForBegin: true, LSN: p.store.LSN, OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
+		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, HighestStart: n.startNumberOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,

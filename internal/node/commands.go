@@ -88,7 +88,7 @@ func requestDrain(w *cluster.Wishes, members []cluster.Member, node string, star
 
 // checkMoveSupport returns an error if a member runs the first release, which cannot move partitions.
 func checkMoveSupport(members []cluster.Member) error {
-	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Moves })
+	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.SupportsMoves })
 	if len(old) == 0 {
 		return nil
 	}
@@ -229,8 +229,8 @@ func requestWeight(w *cluster.Wishes, members []cluster.Member, node string, wei
 	if !(weight >= 0 && weight <= cluster.WeightMax) { // negated so that NaN is refused, too
 		return 0, fmt.Errorf("the weight must be more than 0 and at most %.0f, or 0 to restore the node's configured weight; nothing was changed", cluster.WeightMax)
 	}
-	if wish.Weight, wish.Instead = weight, m.Weight; weight == 0 {
-		wish.Instead = 0
+	if wish.Weight, wish.FlagWeight = weight, m.Weight; weight == 0 {
+		wish.FlagWeight = 0
 	}
 	w.Nodes[node] = wish
 	return w.Weight(m), checkMoveSupport(members)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestDrainRemoveAndWeightRequests(t *testing.T) {
-	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, Moves: true}, {Node: 2, Name: "b", Weight: 1, Moves: true}, {Node: 3, Name: "c", Weight: 1, Moves: true}, {Node: 4, Name: "d", Weight: 1, Moves: true}}
+	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, SupportsMoves: true}, {Node: 2, Name: "b", Weight: 1, SupportsMoves: true}, {Node: 3, Name: "c", Weight: 1, SupportsMoves: true}, {Node: 4, Name: "d", Weight: 1, SupportsMoves: true}}
 	old := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1}}, four...)
 	lost := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1, Version: "lost"}}, four...)
 	drained := map[string]cluster.Wish{"a": {Drain: true}}
@@ -60,8 +60,8 @@ func TestDrainRemoveAndWeightRequests(t *testing.T) {
 		{"remove the only node that is not drained", four[:2], drained, remove("b"), "", cluster.Wish{}, "no other node is left"},
 		{"remove a live node whose release cannot move partitions", old, nil, remove("old"), "", cluster.Wish{}, "the release running on old cannot move partitions"},
 		{"remove a lost node whose release cannot move partitions", lost, nil, remove("old"), "old", cluster.Wish{Remove: true}, ""},
-		{"change the weight", four, nil, setWeight("b", 2.5), "b", cluster.Wish{Weight: 2.5, Instead: 1}, ""},
-		{"reset to the configured weight", four, map[string]cluster.Wish{"b": {Weight: 2, Instead: 1}}, setWeight("b", 0), "b", cluster.Wish{}, ""},
+		{"change the weight", four, nil, setWeight("b", 2.5), "b", cluster.Wish{Weight: 2.5, FlagWeight: 1}, ""},
+		{"reset to the configured weight", four, map[string]cluster.Wish{"b": {Weight: 2, FlagWeight: 1}}, setWeight("b", 0), "b", cluster.Wish{}, ""},
 		{"a negative weight", four, nil, setWeight("b", -1), "", cluster.Wish{}, "more than 0"},
 		{"too much weight", four, nil, setWeight("b", 2e6), "", cluster.Wish{}, "at most 1000000"},
 		{"NaN as weight", four, nil, setWeight("b", math.NaN()), "", cluster.Wish{}, "more than 0"},

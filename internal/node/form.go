@@ -75,7 +75,7 @@ func (n *Node) checkInitialCluster(view *cluster.View) error {
 func (n *Node) startCluster(ctx context.Context, view *cluster.View) (*cluster.Cluster, error) {
 	n.initialMember = n.self()
 	c := n.clusterConfig(view)
-	c.Changed, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
+	c.OnViewChange, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
 	return cluster.Start(ctx, c)
 }
 
@@ -84,7 +84,7 @@ func (n *Node) clusterConfig(view *cluster.View) cluster.Config {
 	c, s := n.config, n.config.Settings
 	return cluster.Config{
 		Network: c.Network, Name: s.Name, Dir: filepath.Join(c.Directory.Path, datadir.EtcdFolder), Bind: c.Bind, Host: c.Host, ClientPort: c.EtcdClientPort, PeerPort: c.EtcdPeerPort,
-		Initial: c.InitialCluster, Join: c.Add, Known: view, Check: c.CheckDatabase,
+		Initial: c.InitialCluster, Join: c.Add, StoredView: view, CheckDatabase: c.CheckDatabase,
 		Wanted: cluster.Settings{
 			Cluster: n.identity.Cluster, HashSeed: n.identity.HashSeed,
 			Partitions: s.Partitions, Replicas: s.Replicas, MaxVoters: s.MaxVoters,
@@ -102,7 +102,7 @@ func (n *Node) self() cluster.Member {
 	return cluster.Member{
 		Scheme: scheme, TLS: c.Network != nil, Node: n.identity.Node, Name: n.identity.Name, Directory: n.identity.Directory,
 		Host: c.Host, Port: portOf(n.listener), PeerPort: portOf(n.peerListener), EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort,
-		Zone: c.Zone, Weight: c.Weight, Version: c.Version, Start: n.identity.Start, Moves: true,
+		Zone: c.Zone, Weight: c.Weight, Version: c.Version, Start: n.identity.Start, SupportsMoves: true,
 	}
 }
 

@@ -180,10 +180,10 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 // call.
 func (n *Node) logRepairedFiles() {
 	d := n.config.Directory
-	for _, name := range d.Mended {
+	for _, name := range d.Repaired {
 		n.logger.Warn("a metadata file in the data directory was damaged and was restored from its backup copy: check the disk", "file", name)
 	}
-	d.Mended = nil
+	d.Repaired = nil
 }
 
 // clusterID returns the cluster's id, or "" until the node has joined a cluster.

@@ -13,7 +13,7 @@ import (
 )
 
 func (n *Node) newRebalancer() *rebalance.Rebalancer {
-	return rebalance.New(rebalance.Config{Node: n.identity.Node, ReplaceAfter: n.config.ReplaceAfter, Name: n.nameOf, View: n.rebalancerView, Ask: n.askMoves, Publish: n.publishTable})
+	return rebalance.New(rebalance.Config{Node: n.identity.Node, ReplaceAfter: n.config.ReplaceAfter, Name: n.nameOf, View: n.rebalancerView, AskMoves: n.askMoves, Publish: n.publishTable})
 }
 
 // rebalancerView returns the Rebalancer's view of the cluster. The boolean is false while etcd is unreachable, because this
@@ -32,7 +32,7 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 		member := view.Members[i]
 		// A member whose release cannot move partitions normally blocks all moves. Make an exception for a dead node that is being removed, because it cannot be upgraded.
 		lost := wishes.Nodes[member.Name].Remove && n.isLost(m.ID)
-		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], Moves: member.Moves || lost})
+		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], SupportsMoves: member.SupportsMoves || lost})
 	}
 	return v, n.cluster.Status().Connected
 }
@@ -127,7 +127,7 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 			remaining, lastProgress = held, time.Now()
 		}
 		if status := n.parts.Load().rebalancer.Status(); time.Since(lastProgress) > leaveTimeout(status, n.identity.Node) {
-			n.logger.Warn("the drain is making no progress, so this node stops and keeps its remaining partitions", "partitions", remaining, "why", status.Waits)
+			n.logger.Warn("the drain is making no progress, so this node stops and keeps its remaining partitions", "partitions", remaining, "why", status.WaitReason)
 			return
 		}
 	}

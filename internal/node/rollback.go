@@ -281,7 +281,7 @@ func (n *Node) checkRollbackAnswer(a rollbackAnswer) error {
 			continue
 		}
 		if reason := known.DescribeLead(parts.progressAtStart); reason != "" {
-			return n.rollbackError(a.member.Name, fmt.Sprintf("%s, at %s", reason, time.Unix(known.At, 0).UTC().Format(time.RFC3339)))
+			return n.rollbackError(a.member.Name, fmt.Sprintf("%s, at %s", reason, time.Unix(known.ReportedAt, 0).UTC().Format(time.RFC3339)))
 		}
 	}
 	parts.peers.MergeProgress(a.progress)
@@ -297,7 +297,7 @@ func (n *Node) rollbackError(reporter, reason string) error {
 
 // expelledError returns the error for a node that is no longer a member.
 func expelledError(reporter string) error {
-	return &cluster.RefusalError{Removed: true, What: reporter + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
+	return &cluster.RefusalError{Removed: true, Reason: reporter + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
 }
 
 // onRollbackReported stops this node when a peer reports that this node's directory was rolled back. That can happen if
@@ -353,7 +353,7 @@ func (n *Node) onForeignClaim(reporter string) {
 			"if this node should start a new cluster, remove it from the other cluster first", n.identity.Name, reporter, reporter,
 	)
 	n.refusal.Store(&msg)
-	n.halt(&cluster.RefusalError{What: msg})
+	n.halt(&cluster.RefusalError{Reason: msg})
 }
 
 // persistPeerProgress stores the peers' known progress periodically, and once more when ctx ends.

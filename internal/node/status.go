@@ -41,12 +41,12 @@ type Status struct {
 
 // Rebalance is the progress of moving partitions between nodes.
 type Rebalance struct {
-	Decides string  `json:"decides"`                    // the node that currently starts and completes moves
-	Hold    string  `json:"hold,omitempty"`             // paused or canceled
-	Left    int     `json:"partitions_left"`            // partitions that still have to move
-	Done    int     `json:"partitions_done"`            // partitions moved since this rebalancing began
-	End     float64 `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
-	Waits   string  `json:"waits,omitempty"`            // why no new move can start right now
+	Decider         string  `json:"decides"`                    // the node that currently starts and completes moves
+	Hold            string  `json:"hold,omitempty"`             // paused or canceled
+	Left            int     `json:"partitions_left"`            // partitions that still have to move
+	Done            int     `json:"partitions_done"`            // partitions moved since this rebalancing began
+	ExpectedSeconds float64 `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
+	WaitReason      string  `json:"waits,omitempty"`            // why no new move can start right now
 }
 
 // Repair says how a node's copies compare with those of the others.
@@ -68,11 +68,11 @@ type PeerCopies struct {
 
 // Etcd is the state of etcd, as seen by the answering node.
 type Etcd struct {
-	Votes     bool    `json:"votes"` // the answering node is a voter
+	IsVoter   bool    `json:"votes"` // the answering node is a voter
 	Voters    []Voter `json:"voters"`
 	HasLeader bool    `json:"has_leader"`
 	Connected bool    `json:"connected"` // the answering node watches etcd for changes
-	Trouble   string  `json:"trouble,omitempty"`
+	Problem   string  `json:"trouble,omitempty"`
 	Revision  int64   `json:"revision"`
 	Bytes     int64   `json:"bytes"`
 }
@@ -93,7 +93,7 @@ type Member struct {
 	DownSeconds float64 `json:"down_seconds,omitempty"`
 	Weight      float64 `json:"weight"`
 	Drained     bool    `json:"drained,omitempty"` // a drain or a removal is in effect
-	Leaves      bool    `json:"leaves,omitempty"`  // the node is being removed from the cluster
+	Leaving     bool    `json:"leaves,omitempty"`  // the node is being removed from the cluster
 	Zone        string  `json:"zone,omitempty"`
 	Version     string  `json:"version"`
 	Start       uint64  `json:"start"`           // number of starts with the current data directory
@@ -205,7 +205,7 @@ func (n *Node) copies(ctx context.Context, k key.Key) []api.Copy {
 func (n *Node) status() Status {
 	view, parts := n.view.Load(), n.parts.Load()
 	s := Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []Member{}, Moves: []string{}, Etcd: etcdStatus(n.cluster.Status())}
-	s.Etcd.Trouble = n.problem()
+	s.Etcd.Problem = n.problem()
 	if view == nil || parts == nil {
 		s.Waiting = n.waitReason()
 		s.Members = append(s.Members, n.memberStatus(n.initialMember))
@@ -225,7 +225,7 @@ func (n *Node) status() Status {
 			member.applyPeerStatus(peers[m.Node])
 		}
 		member.Partitions, member.Primary = held[m.Node], primary[m.Node]
-		member.Weight, member.Drained, member.Leaves = wishes.Weight(m), wishes.IsDraining(m), wishes.Nodes[m.Name].Remove
+		member.Weight, member.Drained, member.Leaving = wishes.Weight(m), wishes.IsDraining(m), wishes.Nodes[m.Name].Remove
 		s.Members = append(s.Members, member)
 	}
 	s.Repair = n.repairStatus(parts)
@@ -234,9 +234,9 @@ func (n *Node) status() Status {
 }
 
 func (s *Status) describeMoves(status rebalance.Status, name func(ring.NodeID) string) {
-	s.Rebalance = &Rebalance{Left: status.Left, Done: status.Done, End: status.End.Round(time.Second).Seconds(), Waits: status.Waits}
-	if status.Decides != 0 {
-		s.Rebalance.Decides = name(status.Decides)
+	s.Rebalance = &Rebalance{Left: status.Left, Done: status.Done, ExpectedSeconds: status.TimeLeft.Round(time.Second).Seconds(), WaitReason: status.WaitReason}
+	if status.Decider != 0 {
+		s.Rebalance.Decider = name(status.Decider)
 	}
 	switch {
 	case status.Paused:
@@ -253,17 +253,17 @@ func (s *Status) describeMoves(status rebalance.Status, name func(ring.NodeID) s
 	}
 	for _, m := range status.Moves {
 		s.Moves = append(s.Moves, fmt.Sprintf("partition %d moves from %s to %s, because %s; for %v; %s",
-			m.Partition, joinNames(m.Set.Current), joinNames(m.Set.Next), m.Reason, m.Age.Round(time.Second), m.Waits))
+			m.Partition, joinNames(m.Set.Current), joinNames(m.Set.Next), m.Reason, m.Age.Round(time.Second), m.WaitReason))
 	}
 }
 
 func (n *Node) repairStatus(parts *parts) *Repair {
 	status := parts.repair.Status()
-	s := &Repair{Digest: fmt.Sprintf("%016x", parts.repair.Digest()), CatchingUp: status.Catching, Peers: []PeerCopies{}}
+	s := &Repair{Digest: fmt.Sprintf("%016x", parts.repair.Digest()), CatchingUp: status.CatchingUp, Peers: []PeerCopies{}}
 	for _, p := range status.Peers {
 		c := PeerCopies{Name: n.nameOf(p.Node), OwedKeys: p.Owed, Differing: p.Differing}
-		if !p.Agreed.IsZero() {
-			c.AgreedSeconds = max(time.Since(p.Agreed).Round(time.Millisecond).Seconds(), 0.001)
+		if !p.AgreedAt.IsZero() {
+			c.AgreedSeconds = max(time.Since(p.AgreedAt).Round(time.Millisecond).Seconds(), 0.001)
 		}
 		s.Peers = append(s.Peers, c)
 	}
@@ -271,7 +271,7 @@ func (n *Node) repairStatus(parts *parts) *Repair {
 }
 
 func etcdStatus(status cluster.Status) Etcd {
-	e := Etcd{Votes: status.Votes, HasLeader: status.HasLeader, Connected: status.Connected, Voters: []Voter{}, Revision: status.Revision, Bytes: status.Size}
+	e := Etcd{IsVoter: status.IsVoter, HasLeader: status.HasLeader, Connected: status.Connected, Voters: []Voter{}, Revision: status.Revision, Bytes: status.Size}
 	for _, v := range status.Voters {
 		e.Voters = append(e.Voters, Voter{Name: v.Name, Healthy: v.Healthy, Leader: v.Leader})
 	}

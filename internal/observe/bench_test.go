@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// BenchmarkUnkeptPut measures the telemetry overhead of an unsampled put. Every request pays this cost.
-func BenchmarkUnkeptPut(b *testing.B) {
+// BenchmarkUnsampledPut measures the telemetry overhead of an unsampled put. Every request pays this cost.
+func BenchmarkUnsampledPut(b *testing.B) {
 	o := newQuietObserver(b, observe.NewMetrics(observe.Build{}))
 	st, keys := o.Store(&noopStore{}), o.Keys(&noopKeys{})
 	requests, events, r := o.Requests(), o.StoreEvents(), httptest.NewRequest("PUT", "/k", nil)
@@ -32,8 +32,8 @@ func BenchmarkUnkeptPut(b *testing.B) {
 	}
 }
 
-// BenchmarkUnkeptGet measures the telemetry overhead of an unsampled get.
-func BenchmarkUnkeptGet(b *testing.B) {
+// BenchmarkUnsampledGet measures the telemetry overhead of an unsampled get.
+func BenchmarkUnsampledGet(b *testing.B) {
 	o := newQuietObserver(b, observe.NewMetrics(observe.Build{}))
 	st, keys := o.Store(&noopStore{}), o.Keys(&noopKeys{})
 	requests, events, r := o.Requests(), o.StoreEvents(), httptest.NewRequest("GET", "/k", nil)
@@ -47,9 +47,9 @@ func BenchmarkUnkeptGet(b *testing.B) {
 	}
 }
 
-// BenchmarkKeptGet measures the telemetry overhead of a sampled linearizable get. It covers the coordinator, the two
+// BenchmarkSampledGet measures the telemetry overhead of a sampled linearizable get. It covers the coordinator, the two
 // peers that the coordinator asks, and the export.
-func BenchmarkKeptGet(b *testing.B) {
+func BenchmarkSampledGet(b *testing.B) {
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) }))
 	defer collector.Close()
 	m := observe.NewMetrics(observe.Build{})

@@ -180,7 +180,7 @@ func TestRareSeriesAppearWithTheirFirstEvent(t *testing.T) {
 	}
 }
 
-func TestUnlistedLabelValueGetsLastPosition(t *testing.T) {
+func TestUnlistedLabelValueGetsLastIndex(t *testing.T) {
 	for value, want := range map[string]int{"GET": observe.MethodGet, "BREW": observe.MethodOther, "": observe.MethodOther} {
 		if got := observe.Methods.Index(value); got != want {
 			t.Errorf("Index(%q) = %d, want %d", value, got, want)

@@ -28,7 +28,7 @@ func (o *Observer) ClusterEvents() cluster.Events {
 		FailedPermanently: func(err error) {
 			o.logger.Error("this node's etcd has failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err)
 		},
-		Votes: func(isVoter bool) {
+		VoterChanged: func(isVoter bool) {
 			if isVoter {
 				o.logger.Info("this node is becoming an etcd voter")
 				return
@@ -72,7 +72,7 @@ func (o *Observer) scrapeCluster(s *telemetry.Scrape, status cluster.Status) {
 	s.Gauge(m.ClusterMembers, float64(status.Members))
 	s.Gauge(m.ClusterVoters, float64(len(status.Voters)))
 	s.Gauge(m.ClusterHealthyVoters, float64(healthy))
-	s.Flag(m.ClusterIsVoter, status.Votes)
+	s.Flag(m.ClusterIsVoter, status.IsVoter)
 	s.Flag(m.ClusterHasLeader, status.HasLeader)
 	s.Flag(m.ClusterConnected, status.Connected)
 	s.Counter(m.ClusterWatchRestarts, float64(status.WatchRestarts))
@@ -82,7 +82,7 @@ func (o *Observer) scrapeCluster(s *telemetry.Scrape, status cluster.Status) {
 	s.Flag(m.ClusterEtcdFull, status.Full)
 	s.Gauge(m.ClusterLease, status.Lease.Seconds())
 	s.Gauge(m.RingEpoch, float64(status.Epoch))
-	s.Gauge(m.RingSize, float64(status.Ring))
+	s.Gauge(m.RingSize, float64(status.Partitions))
 	s.Gauge(m.RingPartitions, float64(status.Primary), RolePrimary)
 	s.Gauge(m.RingPartitions, float64(status.Replicas), RoleReplica)
 	s.Gauge(m.RingExpected, status.ExpectedPrimary, RolePrimary)

@@ -41,8 +41,8 @@ func TestClusterStatusIsScraped(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
 	newLoggingObserver(t, m, &logBuffer{}, "info").RegisterStatus(observe.Status{Cluster: func() cluster.Status {
 		return cluster.Status{
-			Votes: true, HasLeader: true, Connected: true, WatchRestarts: 4, Failed: errors.New("over"), NextTry: 40 * time.Second, Tries: 3, Full: true, Lease: 7 * time.Second,
-			Voters: []cluster.Voter{{Name: "a", Healthy: true}, {Name: "b", Healthy: true}, {Name: "c"}}, Members: 9, Epoch: 5, Ring: 32, Primary: 11, Replicas: 22, ExpectedPrimary: 10.5, ExpectedReplicas: 21,
+			IsVoter: true, HasLeader: true, Connected: true, WatchRestarts: 4, Failed: errors.New("over"), NextTry: 40 * time.Second, Tries: 3, Full: true, Lease: 7 * time.Second,
+			Voters: []cluster.Voter{{Name: "a", Healthy: true}, {Name: "b", Healthy: true}, {Name: "c"}}, Members: 9, Epoch: 5, Partitions: 32, Primary: 11, Replicas: 22, ExpectedPrimary: 10.5, ExpectedReplicas: 21,
 		}
 	}})
 	for _, tc := range []struct {

@@ -24,7 +24,7 @@ func (o *Observer) StoreEvents() store.Events {
 	return store.Events{
 		Synced:  o.syncedCallback(),
 		Durable: o.durableCallback(),
-		Filed: func(_ int64, took time.Duration, err error) {
+		WrittenBack: func(_ int64, took time.Duration, err error) {
 			m.StoreFiled.At(doneOrFailed(err)).Inc()
 			m.StoreFiledDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if writebackFailures.isFirstFailure(err) {
@@ -39,7 +39,7 @@ func (o *Observer) StoreEvents() store.Events {
 			}
 		},
 		Recovered: o.recordRecovery,
-		Unclaimed: func(files int, bytes int64) {
+		StagedExpired: func(files int, bytes int64) {
 			o.logger.Info("removed staged values that no write claimed in time", "files", files, "bytes", bytes)
 		},
 		Damaged: func(ctx context.Context, file, problem, detectedBy string) {
@@ -60,7 +60,7 @@ func (o *Observer) StoreEvents() store.Events {
 			m.ScrubFiles.At(doneOrFailed(damage)).Inc()
 			m.ScrubBytes.At().Add(float64(bytes))
 		},
-		ScrubPassed: func(status store.ScrubStatus) {
+		ScrubCompleted: func(status store.ScrubStatus) {
 			m.ScrubPasses.At(Done).Inc()
 			scrubFailures.isFirstFailure(nil)
 			o.logger.Info("scrub finished", "files", status.Files, "bytes", status.Bytes, "damaged", status.Damaged, "suspect_leaves", status.Suspects,
@@ -79,7 +79,7 @@ func (o *Observer) StoreEvents() store.Events {
 			o.logger.Warn("the disk is full; writes are refused until there is room", "free_bytes", u.Free, "reserve_bytes", u.ReserveBytes,
 				"free_inodes", u.FreeInodes, "reserve_inodes", u.ReserveInodes)
 		},
-		Room: func(u store.Usage) {
+		SpaceAvailable: func(u store.Usage) {
 			o.logger.Info("the disk has room again; accepting writes", "free_bytes", u.Free, "free_inodes", u.FreeInodes)
 		},
 		CacheHit:  hits.Inc,
@@ -93,7 +93,7 @@ func (o *Observer) recordRecovery(r store.Recovered) {
 	o.metrics.RecoveryTorn.At().Set(float64(r.Torn))
 	o.logger.Info("journal replayed", "segments", r.Segments, "batches", r.Batches, "entries", r.Entries, "bytes", r.Bytes,
 		"torn_bytes", r.Torn, "pending_files", r.Pending, "staged_cleared", r.Staged, "took", r.Took.String())
-	if r.Spare {
+	if r.UsedBackup {
 		o.logger.Warn("the checkpoint was damaged and its spare copy was used; check the disk")
 	}
 }
@@ -112,7 +112,7 @@ func (o *Observer) ReplicaEvents() replica.Events {
 				span.Event("fetch", nodeKey.String(o.nameOf(from)), valueBytesKey.Int64(length), millisKey.Float64(millis(took)))
 			}
 		},
-		Raised: func(_ register.Time, took time.Duration, _ bool, err error) {
+		CeilingRaised: func(_ register.Time, took time.Duration, _ bool, err error) {
 			m.CeilingRaises.At(doneOrFailed(err)).Inc()
 			m.CeilingDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if raiseFailures.isFirstFailure(err) {

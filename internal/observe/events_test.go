@@ -31,9 +31,9 @@ func TestEventsAreCountedAndLogged(t *testing.T) {
 		{"batch size", func() {}, "journal_batch_entries", nil, 1, ""},
 		{"failed batch", func() { storeEvents.Synced(store.Synced{Err: failure}) }, "journal_syncs_total", []string{"result", "error"}, 1, ""},
 		{"wait for the journal", func() { storeEvents.Durable(ctx, 1, time.Second) }, "journal_wait_seconds", nil, 1, ""},
-		{"file", func() { storeEvents.Filed(1, time.Second, nil) }, "store_filed_total", []string{"result", "ok"}, 1, ""},
+		{"file", func() { storeEvents.WrittenBack(1, time.Second, nil) }, "store_filed_total", []string{"result", "ok"}, 1, ""},
 		{
-			"file that fails again and again", func() { storeEvents.Filed(1, 0, failure); storeEvents.Filed(1, 0, failure) },
+			"file that fails again and again", func() { storeEvents.WrittenBack(1, 0, failure); storeEvents.WrittenBack(1, 0, failure) },
 			"store_filed_total",
 			[]string{"result", "error"},
 			2, "key files cannot be written from the journal",
@@ -46,22 +46,22 @@ func TestEventsAreCountedAndLogged(t *testing.T) {
 			2, "checkpoint failed; old journal segments cannot be removed",
 		},
 		{"recovery", func() { storeEvents.Recovered(store.Recovered{Entries: 7}) }, "store_recovery_entries", nil, 7, "journal replayed"},
-		{"unclaimed staged values", func() { storeEvents.Unclaimed(2, 7) }, "", nil, 0, "removed staged values that no write claimed in time"},
+		{"unclaimed staged values", func() { storeEvents.StagedExpired(2, 7) }, "", nil, 0, "removed staged values that no write claimed in time"},
 		{"damage", func() { storeEvents.Damaged(ctx, "file", "checksum", "scrub") }, "store_damages_total", []string{"detected_by", "scrub"}, 1, "damaged copy"},
 		{"scrub", func() { storeEvents.Scrubbed(5, nil) }, "store_scrub_files_total", []string{"result", "ok"}, 1, ""},
 		{"scrubbed bytes", func() {}, "store_scrub_bytes_total", nil, 5, ""},
 		{"suspect leaf", func() { storeEvents.Suspected("folder", 3) }, "store_scrub_suspect_leaves_total", nil, 1, "files vanished or reverted to older versions"},
 		{"stray", func() { storeEvents.Stray("file") }, "store_scrub_strays_total", nil, 1, "ignoring a file that belongs to no key"},
-		{"scrub pass", func() { storeEvents.ScrubPassed(store.ScrubStatus{}) }, "store_scrub_passes_total", []string{"result", "ok"}, 1, "scrub finished"},
+		{"scrub pass", func() { storeEvents.ScrubCompleted(store.ScrubStatus{}) }, "store_scrub_passes_total", []string{"result", "ok"}, 1, "scrub finished"},
 		{"failed scrub pass", func() { storeEvents.ScrubFailed(failure); storeEvents.ScrubFailed(failure) }, "store_scrub_passes_total", []string{"result", "error"}, 2, "the scrub cannot go on; will retry"},
 		{"failure", func() { storeEvents.Failed(failure) }, "", nil, 0, "the store takes no more writes until the node is restarted; check its disk first"},
 		{"full", func() { storeEvents.Full(store.Usage{}) }, "", nil, 0, "the disk is full; writes are refused until there is room"},
-		{"room", func() { storeEvents.Room(store.Usage{}) }, "", nil, 0, "the disk has room again; accepting writes"},
+		{"room", func() { storeEvents.SpaceAvailable(store.Usage{}) }, "", nil, 0, "the disk has room again; accepting writes"},
 		{"hit", func() { storeEvents.CacheHit(); storeEvents.CacheHit() }, "cache_hits_total", nil, 2, ""},
 		{"miss", func() { storeEvents.CacheMiss() }, "cache_misses_total", nil, 1, ""},
 		{"wait for a key's lock", func() { replicaEvents.Waited(ctx, register.Accept, time.Second) }, "replica_wait_seconds", []string{"phase", "accept"}, 1, ""},
-		{"ceiling", func() { replicaEvents.Raised(1, time.Second, true, nil) }, "replica_ceiling_raises_total", []string{"result", "ok"}, 1, ""},
-		{"failure to raise the ceiling", func() { replicaEvents.Raised(1, 0, true, failure) }, "replica_ceiling_raises_total", []string{"result", "error"}, 1, "the promise ceiling (the on-disk upper bound of ballots) cannot be raised; writes will stop"},
+		{"ceiling", func() { replicaEvents.CeilingRaised(1, time.Second, true, nil) }, "replica_ceiling_raises_total", []string{"result", "ok"}, 1, ""},
+		{"failure to raise the ceiling", func() { replicaEvents.CeilingRaised(1, 0, true, failure) }, "replica_ceiling_raises_total", []string{"result", "error"}, 1, "the promise ceiling (the on-disk upper bound of ballots) cannot be raised; writes will stop"},
 		{"fetch", func() { replicaEvents.Fetched(ctx, 2, 5, time.Second, nil) }, "replica_fetches_total", []string{"result", "ok"}, 1, ""},
 		{"failed fetch", func() { replicaEvents.Fetched(ctx, 2, 5, time.Second, failure) }, "replica_fetches_total", []string{"result", "error"}, 1, ""},
 		{"forward", func() { coordEvents.Forwarded(ctx, 2, coordinator.ReasonPreferred) }, "coordinator_forwards_total", []string{"reason", "preferred"}, 1, ""},
@@ -109,7 +109,7 @@ func TestScrubDueTimeFollowsPeriod(t *testing.T) {
 		{"the next pass is due after two periods", store.ScrubStatus{Started: began, Done: 1}, 1_007_200},
 	} {
 		m := observe.NewMetrics(observe.Build{})
-		observe.New(observe.Config{Metrics: m, Scrub: time.Hour}).RegisterStatus(observe.Status{Store: func() store.Status { return store.Status{Scrub: tc.status} }})
+		observe.New(observe.Config{Metrics: m, ScrubPeriod: time.Hour}).RegisterStatus(observe.Status{Store: func() store.Status { return store.Status{Scrub: tc.status} }})
 		if got := metricValue(t, m, "store_scrub_due_timestamp_seconds"); got != tc.want {
 			t.Errorf("%s: due at %v, want %v", tc.name, got, tc.want)
 		}

@@ -78,14 +78,16 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 	})
 	o.RegisterStatus(observe.Status{
 		Store: st.Status, Replica: local.Status, Coordinator: coord.Status,
-		Peers:      func() []peer.Status { return []peer.Status{{Node: 2}} },
-		Repair:     func() repair.Status { return repair.Status{Peers: []repair.PeerStatus{{Node: 2, Agreed: time.Now()}}} },
-		Cluster:    func() cluster.Status { return cluster.Status{} },
-		Node:       func() (string, bool) { return "serving", true },
-		Impaired:   func() (int, int) { return 0, 0 },
-		Tokens:     func() bool { return false },
-		Expires:    func() time.Time { return time.Time{} },
-		Rebalancer: func() rebalance.Status { return rebalance.Status{} },
+		Peers: func() []peer.Status { return []peer.Status{{Node: 2}} },
+		Repair: func() repair.Status {
+			return repair.Status{Peers: []repair.PeerStatus{{Node: 2, AgreedAt: time.Now()}}}
+		},
+		Cluster:       func() cluster.Status { return cluster.Status{} },
+		Node:          func() (string, bool) { return "serving", true },
+		Impaired:      func() (int, int) { return 0, 0 },
+		TokensRefused: func() bool { return false },
+		CertExpiry:    func() time.Time { return time.Time{} },
+		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },
 	})
 	server, err := api.New(api.Config{
 		Keys: o.Keys(coord), MaxValueSize: 1 << 20, Events: o.Requests(), Trace: observe.Trace, Metrics: s.metrics.Handler(),

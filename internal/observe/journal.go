@@ -46,8 +46,8 @@ func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	if len(puts) == 0 {
 		return telemetry.Trace{}
 	}
-	commitCtx, commit := o.tracer.StartWithOptions(o.tracer.NewRoot(context.Background()), "journal commit", telemetry.SpanOptions{At: s.Started, Links: puts})
-	syncOptions := telemetry.SpanOptions{At: s.Started, Links: []trace.SpanContext{commit.Context()}}
+	commitCtx, commit := o.tracer.StartWithOptions(o.tracer.NewRoot(context.Background()), "journal commit", telemetry.SpanOptions{StartTime: s.Started, Links: puts})
+	syncOptions := telemetry.SpanOptions{StartTime: s.Started, Links: []trace.SpanContext{commit.Context()}}
 	attrs := []attribute.KeyValue{
 		batchKey.Int64(int64(s.Batch)), batchEntriesKey.Int(s.Entries), batchBytesKey.Int64(s.Bytes), batchSyncMsKey.Float64(millis(s.Sync)),
 	}

@@ -56,7 +56,7 @@ type Config struct {
 	// DefaultQuick. If Quick is negative, every step gets a span.
 	Quick time.Duration
 
-	Scrub time.Duration // period in which the store should verify all its files; 0 means no scrubbing
+	ScrubPeriod time.Duration // period in which the store should verify all its files; 0 means no scrubbing
 }
 
 // DefaultSlow is the default of Config.Slow.
@@ -91,7 +91,7 @@ func New(c Config) *Observer {
 		c.NameOf = ring.NodeID.String
 	}
 	return &Observer{
-		metrics: c.Metrics, tracer: c.Tracer, logger: c.Logger, hash: c.Hash, selfName: c.Name, nameOf: c.NameOf, slowThreshold: c.Slow, quickThreshold: c.Quick, scrubPeriod: c.Scrub,
+		metrics: c.Metrics, tracer: c.Tracer, logger: c.Logger, hash: c.Hash, selfName: c.Name, nameOf: c.NameOf, slowThreshold: c.Slow, quickThreshold: c.Quick, scrubPeriod: c.ScrubPeriod,
 	}
 }
 

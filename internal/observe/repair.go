@@ -33,13 +33,13 @@ func (o *Observer) RepairEvents() repair.Events {
 				o.logger.Warn("a peer missed more writes than this node can track; comparing digests will find the rest", "peer", o.nameOf(node))
 			}
 		},
-		Drained: func(d repair.ReplayResult) {
-			level := hclog.Debug // if !d.Away, the peer was slow rather than down
-			if d.Away {
+		HintsReplayed: func(d repair.ReplayResult) {
+			level := hclog.Debug // if !d.WasDown, the peer was slow rather than down
+			if d.WasDown {
 				level = hclog.Info
 			}
 			o.logger.Log(level, "a peer has received the writes that it missed", "peer", o.nameOf(d.Node), "keys", d.Keys, "bytes", d.Bytes,
-				"left_to_rounds", d.Left, "took", d.Took.Round(time.Millisecond).String())
+				"left_to_rounds", d.Failed, "took", d.Took.Round(time.Millisecond).String())
 		},
 		Begin: func(ctx context.Context, cause repair.Cause) (context.Context, func(error)) {
 			ctx, span := o.tracer.Start(o.tracer.NewRoot(ctx), "repair key")
@@ -109,11 +109,11 @@ func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 			o.logger.Debug("the comparison of copies was aborted", "peer", o.nameOf(r.Node), "error", r.Err)
 		case r.Divergent > 0:
 			result = RepairDivergent
-			if r.Taught+r.Settled+r.Failed == 0 {
+			if r.Updated+r.Settled+r.Failed == 0 {
 				break // nothing to log: writes were in progress, or the peer lags and must fetch the keys itself
 			}
 			o.logger.Info("copies differed", "peer", o.nameOf(r.Node), "partitions", r.Divergent, "lacking", r.Lacking,
-				"taught", r.Taught, "settled", r.Settled, "failed", r.Failed, "took", r.Took.Round(time.Millisecond).String())
+				"taught", r.Updated, "settled", r.Settled, "failed", r.Failed, "took", r.Took.Round(time.Millisecond).String())
 		}
 		m.RepairRounds.At(result).Inc()
 		if r.Err == nil {
@@ -125,7 +125,7 @@ func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 
 func (o *Observer) scrapeRepair(s *telemetry.Scrape, status repair.Status) {
 	m := o.metrics
-	s.Flag(m.RepairCatching, status.Catching)
+	s.Flag(m.RepairCatching, status.CatchingUp)
 	s.Gauge(m.RepairSpeed, status.Speed)
 	for i, obstacle := range RepairObstacles.Values {
 		s.Gauge(m.RepairBlockedKeys, float64(status.Blocked[repair.Obstacle(obstacle)]), i)
@@ -135,8 +135,8 @@ func (o *Observer) scrapeRepair(s *telemetry.Scrape, status repair.Status) {
 		s.PeerGauge(m.HintsPending, float64(p.Owed), name)
 		s.PeerGauge(m.RepairDiffering, float64(p.Differing), name)
 		lastAgreement := 0.0
-		if !p.Agreed.IsZero() {
-			lastAgreement = float64(p.Agreed.UnixMilli()) / 1000
+		if !p.AgreedAt.IsZero() {
+			lastAgreement = float64(p.AgreedAt.UnixMilli()) / 1000
 		}
 		s.PeerGauge(m.RepairAgreed, lastAgreement, name)
 	}

@@ -50,7 +50,7 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 		},
 		{"listed entries", func() { e.Listed(2, 5) }, "repair_listed_entries_total", nil, 5, ""},
 		{"equal round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9}) }, "repair_rounds_total", []string{"result", "equal"}, 1, ""},
-		{"divergent round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Divergent: 4, Taught: 1}) }, "repair_rounds_total", []string{"result", "divergent"}, 1, "copies differed"},
+		{"divergent round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Divergent: 4, Updated: 1}) }, "repair_rounds_total", []string{"result", "divergent"}, 1, "copies differed"},
 		{"divergent round with nothing to do", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Divergent: 1}) }, "repair_rounds_total", []string{"result", "divergent"}, 2, "copies differed"},
 		{"aborted round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Err: failure}) }, "repair_rounds_total", []string{"result", "error"}, 1, ""},
 		{"equal partitions", func() {}, "repair_partitions_compared_total", []string{"result", "equal"}, 9 + 5 + 8, ""},
@@ -81,8 +81,8 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 func TestEndOfOutageIsLogged(t *testing.T) {
 	log := &logBuffer{}
 	o := newLoggingObserver(t, observe.NewMetrics(observe.Build{}), log, "info")
-	o.RepairEvents().Drained(repair.ReplayResult{Node: 2, Keys: 1, Took: time.Second}) // no outage, so no info line
-	o.RepairEvents().Drained(repair.ReplayResult{Node: 2, Keys: 40, Left: 2, Bytes: 700, Away: true, Took: 1_234_567 * time.Microsecond})
+	o.RepairEvents().HintsReplayed(repair.ReplayResult{Node: 2, Keys: 1, Took: time.Second}) // no outage, so no info line
+	o.RepairEvents().HintsReplayed(repair.ReplayResult{Node: 2, Keys: 40, Failed: 2, Bytes: 700, WasDown: true, Took: 1_234_567 * time.Microsecond})
 	got := log.withMessage(t, "a peer has received the writes that it missed")
 	if len(got) != 1 {
 		t.Fatalf("%d lines, want 1", len(got))
@@ -99,7 +99,7 @@ func TestRepairStatusIsScraped(t *testing.T) {
 	o := newLoggingObserver(t, m, &logBuffer{}, "info")
 	agreed := time.UnixMilli(1_500_000_000_250)
 	o.RegisterStatus(observe.Status{Repair: func() repair.Status {
-		return repair.Status{Catching: true, Blocked: map[repair.Obstacle]int{repair.ObstacleSilent: 6}, Peers: []repair.PeerStatus{{Node: 2, Owed: 3, Differing: 4, Agreed: agreed}, {Node: 5}}}
+		return repair.Status{CatchingUp: true, Blocked: map[repair.Obstacle]int{repair.ObstacleSilent: 6}, Peers: []repair.PeerStatus{{Node: 2, Owed: 3, Differing: 4, AgreedAt: agreed}, {Node: 5}}}
 	}})
 	for _, tc := range []struct {
 		metric, peer string

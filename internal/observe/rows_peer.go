@@ -8,62 +8,62 @@ func (f *families) peer() []telemetry.Metric {
 	peer := []telemetry.Label{Nodes}
 	return []telemetry.Metric{
 		{
-			Name: "peer_up", Unit: "0 or 1", Labels: peer, Essential: true, Into: &f.PeerUp,
+			Name: "peer_up", Unit: "0 or 1", Labels: peer, Essential: true, Target: &f.PeerUp,
 			Help: "1 while the peer answers this node's heartbeats.",
 			Use:  "If all nodes report 0 for a peer, that peer is down. If only one node does, check the network between that node and the peer.",
 		},
 		{
-			Name: "peer_round_trip_seconds", Unit: "seconds", Labels: peer, Into: &f.PeerRoundTrip,
+			Name: "peer_round_trip_seconds", Unit: "seconds", Labels: peer, Target: &f.PeerRoundTrip,
 			Help: "Smoothed round-trip time of heartbeats.",
 			Use:  "Every write needs one or two round trips to a majority. A value far above the network latency means that the peer is short of CPU time.",
 		},
 		{
-			Name: "peer_queue_length", Unit: "messages", Labels: peer, Into: &f.PeerQueue,
+			Name: "peer_queue_length", Unit: "messages", Labels: peer, Target: &f.PeerQueue,
 			Help: "Messages waiting to be sent to the peer.",
 			Use:  "If it grows, the peer or the network is too slow. Beyond a limit, messages are rejected; see peer_overloads_total.",
 		},
 		{
-			Name: "peer_pending_messages", Unit: "messages", Labels: peer, Into: &f.PeerPending,
+			Name: "peer_pending_messages", Unit: "messages", Labels: peer, Target: &f.PeerPending,
 			Help: "Messages to the peer that are awaiting an answer.",
 			Use:  "If it grows while the message rate is steady, the peer is slow.",
 		},
 		{
-			Name: "peer_streams", Unit: "values", Labels: peer, Into: &f.PeerStreams,
+			Name: "peer_streams", Unit: "values", Labels: peer, Target: &f.PeerStreams,
 			Help: "Large values being streamed to or from the peer.",
 			Use:  "Long-lived streams point to slow clients or a slow disk on the peer.",
 		},
 		{
-			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.DurationBuckets(), Into: &f.PeerDuration,
+			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.PeerDuration,
 			Help: "Time that another node took to answer a request; a read is timed to its first byte.",
 			Use:  "The latency of 'accept' depends on the peers' journals. The latency of 'look' (read) and 'prepare' depends on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
 		},
 		{
-			Name: "peer_messages_total", Unit: "messages", Labels: []telemetry.Label{Messages, Directions}, Into: &f.PeerMessages,
+			Name: "peer_messages_total", Unit: "messages", Labels: []telemetry.Label{Messages, Directions}, Target: &f.PeerMessages,
 			Help: "Requests and responses exchanged with other nodes, by kind of request.",
 			Use:  "Divide by peer_frames_total to see how well messages are batched.",
 		},
 		{
-			Name: "peer_frames_total", Unit: "frames", Labels: []telemetry.Label{Directions}, Into: &f.PeerFrames,
+			Name: "peer_frames_total", Unit: "frames", Labels: []telemetry.Label{Directions}, Target: &f.PeerFrames,
 			Help: "Frames to and from other nodes: batches of messages, pieces of values, heartbeats.",
 			Use:  "Under load, there should be far fewer frames than messages.",
 		},
 		{
-			Name: "peer_bytes_total", Unit: "bytes", Labels: []telemetry.Label{Directions}, Into: &f.PeerBytes,
+			Name: "peer_bytes_total", Unit: "bytes", Labels: []telemetry.Label{Directions}, Target: &f.PeerBytes,
 			Help: "Bytes in frames to and from other nodes.",
 			Use:  "The rate is the bandwidth used by replication.",
 		},
 		{
-			Name: "peer_refusals_total", Unit: "refusals", Labels: []telemetry.Label{Refusals}, Into: &f.PeerRefusals,
+			Name: "peer_refusals_total", Unit: "refusals", Labels: []telemetry.Label{Refusals}, Target: &f.PeerRefusals,
 			Help: "Connections, streams and frames that were refused.",
 			Use:  "The reasons 'cluster', 'node' and 'addressee' point to a wrong address. 'stale' means that a node runs from an outdated copy of its data directory. 'version' means that an upgrade got stuck. 'garbage' means that another program connects to the peer port.",
 		},
 		{
-			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{DownReasons}, Into: &f.PeerDowns,
+			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{DownReasons}, Target: &f.PeerDowns,
 			Help: "Times that this node saw a peer go down.",
 			Use:  "The reason 'silent' means that the peer or the network hangs. 'broken' means that the connection broke, usually because the peer's process ended. 'stopped' means that the peer announced its shutdown.",
 		},
 		{
-			Name: "peer_overloads_total", Unit: "messages", Into: &f.PeerOverloads,
+			Name: "peer_overloads_total", Unit: "messages", Target: &f.PeerOverloads,
 			Help: "Incoming and outgoing messages that were refused because a per-peer limit on pending messages was reached.",
 			Use:  "Rises when a node cannot keep up with its peers' requests.",
 		},

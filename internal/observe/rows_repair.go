@@ -8,82 +8,82 @@ func (f *families) repair() []telemetry.Metric {
 	peer := []telemetry.Label{Nodes}
 	return []telemetry.Metric{
 		{
-			Name: "repair_hints_stored_total", Unit: "keys", Into: &f.HintsStored,
+			Name: "repair_hints_stored_total", Unit: "keys", Target: &f.HintsStored,
 			Help: "Hints stored; a hint records that another replica missed a write.",
 			Use:  "Rises while a node is down or too slow.",
 		},
 		{
-			Name: "repair_hints_dropped_total", Unit: "keys", Into: &f.HintsDropped,
+			Name: "repair_hints_dropped_total", Unit: "keys", Target: &f.HintsDropped,
 			Help: "Hints that were dropped for lack of room; repair finds the affected keys later by comparing digests.",
 			Use:  "Rises when a node misses too many writes, for example in a long outage. That node will take longer to catch up.",
 		},
 		{
-			Name: "repair_hints_pending_keys", Unit: "keys", Labels: peer, Essential: true, Into: &f.HintsPending,
+			Name: "repair_hints_pending_keys", Unit: "keys", Labels: peer, Essential: true, Target: &f.HintsPending,
 			Help: "Keys for which the peer is still missing a write.",
 			Use:  "If it does not shrink while the peer is up, check repair_keys_total for errors.",
 		},
 		{
-			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepairResult, Into: &f.RepairKeys,
+			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepairResult, Target: &f.RepairKeys,
 			Help: "Keys that repair examined, by cause and result.",
 			Use:  "The results 'taught' (a lagging copy was updated) and 'settled' (a new Paxos round was needed) are normal after an outage. The causes 'damage' and 'suspect' point to a bad disk. For the result 'blocked', see repair_blocked_keys. If there are many errors, see the log.",
 		},
 		{
-			Name: "repair_value_bytes_total", Unit: "bytes", Into: &f.RepairBytes,
+			Name: "repair_value_bytes_total", Unit: "bytes", Target: &f.RepairBytes,
 			Help: "Value bytes transferred to update lagging copies.",
 			Use:  "The rate is the bandwidth used by repair. Repair is rate-limited, and slows down while clients are being served.",
 		},
 		{
-			Name: "repair_rounds_total", Unit: "rounds", Labels: []telemetry.Label{RepairRounds}, Into: &f.RepairRounds,
+			Name: "repair_rounds_total", Unit: "rounds", Labels: []telemetry.Label{RepairRounds}, Target: &f.RepairRounds,
 			Help: "Times that this node compared its copies with a peer's.",
 			Use:  "The normal result is 'equal'. If it stays 'divergent', the copies are not converging; see repair_differing_partitions.",
 		},
 		{
-			Name: "repair_round_duration_seconds", Unit: "seconds", Buckets: exponentialBuckets(0.01, 4, 10), Into: &f.RepairRoundDuration,
+			Name: "repair_round_duration_seconds", Unit: "seconds", Buckets: exponentialBuckets(0.01, 4, 10), Target: &f.RepairRoundDuration,
 			Help: "Time that a comparison with another node took, repairs included.",
 			Use:  "Expect milliseconds if the copies are equal.",
 		},
 		{
-			Name: "repair_partitions_compared_total", Unit: "partitions", Labels: []telemetry.Label{RepairPartitions}, Into: &f.RepairPartitions,
+			Name: "repair_partitions_compared_total", Unit: "partitions", Labels: []telemetry.Label{RepairPartitions}, Target: &f.RepairPartitions,
 			Help: "Partitions whose digests were compared with another node's.",
 			Use:  "The result 'divergent' means that the digests differed in two comparisons, one second apart.",
 		},
 		{
-			Name: "repair_listed_entries_total", Unit: "entries", Into: &f.RepairListed,
+			Name: "repair_listed_entries_total", Unit: "entries", Target: &f.RepairListed,
 			Help: "Per-key entries fetched from peers to find out which keys caused a digest mismatch.",
 			Use:  "Does not rise while the copies agree.",
 		},
 		{
-			Name: "repair_differing_partitions", Unit: "partitions", Labels: peer, Essential: true, Into: &f.RepairDiffering,
+			Name: "repair_differing_partitions", Unit: "partitions", Labels: peer, Essential: true, Target: &f.RepairDiffering,
 			Help: "Partitions that differed between this node and the peer in the last comparison.",
 			Use:  "If it stays above 0 long after an outage, repair is not making progress.",
 		},
 		{
-			Name: "repair_last_agreement_timestamp_seconds", Unit: "seconds", Labels: peer, Essential: true, Into: &f.RepairAgreed,
+			Name: "repair_last_agreement_timestamp_seconds", Unit: "seconds", Labels: peer, Essential: true, Target: &f.RepairAgreed,
 			Help: "Unix time at which this node's copies last matched the peer's; 0 if they have not matched since the peer came up.",
 			Use:  "If it is more than a few minutes old, the copies differ or are not being compared.",
 		},
 		{
-			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Into: &f.TombstonesProven,
+			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Target: &f.TombstonesProven,
 			Help: "Tombstones that are safe to purge because every replica holds them; the result 'error' means that some replicas have not yet been notified of this.",
 			Use:  "Lags behind deletes by a minute or more. It slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{
-			Name: "repair_leaves_acquitted_total", Unit: "leaves", Labels: []telemetry.Label{DoneFailed}, Into: &f.LeavesCleared,
+			Name: "repair_leaves_acquitted_total", Unit: "leaves", Labels: []telemetry.Label{DoneFailed}, Target: &f.LeavesCleared,
 			Help: "Attempts to repair a leaf (part of a partition) that had lost files.",
 			Use:  "Any increase means that files vanished from the data directory.",
 		},
 		{
-			Name: "repair_blocked_keys", Unit: "keys", Labels: []telemetry.Label{RepairObstacles}, Essential: true, Into: &f.RepairBlockedKeys,
+			Name: "repair_blocked_keys", Unit: "keys", Labels: []telemetry.Label{RepairObstacles}, Essential: true, Target: &f.RepairBlockedKeys,
 			Help: "Keys whose damaged copy cannot be repaired now, because other replicas are also damaged or do not answer.",
 			Use:  "Requests for these keys most likely fail with 503. If the cause is 'silent', start the nodes named in the log. If the cause is 'damaged', overwrite the keys; see the runbook.",
 		},
 		{
-			Name: "repair_catching_up", Unit: "0 or 1", Into: &f.RepairCatching,
+			Name: "repair_catching_up", Unit: "0 or 1", Target: &f.RepairCatching,
 			Help: "1 while this node is catching up after an outage.",
 			Use:  "If it stays 1 long after a start, see repair_differing_partitions.",
 		},
 		{
-			Name: "repair_speed_ratio", Unit: "ratio", Into: &f.RepairSpeed,
+			Name: "repair_speed_ratio", Unit: "ratio", Target: &f.RepairSpeed,
 			Help: "Rate limit of repair while clients are being served, as a multiple of the base rate (90 keys or 4 MiB per second).",
 			Use:  "Ranges from 1 to 8, and grows while the clients' p99 latency stays near normal. If it stays 1 during a long repair, either repair already slows clients down, or there are too few requests to measure the latency.",
 		},

@@ -9,142 +9,142 @@ import (
 func (f *families) store() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
-			Name: "store_ops_total", Unit: "operations", Labels: []telemetry.Label{StoreOps, Results}, Fold: foldStore, Into: &f.StoreOps,
+			Name: "store_ops_total", Unit: "operations", Labels: []telemetry.Label{StoreOps, Results}, Fold: foldStore, Target: &f.StoreOps,
 			Help: "Calls to the store, by result.",
 			Use:  "The results 'full', 'damaged' and 'error' reveal problems before clients notice them.",
 		},
 		{
-			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.DurationBuckets(), Into: &f.StoreDuration,
+			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.StoreDuration,
 			Help: "Duration of a store call; a put is timed until it is durable, and a read is timed to its first byte.",
 			Use:  "Put latency depends on journal_sync_duration_seconds. Read latency depends on the page cache.",
 		},
 		{
-			Name: "store_keys", Unit: "keys", Essential: true, Into: &f.StoreKeys,
+			Name: "store_keys", Unit: "keys", Essential: true, Target: &f.StoreKeys,
 			Help: "Keys that have a value on this node.",
 			Use:  "Use it with disk_free_inodes to plan capacity.",
 		},
 		{
-			Name: "store_tombstones", Unit: "keys", Into: &f.StoreTombstones,
+			Name: "store_tombstones", Unit: "keys", Target: &f.StoreTombstones,
 			Help: "Deleted keys whose tombstone is still kept on this node.",
 			Use:  "Each tombstone uses an inode. It can be removed only when every replica is known to hold it.",
 		},
 		{
-			Name: "store_value_bytes", Unit: "bytes", Essential: true, Into: &f.StoreValueBytes,
+			Name: "store_value_bytes", Unit: "bytes", Essential: true, Target: &f.StoreValueBytes,
 			Help: "Total size of all values on this node.",
 			Use:  "Compare with the used part of disk_size_bytes to see the storage overhead.",
 		},
 		{
-			Name: "store_pending_files", Unit: "files", Into: &f.StorePending,
+			Name: "store_pending_files", Unit: "files", Target: &f.StorePending,
 			Help: "Key files that have yet to be written from the journal.",
 			Use:  "Grows while key files are written more slowly than the journal. Writes block when the journal reaches its size limit.",
 		},
 		{
-			Name: "store_filed_total", Unit: "files", Labels: []telemetry.Label{DoneFailed}, Into: &f.StoreFiled,
+			Name: "store_filed_total", Unit: "files", Labels: []telemetry.Label{DoneFailed}, Target: &f.StoreFiled,
 			Help: "Attempts to write a journal entry back to its key file.",
 			Use:  "On an error, the log names the file and the cause. The entry stays in the journal.",
 		},
 		{
-			Name: "store_filed_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.StoreFiledDuration,
+			Name: "store_filed_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.StoreFiledDuration,
 			Help: "Time to write a journal entry back to its key file.",
 			Use:  "Compare with the rate of puts to see how close the file system is to saturation.",
 		},
 		{
-			Name: "store_staging_files", Unit: "files", Into: &f.StagingFiles,
+			Name: "store_staging_files", Unit: "files", Target: &f.StagingFiles,
 			Help: "Large values in staging: either the upload is in progress, or the outcome of the write is still open.",
 			Use:  "High values point to slow uploads.",
 		},
 		{
-			Name: "store_staging_bytes", Unit: "bytes", Into: &f.StagingBytes,
+			Name: "store_staging_bytes", Unit: "bytes", Target: &f.StagingBytes,
 			Help: "Bytes of the values in staging.",
 			Use:  "This space is freed automatically, at most two minutes after an upload.",
 		},
 		{
-			Name: "store_damaged_files", Unit: "files", Essential: true, Into: &f.StoreDamaged,
+			Name: "store_damaged_files", Unit: "files", Essential: true, Target: &f.StoreDamaged,
 			Help: "Local copies that are known to be damaged and are awaiting repair.",
 			Use:  "A value above 0 means that the disk is failing or files were tampered with. The log names the files, and they are kept in quarantine/.",
 		},
 		{
-			Name: "store_damages_total", Unit: "files", Labels: []telemetry.Label{DetectedBy}, Into: &f.StoreDamages,
+			Name: "store_damages_total", Unit: "files", Labels: []telemetry.Label{DetectedBy}, Target: &f.StoreDamages,
 			Help: "Damaged copies, by how they were detected.",
 			Use:  "If it increases at all, check the disk.",
 		},
 		{
-			Name: "store_suspect_leaves", Unit: "leaves", Into: &f.StoreSuspects,
+			Name: "store_suspect_leaves", Unit: "leaves", Target: &f.StoreSuspects,
 			Help: "Leaves (parts of a partition) whose files do not match their digest, because files vanished or reverted to older versions.",
 			Use:  "A value above 0 means that something other than the node has changed the data directory. The value returns to 0 once repair has fetched the keys from other nodes.",
 		},
 		{
-			Name: "store_scrub_files_total", Unit: "files", Labels: []telemetry.Label{DoneFailed}, Into: &f.ScrubFiles,
+			Name: "store_scrub_files_total", Unit: "files", Labels: []telemetry.Label{DoneFailed}, Target: &f.ScrubFiles,
 			Help: "Key files that the scrub (a background check) has read, by whether they were intact.",
 			Use:  "If the result is 'error', check the disk. The log names the affected files.",
 		},
 		{
-			Name: "store_scrub_bytes_total", Unit: "bytes", Into: &f.ScrubBytes,
+			Name: "store_scrub_bytes_total", Unit: "bytes", Target: &f.ScrubBytes,
 			Help: "Bytes of values that the scrub has read from the disk.",
 			Use:  "The rate is the disk bandwidth used by the scrub.",
 		},
 		{
-			Name: "store_scrub_suspect_leaves_total", Unit: "leaves", Into: &f.ScrubSuspects,
+			Name: "store_scrub_suspect_leaves_total", Unit: "leaves", Target: &f.ScrubSuspects,
 			Help: "Leaves (parts of a partition) whose files did not match their digest during a scrub.",
 			Use:  "Any increase means that files vanished or were replaced by older versions.",
 		},
 		{
-			Name: "store_scrub_strays_total", Unit: "files", Into: &f.ScrubStrays,
+			Name: "store_scrub_strays_total", Unit: "files", Target: &f.ScrubStrays,
 			Help: "Stray files that the scrub found among the key files; a stray file belongs to no key.",
 			Use:  "The log names these files. The node does not touch them.",
 		},
 		{
-			Name: "store_scrub_passes_total", Unit: "passes", Labels: []telemetry.Label{DoneFailed}, Into: &f.ScrubPasses,
+			Name: "store_scrub_passes_total", Unit: "passes", Labels: []telemetry.Label{DoneFailed}, Target: &f.ScrubPasses,
 			Help: "Completed scrub passes, and errors that interrupted a pass.",
 			Use:  "If the result is 'error', see the log for the cause.",
 		},
 		{
-			Name: "store_scrub_progress_ratio", Unit: "ratio", Into: &f.ScrubProgress,
+			Name: "store_scrub_progress_ratio", Unit: "ratio", Target: &f.ScrubProgress,
 			Help: "Progress of the current scrub pass, from 0 to 1.",
 			Use:  "If it is stuck below 1, see the log.",
 		},
 		{
-			Name: "store_scrub_due_timestamp_seconds", Unit: "seconds", Into: &f.ScrubDue,
+			Name: "store_scrub_due_timestamp_seconds", Unit: "seconds", Target: &f.ScrubDue,
 			Help: "Unix time by which the scrub pass should finish, given -scrub-period; 0 before the first pass.",
 			Use:  "If it is in the past, the scrub is late. Either an error blocks it (see the log), or there is too much data to read in one period.",
 		},
 		{
-			Name: "store_scrub_last_success_timestamp_seconds", Unit: "seconds", Essential: true, Into: &f.ScrubFinished,
+			Name: "store_scrub_last_success_timestamp_seconds", Unit: "seconds", Essential: true, Target: &f.ScrubFinished,
 			Help: "Unix time at which the last scrub pass finished; 0 if none has.",
 			Use:  "If it is older than twice -scrub-period, either an error blocks the scrub (see the log), or there is too much data to read in one period.",
 		},
 		{
-			Name: "store_failed", Unit: "0 or 1", Essential: true, Into: &f.StoreFailed,
+			Name: "store_failed", Unit: "0 or 1", Essential: true, Target: &f.StoreFailed,
 			Help: "1 after a sync failed: the store refuses writes until the node is restarted.",
 			Use:  "Copy the data directory to a good disk, as the runbook says, and start the node there.",
 		},
 		{
-			Name: "store_checkpoints_total", Unit: "checkpoints", Labels: []telemetry.Label{DoneFailed}, Into: &f.Checkpoints,
+			Name: "store_checkpoints_total", Unit: "checkpoints", Labels: []telemetry.Label{DoneFailed}, Target: &f.Checkpoints,
 			Help: "Journal checkpoints, by result.",
 			Use:  "See the log if checkpoints fail, or if there are none while journal_size_bytes grows.",
 		},
 		{
-			Name: "store_checkpoint_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.CheckpointDuration,
+			Name: "store_checkpoint_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.CheckpointDuration,
 			Help: "Duration of a checkpoint, from starting a new journal segment to dropping the old ones.",
 			Use:  "If the journal fills up before a checkpoint finishes, writes block.",
 		},
 		{
-			Name: "store_checkpoint_age_seconds", Unit: "seconds", Into: &f.CheckpointAge,
+			Name: "store_checkpoint_age_seconds", Unit: "seconds", Target: &f.CheckpointAge,
 			Help: "Time since the last checkpoint was saved.",
 			Use:  "Use it with journal_size_bytes to estimate how long crash recovery would take.",
 		},
 		{
-			Name: "store_recovery_duration_seconds", Unit: "seconds", Into: &f.RecoveryDuration,
+			Name: "store_recovery_duration_seconds", Unit: "seconds", Target: &f.RecoveryDuration,
 			Help: "Time spent replaying the journal at startup.",
 			Use:  "The replay adds to the downtime of every unplanned restart.",
 		},
 		{
-			Name: "store_recovery_entries", Unit: "entries", Into: &f.RecoveryEntries,
+			Name: "store_recovery_entries", Unit: "entries", Target: &f.RecoveryEntries,
 			Help: "Journal entries that were replayed when this process started.",
 			Use:  "0 after a clean stop.",
 		},
 		{
-			Name: "store_recovery_torn_bytes", Unit: "bytes", Into: &f.RecoveryTorn,
+			Name: "store_recovery_torn_bytes", Unit: "bytes", Target: &f.RecoveryTorn,
 			Help: "Bytes of an incomplete, unacknowledged journal batch that were discarded at startup.",
 			Use:  "A value above 0 is normal after a crash. Expect 0 after a clean stop.",
 		},
@@ -154,52 +154,52 @@ func (f *families) store() []telemetry.Metric {
 func (f *families) journal() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
-			Name: "journal_syncs_total", Unit: "syncs", Labels: []telemetry.Label{DoneFailed}, Essential: true, Into: &f.JournalSyncs,
+			Name: "journal_syncs_total", Unit: "syncs", Labels: []telemetry.Label{DoneFailed}, Essential: true, Target: &f.JournalSyncs,
 			Help: "Syncs of journal batches to stable storage, by result.",
 			Use:  "Expect one sync per write with a single writer, and far fewer under load. After an error, the store refuses all writes.",
 		},
 		{
-			Name: "journal_sync_duration_seconds", Unit: "seconds", Essential: true, Buckets: telemetry.DurationBuckets(), Into: &f.JournalSyncDuration,
+			Name: "journal_sync_duration_seconds", Unit: "seconds", Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.JournalSyncDuration,
 			Help: "Time to sync one batch.",
 			Use:  "If p99 exceeds 100 ms, the disk is too slow or too busy. Every write waits for a sync.",
 		},
 		{
-			Name: "journal_batch_entries", Unit: "entries", Buckets: exponentialBuckets(1, 2, 11), Into: &f.JournalBatch,
+			Name: "journal_batch_entries", Unit: "entries", Buckets: exponentialBuckets(1, 2, 11), Target: &f.JournalBatch,
 			Help: "Entries that one sync made durable.",
 			Use:  "Grows with the number of concurrent writers.",
 		},
 		{
-			Name: "journal_wait_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.JournalWait,
+			Name: "journal_wait_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.JournalWait,
 			Help: "Time that a put was queued before its batch was written.",
 			Use:  "If it exceeds the duration of a sync, the journal is full and is waiting for a checkpoint.",
 		},
 		{
-			Name: "journal_written_bytes_total", Unit: "bytes", Into: &f.JournalWritten,
+			Name: "journal_written_bytes_total", Unit: "bytes", Target: &f.JournalWritten,
 			Help: "Bytes written to the journal.",
 			Use:  "Compare with http_request_body_bytes to see how much of the written data passes through the journal.",
 		},
 		{
-			Name: "journal_size_bytes", Unit: "bytes", Into: &f.JournalBytes,
+			Name: "journal_size_bytes", Unit: "bytes", Target: &f.JournalBytes,
 			Help: "Size of the journal's live segments.",
 			Use:  "Writes block when it reaches journal_limit_bytes.",
 		},
 		{
-			Name: "journal_limit_bytes", Unit: "bytes", Into: &f.JournalLimit,
+			Name: "journal_limit_bytes", Unit: "bytes", Target: &f.JournalLimit,
 			Help: "Size of the journal at which writes wait for the checkpoint.",
 			Use:  "Compare with journal_size_bytes.",
 		},
 		{
-			Name: "journal_entries", Unit: "entries", Into: &f.JournalEntries,
+			Name: "journal_entries", Unit: "entries", Target: &f.JournalEntries,
 			Help: "Entries in the journal's live segments.",
 			Use:  "Crash recovery would have to replay these entries.",
 		},
 		{
-			Name: "journal_queue_entries", Unit: "entries", Into: &f.JournalQueue,
+			Name: "journal_queue_entries", Unit: "entries", Target: &f.JournalQueue,
 			Help: "Entries waiting to be written.",
 			Use:  "A long queue means that the journal is saturated.",
 		},
 		{
-			Name: "journal_segments", Unit: "segments", Into: &f.JournalSegments,
+			Name: "journal_segments", Unit: "segments", Target: &f.JournalSegments,
 			Help: "Live segments of the journal.",
 			Use:  "More than a few means that checkpoints are not completing.",
 		},
@@ -209,32 +209,32 @@ func (f *families) journal() []telemetry.Metric {
 func (f *families) cache() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
-			Name: "cache_hits_total", Unit: "reads", Into: &f.CacheHits,
+			Name: "cache_hits_total", Unit: "reads", Target: &f.CacheHits,
 			Help: "Reads that were answered from memory.",
 			Use:  "The hit ratio shows whether a larger cache could help.",
 		},
 		{
-			Name: "cache_misses_total", Unit: "reads", Into: &f.CacheMisses,
+			Name: "cache_misses_total", Unit: "reads", Target: &f.CacheMisses,
 			Help: "Reads that went to the file system.",
 			Use:  "Use it with cache_hits_total to compute the hit ratio.",
 		},
 		{
-			Name: "cache_evictions_total", Unit: "entries", Into: &f.CacheEvictions,
+			Name: "cache_evictions_total", Unit: "entries", Target: &f.CacheEvictions,
 			Help: "Entries that were evicted from the cache.",
 			Use:  "Many evictions per hit mean that the cache is too small to help.",
 		},
 		{
-			Name: "cache_entries", Unit: "entries", Into: &f.CacheEntries,
+			Name: "cache_entries", Unit: "entries", Target: &f.CacheEntries,
 			Help: "Keys whose value is in the cache.",
 			Use:  "Divide cache_size_bytes by this number to get the mean entry size.",
 		},
 		{
-			Name: "cache_size_bytes", Unit: "bytes", Into: &f.CacheBytes,
+			Name: "cache_size_bytes", Unit: "bytes", Target: &f.CacheBytes,
 			Help: "Memory used by cache entries.",
 			Use:  "The cache is full when this reaches cache_limit_bytes.",
 		},
 		{
-			Name: "cache_limit_bytes", Unit: "bytes", Into: &f.CacheLimit,
+			Name: "cache_limit_bytes", Unit: "bytes", Target: &f.CacheLimit,
 			Help: "Memory limit of the cache.",
 			Use:  "Compare with cache_size_bytes.",
 		},
@@ -244,37 +244,37 @@ func (f *families) cache() []telemetry.Metric {
 func (f *families) disk() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
-			Name: "disk_size_bytes", Unit: "bytes", Essential: true, Into: &f.DiskSize,
+			Name: "disk_size_bytes", Unit: "bytes", Essential: true, Target: &f.DiskSize,
 			Help: "Size of the file system that holds the data directory.",
 			Use:  "Divide disk_free_bytes by this number to get the free share.",
 		},
 		{
-			Name: "disk_free_bytes", Unit: "bytes", Essential: true, Into: &f.DiskFree,
+			Name: "disk_free_bytes", Unit: "bytes", Essential: true, Target: &f.DiskFree,
 			Help: "Space that this process may still use.",
 			Use:  "Use predict_linear to estimate when space will run out.",
 		},
 		{
-			Name: "disk_reserve_bytes", Unit: "bytes", Into: &f.DiskReserve,
+			Name: "disk_reserve_bytes", Unit: "bytes", Target: &f.DiskReserve,
 			Help: "Free space below which writes are refused with 507.",
 			Use:  "Subtract it from disk_free_bytes to get the space left for writes.",
 		},
 		{
-			Name: "disk_inodes", Unit: "inodes", Into: &f.DiskInodes,
+			Name: "disk_inodes", Unit: "inodes", Target: &f.DiskInodes,
 			Help: "Total number of inodes; 0 if the file system does not report it.",
 			Use:  "Every key uses one inode.",
 		},
 		{
-			Name: "disk_free_inodes", Unit: "inodes", Essential: true, Into: &f.DiskFreeInodes,
+			Name: "disk_free_inodes", Unit: "inodes", Essential: true, Target: &f.DiskFreeInodes,
 			Help: "Inodes that are still free.",
 			Use:  "With small values, the disk runs out of inodes before it runs out of space.",
 		},
 		{
-			Name: "disk_reserve_inodes", Unit: "inodes", Into: &f.DiskReserveInodes,
+			Name: "disk_reserve_inodes", Unit: "inodes", Target: &f.DiskReserveInodes,
 			Help: "Minimum number of free inodes; with fewer, writes are refused with 507.",
 			Use:  "Subtract it from disk_free_inodes to get the inodes left for writes.",
 		},
 		{
-			Name: "disk_full", Unit: "0 or 1", Essential: true, Into: &f.DiskFull,
+			Name: "disk_full", Unit: "0 or 1", Essential: true, Target: &f.DiskFull,
 			Help: "1 while writes are refused for lack of free space or inodes.",
 			Use:  "Delete keys or enlarge the disk. Writes resume automatically.",
 		},

@@ -17,17 +17,17 @@ import (
 
 // Status holds the functions that a scrape calls to read the state of a node's components. Nil functions are skipped.
 type Status struct {
-	Store       func() store.Status
-	Replica     func() replica.Status
-	Coordinator func() coordinator.Status
-	Peers       func() []peer.Status
-	Repair      func() repair.Status
-	Cluster     func() cluster.Status
-	Rebalancer  func() rebalance.Status
-	Node        func() (state string, ready bool)  // state is one of States
-	Expires     func() time.Time                   // when the certificate expires; zero without a certificate
-	Impaired    func() (degraded, unavailable int) // partition counts from ring.Table.Impaired
-	Tokens      func() (refused bool)              // whether the newest version of the token file was rejected
+	Store         func() store.Status
+	Replica       func() replica.Status
+	Coordinator   func() coordinator.Status
+	Peers         func() []peer.Status
+	Repair        func() repair.Status
+	Cluster       func() cluster.Status
+	Rebalancer    func() rebalance.Status
+	Node          func() (state string, ready bool)  // state is one of States
+	CertExpiry    func() time.Time                   // when the certificate expires; zero without a certificate
+	Impaired      func() (degraded, unavailable int) // partition counts from ring.Table.Impaired
+	TokensRefused func() (refused bool)              // whether the newest version of the token file was rejected
 }
 
 // RegisterStatus registers the given functions to be called on every scrape of /metrics.
@@ -69,9 +69,9 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Gauge(m.RingMisplaced, float64(v.Left))
 			s.Gauge(m.RingMoving, float64(len(v.Moves)))
 			s.Counter(m.RingMoves, float64(v.Completed), MoveCompleted)
-			s.Counter(m.RingMoves, float64(v.TakenBack), MoveRolledBack)
+			s.Counter(m.RingMoves, float64(v.RolledBack), MoveRolledBack)
 			s.Gauge(m.RingOldestMove, v.Oldest().Seconds())
-			s.Gauge(m.RingMovesEnd, v.End.Seconds())
+			s.Gauge(m.RingMovesEnd, v.TimeLeft.Seconds())
 			s.Flag(m.RingHeld, v.Paused || v.Canceled)
 		})
 	}
@@ -82,10 +82,10 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Gauge(m.RingImpaired, float64(unavailable), ImpairedUnavailable)
 		})
 	}
-	if read := parts.Tokens; read != nil {
+	if read := parts.TokensRefused; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { s.Flag(m.TokensRefused, read()) })
 	}
-	if read := parts.Expires; read != nil {
+	if read := parts.CertExpiry; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { s.Gauge(m.TLSExpiry, float64(max(0, read().Unix()))) })
 	}
 	if read := parts.Node; read != nil {

@@ -33,7 +33,7 @@ func TestOperationsRoundTrip(t *testing.T) {
 		if diff := cmp.Diff(m, received); diff != "" {
 			t.Error(diff)
 		}
-		return register.Answer{Reply: register.Refused, Rests: stampAt(8, 3)}, nil
+		return register.Answer{Reply: register.Refused, Bound: stampAt(8, 3)}, nil
 	}
 	server.local.execute = func(_ context.Context, got key.Key, received register.Order) register.Report {
 		check(got)
@@ -46,7 +46,7 @@ func TestOperationsRoundTrip(t *testing.T) {
 	server.local.table = []byte("a table")
 
 	a, err := peer.Ask(t.Context(), k, m)
-	if diff := cmp.Diff(register.Answer{Reply: register.Refused, Rests: stampAt(8, 3)}, a); err != nil || diff != "" {
+	if diff := cmp.Diff(register.Answer{Reply: register.Refused, Bound: stampAt(8, 3)}, a); err != nil || diff != "" {
 		t.Error(err, diff)
 	}
 	r, err := peer.Execute(t.Context(), k, order)
@@ -58,7 +58,7 @@ func TestOperationsRoundTrip(t *testing.T) {
 		t.Error(table, err)
 	}
 	inquiry, listing := inventory.Inquiry{Epoch: 2, Places: []int{3}}, inventory.Listing{Epoch: 2, Partition: 3, Leaves: []int{4}}
-	digests, entries := inventory.Digests{Epoch: 2, Values: []uint64{77}, Owed: 5, Catching: time.Minute, Floor: 9}, inventory.Entries{Epoch: 2, List: []inventory.Entry{{Key: k, Ballot: stampAt(5, 2), Kind: register.Tombstone}}}
+	digests, entries := inventory.Digests{Epoch: 2, Values: []uint64{77}, Owed: 5, CatchingUpFor: time.Minute, Floor: 9}, inventory.Entries{Epoch: 2, List: []inventory.Entry{{Key: k, Ballot: stampAt(5, 2), Kind: register.Tombstone}}}
 	server.local.digests = func(from ring.NodeID, received inventory.Inquiry) (inventory.Digests, error) {
 		if diff := cmp.Diff(inquiry, received); diff != "" || from != 1 {
 			t.Error(from, diff)
@@ -90,10 +90,10 @@ func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 	server, peer := startPair(t, nil)
 	release := make(chan struct{})
 	server.local.ask = func(_ context.Context, k key.Key, m register.Message) (register.Answer, error) {
-		if k == "slow" || k == "busy" && !m.Now {
+		if k == "slow" || k == "busy" && !m.NoWait {
 			<-release
 		}
-		if k == "busy" && m.Now {
+		if k == "busy" && m.NoWait {
 			return register.Answer{}, nil
 		}
 		if k == "damaged" {
@@ -222,7 +222,7 @@ func TestErrorsOfPeerAreReturned(t *testing.T) {
 		return register.Record{}, nil, fmt.Errorf("read: %w", damage)
 	}
 	server.local.execute = func(context.Context, key.Key, register.Order) register.Report {
-		return register.Report{Sent: true, Lost: true, Err: &register.UnknownError{Cause: register.ErrFailed}}
+		return register.Report{Sent: true, Undeterminable: true, Err: &register.UnknownError{Cause: register.ErrFailed}}
 	}
 	_, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look})
 	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrUnreachable) {
@@ -233,7 +233,7 @@ func TestErrorsOfPeerAreReturned(t *testing.T) {
 		t.Errorf("Read returned %v, want the server's DamageError", err)
 	}
 	r, err := peer.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
-	if _, unknown := errors.AsType[*register.UnknownError](r.Err); err != nil || !r.Sent || !r.Lost || !unknown {
-		t.Errorf("Execute = %v, %v; want a report with Sent, Lost and an UnknownError", r, err)
+	if _, unknown := errors.AsType[*register.UnknownError](r.Err); err != nil || !r.Sent || !r.Undeterminable || !unknown {
+		t.Errorf("Execute = %v, %v; want a report with Sent, Undeterminable and an UnknownError", r, err)
 	}
 }

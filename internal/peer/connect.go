@@ -64,10 +64,10 @@ func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, 
 	return s, err
 }
 
-// reportOutdated calls Config.Outdated if the peer refused the connection because this node was removed or its data
+// reportOutdated calls Config.OnOutdated if the peer refused the connection because this node was removed or its data
 // directory is stale.
 func (p *Peer) reportOutdated(err error) {
-	report := p.peers.config.Outdated
+	report := p.peers.config.OnOutdated
 	switch code := status.Code(err); {
 	case report == nil:
 	case code == codes.DataLoss:

@@ -60,7 +60,7 @@ func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
 		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.Life, Lineage: true,
-		Past: &wire.Past{Start: p.config.Past.Start, Life: p.config.Past.Life, Mark: p.config.Past.LSN, Epoch: p.config.Past.Epoch},
+		Past: &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.Life, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
 	}
 }
 
@@ -102,7 +102,7 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", truncateName(h.GetCluster()), p.config.Node, p.config.Cluster)}
 	case !member && p.config.Expelled != nil && p.config.Expelled(node):
 		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", node)}
-	case node == p.config.Node || !member && (p.config.Left == nil || !p.config.Left(node)):
+	case node == p.config.Node || !member && (p.config.HasLeft == nil || !p.config.HasLeft(node)):
 		return &refusal{ReasonNode, fmt.Sprintf("%v does not recognize %v as one of its peers", p.config.Node, node)}
 	}
 	return nil
@@ -116,8 +116,8 @@ func (p *Peers) admit(h *wire.Hello) error {
 	}
 	node := ring.NodeID(h.GetNode())
 	var knownStart uint64
-	if p.config.Started != nil {
-		knownStart = p.config.Started(node)
+	if p.config.HighestStart != nil {
+		knownStart = p.config.HighestStart(node)
 	}
 	p.mu.Lock()
 	reason, peer := p.checkProgress(h, knownStart), p.peers[node]

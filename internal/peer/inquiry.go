@@ -80,7 +80,7 @@ func decodeInquiry(w *wire.Inquiry) (inventory.Inquiry, error) {
 
 func encodeDigests(d *inventory.Digests) *wire.Digests {
 	w := &wire.Digests{
-		Epoch: d.Epoch, Values: d.Values, Owed: uint64(d.Owed), CatchingMillis: uint64(d.Catching.Milliseconds()), Floor: uint64(d.Floor),
+		Epoch: d.Epoch, Values: d.Values, Owed: uint64(d.Owed), CatchingMillis: uint64(d.CatchingUpFor.Milliseconds()), Floor: uint64(d.Floor),
 		Obstacle: strings.ToValidUTF8(d.Obstacle, "?"),
 	}
 	for _, m := range d.Moves {
@@ -98,7 +98,7 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 	}
 	d := inventory.Digests{
 		Epoch: w.GetEpoch(), Values: w.GetValues(), Owed: int(min(w.GetOwed(), countMax)),
-		Catching: time.Duration(min(w.GetCatchingMillis(), countMax)) * time.Millisecond, Floor: register.Time(w.GetFloor()),
+		CatchingUpFor: time.Duration(min(w.GetCatchingMillis(), countMax)) * time.Millisecond, Floor: register.Time(w.GetFloor()),
 		Obstacle: w.GetObstacle(),
 	}
 	for _, m := range w.GetMoves() {
@@ -124,7 +124,7 @@ func decodeListing(w *wire.Listing) (inventory.Listing, error) {
 }
 
 func encodeEntries(e *inventory.Entries) *wire.Entries {
-	w := &wire.Entries{Epoch: e.Epoch, Cut: e.Cut, Doubted: e.Doubted, Floor: uint64(e.Floor), Entries: make([]*wire.Entry, len(e.List))}
+	w := &wire.Entries{Epoch: e.Epoch, Cut: e.TooLarge, Doubted: e.Suspect, Floor: uint64(e.Floor), Entries: make([]*wire.Entry, len(e.List))}
 	for i := range e.List {
 		entry := &e.List[i]
 		w.Entries[i] = &wire.Entry{
@@ -140,7 +140,7 @@ func decodeEntries(w *wire.Entries) (inventory.Entries, error) {
 		return inventory.Entries{}, malformed("the entries are missing or exceed the limit")
 	}
 	e := inventory.Entries{
-		Epoch: w.GetEpoch(), Cut: w.GetCut(), Doubted: w.GetDoubted(), Floor: register.Time(w.GetFloor()), List: make([]inventory.Entry, len(w.GetEntries())),
+		Epoch: w.GetEpoch(), TooLarge: w.GetCut(), Suspect: w.GetDoubted(), Floor: register.Time(w.GetFloor()), List: make([]inventory.Entry, len(w.GetEntries())),
 	}
 	for i, entry := range w.GetEntries() {
 		k, err := decodeKey(entry.GetKey())

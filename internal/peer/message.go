@@ -104,7 +104,7 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 // encodeAnswer encodes a replica's answer without the value's bytes or staging ID. An answer to a Look also omits the record's history and metadata, unless the Look asked for the replica's clock. Repair's surveys ask for the clock.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
-		Reply: uint32(a.Reply), RestsTime: uint64(a.Rests.Time), RestsNode: uint32(a.Rests.Node), Epoch: a.Epoch,
+		Reply: uint32(a.Reply), RestsTime: uint64(a.Bound.Time), RestsNode: uint32(a.Bound.Node), Epoch: a.Epoch,
 		Floor: uint64(a.Floor), Proven: a.Proven, Damaged: a.Damaged, Clock: uint64(a.Clock),
 	}
 	if a.Record.Kind != register.None || !a.Record.Ballot.IsZero() {
@@ -120,7 +120,7 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 
 func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 	a = register.Answer{
-		Reply: register.Reply(w.GetReply()), Rests: decodeStamp(w.GetRestsTime(), w.GetRestsNode()), Epoch: w.GetEpoch(),
+		Reply: register.Reply(w.GetReply()), Bound: decodeStamp(w.GetRestsTime(), w.GetRestsNode()), Epoch: w.GetEpoch(),
 		Floor: register.Time(w.GetFloor()), Proven: w.GetProven(), Damaged: w.GetDamaged(), Clock: register.Time(w.GetClock()),
 	}
 	if w == nil || w.GetReply() < uint32(register.Refused) || w.GetReply() > uint32(register.Accepted) {
@@ -140,7 +140,7 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 // number equals wantStart. The put or delete itself is encoded as a record without a ballot.
 func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{
-		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Entry.Last.Time), LastNode: uint32(o.Entry.Last.Node), Taker: o.Entry.SentBefore,
+		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Entry.MaxBallot.Time), LastNode: uint32(o.Entry.MaxBallot.Node), Taker: o.Entry.SentBefore,
 		Change: encodeRecord(&register.Record{
 			Operation: o.Entry.Operation, Kind: o.Change.Kind, Metadata: o.Change.Metadata, Value: o.Value,
 		}),
@@ -157,7 +157,7 @@ func decodeOrder(w *wire.Order) (o register.Order, err error) {
 		return o, malformed("a forwarded write is neither a put nor a delete")
 	}
 	o = register.Order{
-		Entry:  register.Entry{Operation: r.Operation, Last: decodeStamp(w.GetLastTime(), w.GetLastNode()), SentBefore: w.GetTaker()},
+		Entry:  register.Entry{Operation: r.Operation, MaxBallot: decodeStamp(w.GetLastTime(), w.GetLastNode()), SentBefore: w.GetTaker()},
 		Change: register.Change{Kind: r.Kind, Metadata: r.Metadata},
 		Value:  r.Value, Clock: register.Time(w.GetClock()),
 	}
@@ -196,14 +196,14 @@ func decodeTags(w *wire.Tags) (t register.Tags, err error) {
 func encodeReport(r *register.Report) *wire.Report {
 	return &wire.Report{
 		VersionTime: uint64(r.Outcome.Version.Time), VersionNode: uint32(r.Outcome.Version.Node), Replaced: r.Outcome.Replaced,
-		Changed: r.Changed, Sent: r.Sent, Lost: r.Lost, Fault: encodeFault(r.Err), Clock: uint64(r.Clock),
+		Changed: r.Changed, Sent: r.Sent, Lost: r.Undeterminable, Fault: encodeFault(r.Err), Clock: uint64(r.Clock),
 	}
 }
 
 func decodeReport(w *wire.Report) register.Report {
 	return register.Report{
 		Outcome: register.Outcome{Version: decodeStamp(w.GetVersionTime(), w.GetVersionNode()), Replaced: w.GetReplaced()},
-		Changed: w.GetChanged(), Sent: w.GetSent(), Lost: w.GetLost(), Err: decodeFault(w.GetFault()), Clock: register.Time(w.GetClock()),
+		Changed: w.GetChanged(), Sent: w.GetSent(), Undeterminable: w.GetLost(), Err: decodeFault(w.GetFault()), Clock: register.Time(w.GetClock()),
 	}
 }
 

@@ -70,12 +70,12 @@ func TestAnswersCarryNoValues(t *testing.T) {
 	shown := *fullRecord(value)
 	shown.History, shown.Metadata = nil, nil
 	for name, a := range map[string]register.Answer{
-		"refused":  {Reply: register.Refused, Rests: stampAt(5, 6)},
+		"refused":  {Reply: register.Refused, Bound: stampAt(5, 6)},
 		"stale":    {Reply: register.Stale, Epoch: 12},
 		"shown":    {Reply: register.Shown, Floor: 77, Record: shown, Proven: true},
 		"evidence": {Reply: register.Shown, Floor: 77, Record: *fullRecord(value), Clock: 88},
 		"promised": {Reply: register.Promised, Record: register.Record{Kind: register.Tombstone, Ballot: stampAt(1, 1)}, Damaged: true},
-		"damaged":  {Reply: register.Promised, Damaged: true, Rests: stampAt(5, 6), Floor: 3},
+		"damaged":  {Reply: register.Promised, Damaged: true, Bound: stampAt(5, 6), Floor: 3},
 		"none":     {Reply: register.Promised, Floor: 3},
 		"accepted": {Reply: register.Accepted},
 	} {
@@ -104,7 +104,7 @@ func TestInquiriesAndListingsAreEncodedExactly(t *testing.T) {
 	if got, err := decodeListing(roundTrip(t, &wire.Envelope{Listing: encodeListing(&listing)}).GetListing()); err != nil || !cmp.Equal(listing, got) {
 		t.Errorf("%v\n%s", err, cmp.Diff(listing, got))
 	}
-	entries := inventory.Entries{Epoch: 4, Cut: true, Doubted: true, Floor: 99, List: []inventory.Entry{
+	entries := inventory.Entries{Epoch: 4, TooLarge: true, Suspect: true, Floor: 99, List: []inventory.Entry{
 		{Key: "a\xff", Ballot: stampAt(5, 6), Kind: register.Data, Length: 7}, {Key: "b", Ballot: stampAt(8, 9), Kind: register.Tombstone, Damaged: true},
 	}}
 	if got, err := decodeEntries(roundTrip(t, &wire.Envelope{Entries: encodeEntries(&entries)}).GetEntries()); err != nil || !cmp.Equal(entries, got) {
@@ -115,7 +115,7 @@ func TestInquiriesAndListingsAreEncodedExactly(t *testing.T) {
 func TestOrdersAreEncodedExactly(t *testing.T) {
 	for name, o := range map[string]register.Order{
 		"put": {
-			Entry: register.Entry{Operation: stampAt(7, 1), Last: register.LastBallot(99), SentBefore: true}, Clock: 66,
+			Entry: register.Entry{Operation: stampAt(7, 1), MaxBallot: register.LastBallot(99), SentBefore: true}, Clock: 66,
 			Change: register.Change{Kind: register.Data, Metadata: fullRecord(register.Value{}).Metadata},
 			Value:  register.Value{Length: 2, Sum: 3, Inline: []byte("ab")},
 		},
@@ -149,7 +149,7 @@ func TestOrdersAreEncodedExactly(t *testing.T) {
 func TestReportsAreEncodedExactly(t *testing.T) {
 	for name, r := range map[string]register.Report{
 		"done":    {Outcome: register.Outcome{Version: stampAt(4, 2), Replaced: true}, Changed: true, Sent: true},
-		"lost":    {Sent: true, Lost: true, Clock: 77, Err: &register.UnknownError{Cause: register.ErrFull}},
+		"lost":    {Sent: true, Undeterminable: true, Clock: 77, Err: &register.UnknownError{Cause: register.ErrFull}},
 		"refused": {Err: register.ErrPrecondition},
 		"zero":    {},
 	} {

@@ -40,9 +40,9 @@ func (op *inboundOperation) tryInline() bool {
 		op.refuse(err)
 		return true
 	}
-	// Setting m.Now makes Ask return an empty answer instead of blocking. Blocking here would delay all later
+	// Setting m.NoWait makes Ask return an empty answer instead of blocking. Blocking here would delay all later
 	// operations.
-	m.Now = true
+	m.NoWait = true
 	a, err := local.Ask(op.traceContext(e), k, m)
 	switch {
 	case err != nil:

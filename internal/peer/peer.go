@@ -86,34 +86,34 @@ type Local interface {
 
 // Config is what New needs. All fields are required unless their comments say otherwise.
 type Config struct {
-	Cluster      string      // 32 hexadecimal digits; nodes of other clusters are refused
-	Node         ring.NodeID // this node
-	Name         string
-	Version      string          // software version of this node, sent to the peers
-	Start        uint64          // start number of this life; a life is one run of the node's process
-	Life         string          // random name of this life; only tests may leave it empty
-	Past         Progress        // progress of this node's data directory at startup
-	Known        []KnownProgress // result of Peers.Known before the restart
-	WaitForBegin bool            // if set, the server serves only Recall requests before Begin is called
+	Cluster         string      // 32 hexadecimal digits; nodes of other clusters are refused
+	Node            ring.NodeID // this node
+	Name            string
+	Version         string          // software version of this node, sent to the peers
+	Start           uint64          // start number of this life; a life is one run of the node's process
+	Life            string          // random name of this life; only tests may leave it empty
+	InitialProgress Progress        // progress of this node's data directory at startup
+	Known           []KnownProgress // result of Peers.Known before the restart
+	WaitForBegin    bool            // if set, the server serves only Recall requests before Begin is called
 	// Address returns a member's peer address. It is called for every incoming and outgoing connection.
 	Address func(node ring.NodeID) (hostPort string, known bool)
 	Dial    func(ctx context.Context, address string) (net.Conn, error) // defaults to TCP
-	// Left reports whether node has just left the cluster and may still send requests. May be nil.
-	Left func(node ring.NodeID) bool
+	// HasLeft reports whether node has just left the cluster and may still send requests. May be nil.
+	HasLeft func(node ring.NodeID) bool
 	// Expelled reports whether node was removed from the cluster for good. May be nil.
 	Expelled func(node ring.NodeID) bool
-	// Started returns the highest known start number of a member. May be nil.
-	Started func(node ring.NodeID) uint64
-	Local   Local
-	LSN     func() uint64 // current log sequence number of the store; may be nil
+	// HighestStart returns the highest known start number of a member. May be nil.
+	HighestStart func(node ring.NodeID) uint64
+	Local        Local
+	LSN          func() uint64 // current log sequence number of the store; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into this
 	// node's clock. This node's clock sets the deadline of each write that this node forwards. Without the merge, a coordinator whose clock is ahead could treat such a write as expired.
 	// May be nil.
 	OnPeerState func(State)
-	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
+	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
-	Outdated func(sender ring.NodeID, reason error)
-	Events   Events
+	OnOutdated func(sender ring.NodeID, reason error)
+	Events     Events
 	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It receives
 	// the other node's name. May be nil.
 	OnWrongCluster func(sender string)

@@ -149,7 +149,7 @@ func (n *network) config(id ring.NodeID, start uint64) Config {
 	f := &fakeLocal{}
 	f.ready.Store(true)
 	f.epoch.Store(1)
-	return Config{Cluster: testClusterID, Node: id, Name: id.String(), Version: "test", Start: start, Past: Progress{Start: start - 1, Epoch: 1}, Address: n.address, Local: f}
+	return Config{Cluster: testClusterID, Node: id, Name: id.String(), Version: "test", Start: start, InitialProgress: Progress{Start: start - 1, Epoch: 1}, Address: n.address, Local: f}
 }
 
 // start runs a node until the test ends. A restarted node listens at its previous address.

@@ -31,8 +31,8 @@ type Progress struct {
 type KnownProgress struct {
 	Node ring.NodeID `json:"node"`
 	Progress
-	Began uint64 `json:"began"` // log sequence number at the start of the life that Progress describes
-	At    int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
+	StartLSN   uint64 `json:"began"` // log sequence number at the start of the life that Progress describes
+	ReportedAt int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
 // DescribeLead describes how k is ahead of a data directory with progress p. It returns "" if k is not ahead. A directory
@@ -59,13 +59,13 @@ func (k KnownProgress) merge(other KnownProgress) KnownProgress {
 	if other.Start < k.Start {
 		earlier, later = other, k
 	}
-	if earlier.Start < later.Start && later.Began < earlier.LSN {
+	if earlier.Start < later.Start && later.StartLSN < earlier.LSN {
 		return earlier
 	}
 	if earlier.Start == later.Start && later.Life == "" {
 		later.Life = earlier.Life
 	}
-	later.LSN, later.Epoch, later.At = max(k.LSN, other.LSN), max(k.Epoch, other.Epoch), max(k.At, other.At)
+	later.LSN, later.Epoch, later.ReportedAt = max(k.LSN, other.LSN), max(k.Epoch, other.Epoch), max(k.ReportedAt, other.ReportedAt)
 	return later
 }
 
@@ -96,13 +96,13 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if prev := p.progress[node]; lsn > prev.LSN || epoch > prev.Epoch {
-		prev.LSN, prev.Epoch, prev.At = max(lsn, prev.LSN), max(epoch, prev.Epoch), time.Now().Unix()
+		prev.LSN, prev.Epoch, prev.ReportedAt = max(lsn, prev.LSN), max(epoch, prev.Epoch), time.Now().Unix()
 		p.progress[node] = prev
 	}
 }
 
 // checkProgress checks that the handshake h comes from the sender's newest life. That life must not run from an old copy of the data directory. If h passes, checkProgress records that life and returns "". Otherwise it returns the reason for refusal.
-// knownStart is the sender's highest known start number, from Config.Started. The caller holds mu.
+// knownStart is the sender's highest known start number, from Config.HighestStart. The caller holds mu.
 func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) {
 	past := h.GetPast()
 	prev := p.progress[ring.NodeID(h.GetNode())]
@@ -118,8 +118,8 @@ func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) 
 			return reason
 		}
 	}
-	current := KnownProgress{Node: ring.NodeID(h.GetNode()), Began: max(prev.LSN, past.GetMark()), At: time.Now().Unix()}
-	current.Progress = Progress{h.GetStart(), h.GetLife(), current.Began, max(prev.Epoch, past.GetEpoch())}
+	current := KnownProgress{Node: ring.NodeID(h.GetNode()), StartLSN: max(prev.LSN, past.GetMark()), ReportedAt: time.Now().Unix()}
+	current.Progress = Progress{h.GetStart(), h.GetLife(), current.StartLSN, max(prev.Epoch, past.GetEpoch())}
 	p.progress[current.Node] = current
 	return ""
 }
@@ -174,7 +174,7 @@ func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, er
 	m := &wire.Memory{}
 	for _, h := range s.peers.Known() {
 		m.Nodes = append(m.Nodes, &wire.Heard{
-			Node: uint32(h.Node), Start: h.Start, Life: h.Life, Mark: h.LSN, Epoch: h.Epoch, Began: h.Began, UnixSeconds: h.At,
+			Node: uint32(h.Node), Start: h.Start, Life: h.Life, Mark: h.LSN, Epoch: h.Epoch, Began: h.StartLSN, UnixSeconds: h.ReportedAt,
 		})
 	}
 	return m, nil

@@ -40,7 +40,7 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 
 func TestKnownProgressIsMerged(t *testing.T) {
 	life := func(start, began, lsn uint64) KnownProgress {
-		return KnownProgress{Node: 2, Progress: Progress{Start: start, Life: string(rune('a' + start)), LSN: lsn}, Began: began}
+		return KnownProgress{Node: 2, Progress: Progress{Start: start, Life: string(rune('a' + start)), LSN: lsn}, StartLSN: began}
 	}
 	for _, tc := range []struct {
 		name       string
@@ -64,7 +64,7 @@ func TestKnownProgressIsMerged(t *testing.T) {
 // position lsn.
 func (n *network) configWithProgress(id ring.NodeID, start, prevStart, lsn uint64) Config {
 	c := n.config(id, start)
-	c.Life, c.Past = "life", Progress{Start: prevStart, Life: "life", LSN: lsn, Epoch: 1}
+	c.Life, c.InitialProgress = "life", Progress{Start: prevStart, Life: "life", LSN: lsn, Epoch: 1}
 	c.LSN = func() uint64 { return lsn }
 	return c
 }
@@ -78,10 +78,10 @@ func TestAnswersCarryProgress(t *testing.T) {
 	if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
 		t.Fatal(err)
 	}
-	want := []KnownProgress{{Node: 2, Progress: Progress{Start: 1, Life: "life", LSN: 10, Epoch: 1}, Began: 10}}
+	want := []KnownProgress{{Node: 2, Progress: Progress{Start: 1, Life: "life", LSN: 10, Epoch: 1}, StartLSN: 10}}
 	got := client.Known()
 	if len(got) == 1 {
-		got[0].At = 0
+		got[0].ReportedAt = 0
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("Known() = %+v, want %+v", got, want)
@@ -92,7 +92,7 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	network := newNetwork(t)
 	c := network.configWithProgress(2, 3, 2, 10)
 	c.WaitForBegin = true
-	c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, Life: "life", LSN: 70, Epoch: 1}, Began: 60, At: 1000}}
+	c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, Life: "life", LSN: 70, Epoch: 1}, StartLSN: 60, ReportedAt: 1000}}
 	waitingNode := network.start(c)
 	c = network.configWithProgress(1, 9, 8, 80)
 	client := network.start(c)
@@ -144,9 +144,9 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 			c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 7, Life: "seven", LSN: 70, Epoch: 1}}}
 			network.start(c)
 			c = network.configWithProgress(1, 8, 0, 0)
-			c.Past = tc.past
+			c.InitialProgress = tc.past
 			outdated := make(chan error, 100)
-			c.Outdated = func(sender ring.NodeID, reason error) {
+			c.OnOutdated = func(sender ring.NodeID, reason error) {
 				if sender != 2 {
 					t.Errorf("%v reported the outdated directory, want n2", sender)
 				}
@@ -158,7 +158,7 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 			client := network.start(c)
 			checkUnreachable(t, client.To(2))
 			if reason := <-outdated; !strings.Contains(reason.Error(), tc.want) {
-				t.Errorf("Outdated was called with %v, want an error containing %q", reason, tc.want)
+				t.Errorf("OnOutdated was called with %v, want an error containing %q", reason, tc.want)
 			}
 			seen.await(t, ReasonStale)
 		})

@@ -52,8 +52,8 @@ type View struct {
 // A Member is a node as the Rebalancer sees it.
 type Member struct {
 	ring.Member
-	Up    bool // the node is ready to serve
-	Moves bool // the node's release can move partitions
+	Up            bool // the node is ready to serve
+	SupportsMoves bool // the node's release can move partitions
 
 	missing bool // the node has been down for ReplaceAfter, and is being replaced
 }
@@ -68,8 +68,8 @@ type Config struct {
 	// View returns the current view of the cluster. While etcd is unreachable, known is false, and the Rebalancer uses
 	// only v.Table.
 	View func() (v View, known bool)
-	// Ask returns a node's progress report on the partitions that are moving to it.
-	Ask func(ctx context.Context, node ring.NodeID) (inventory.Digests, error)
+	// AskMoves returns a node's progress report on the partitions that are moving to it.
+	AskMoves func(ctx context.Context, node ring.NodeID) (inventory.Digests, error)
 	// Publish replaces the table by compare-and-swap. It fails unless prev is still the latest table.
 	Publish func(ctx context.Context, prev, next *ring.Table) error
 }
@@ -200,7 +200,7 @@ func (r *Rebalancer) Missing(node ring.NodeID) bool {
 // estorajed could lose acknowledged writes during a move. While such a node is a member, moves in progress are rolled
 // back.
 func (v *View) supportsMoves() bool {
-	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.Moves })
+	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.SupportsMoves })
 }
 
 // recordView records the current view, and updates liveness, moves and progress. The caller holds mu.
@@ -334,7 +334,7 @@ func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time)
 			continue
 		}
 		g.Go(func() error {
-			report, err := r.config.Ask(ctx, node)
+			report, err := r.config.AskMoves(ctx, node)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {

@@ -30,7 +30,7 @@ func newFakeCluster(t *testing.T, nodes, partitions int) *fakeCluster {
 	t.Helper()
 	c := &fakeCluster{T: t, now: time.Unix(1e9, 0), incomplete: map[ring.NodeID]bool{}, offline: map[ring.NodeID]bool{}}
 	for i := range nodes {
-		c.view.Members = append(c.view.Members, Member{Member: ring.Member{ID: ring.NodeID(i + 1), Weight: 1000}, Up: true, Moves: true})
+		c.view.Members = append(c.view.Members, Member{Member: ring.Member{ID: ring.NodeID(i + 1), Weight: 1000}, Up: true, SupportsMoves: true})
 	}
 	c.view.Replicas = 3
 	empty, err := ring.New(partitions)
@@ -48,7 +48,7 @@ func newFakeCluster(t *testing.T, nodes, partitions int) *fakeCluster {
 				v.Members = slices.Clone(v.Members)
 				return v, !c.offline[m.ID]
 			},
-			Ask: c.ask,
+			AskMoves: c.ask,
 			Publish: func(_ context.Context, prev, next *ring.Table) error {
 				if prev != c.view.Table {
 					return errors.New("another table was published")
@@ -116,19 +116,19 @@ func TestDrainedNodeGivesAllPartitionsAway(t *testing.T) {
 	c := newFakeCluster(t, 4, 256)
 	c.view.Members[0].State = ring.Draining
 	c.advance(1)
-	if status := c.nodes[1].Status(); status.Left != 192 || status.Decides != 1 {
-		t.Errorf("after a second: %d partitions are left, the publisher is %v; want 192 and n1", status.Left, status.Decides)
+	if status := c.nodes[1].Status(); status.Left != 192 || status.Decider != 1 {
+		t.Errorf("after a second: %d partitions are left, the publisher is %v; want 192 and n1", status.Left, status.Decider)
 	}
 	c.advance(1)
 	status := c.nodes[1].Status()
-	if len(status.Moves) == 0 || status.Moves[0].Reason != "node_1 is being drained" || status.Moves[0].Waits == "" {
+	if len(status.Moves) == 0 || status.Moves[0].Reason != "node_1 is being drained" || status.Moves[0].WaitReason == "" {
 		t.Errorf("moves are missing or wrongly explained: %+v", status.Moves)
 	}
 	c.advance(30)
 	if c.held(1) != 0 {
 		t.Errorf("the drained node holds %d partitions, want 0", c.held(1))
 	}
-	if status := c.nodes[1].Status(); status.Left != 0 || status.Completed != 192 || status.TakenBack != 0 || len(status.Moves) != 0 {
+	if status := c.nodes[1].Status(); status.Left != 0 || status.Completed != 192 || status.RolledBack != 0 || len(status.Moves) != 0 {
 		t.Errorf("at the end: %+v; want 192 moves completed and none pending or rolled back", status)
 	}
 	c.view.Members[0].State = ring.Active
@@ -147,7 +147,7 @@ func TestHeldMovesDoNotBegin(t *testing.T) {
 	c.view.Paused = true
 	c.incomplete = map[ring.NodeID]bool{}
 	c.advance(5)
-	if status := c.nodes[0].Status(); moving == 0 || len(status.Moves) != 0 || status.Completed != uint64(moving) || !strings.Contains(status.Waits, "paused") {
+	if status := c.nodes[0].Status(); moving == 0 || len(status.Moves) != 0 || status.Completed != uint64(moving) || !strings.Contains(status.WaitReason, "paused") {
 		t.Errorf("%d moves were in progress; after the pause, status is %+v; want those moves completed and no new ones", moving, status)
 	}
 	c.view.Paused = false
@@ -155,38 +155,38 @@ func TestHeldMovesDoNotBegin(t *testing.T) {
 	c.advance(2)
 	c.view.Canceled = true
 	c.advance(3)
-	if status := c.nodes[0].Status(); len(status.Moves) != 0 || status.TakenBack == 0 || status.Completed != uint64(moving) || !strings.Contains(status.Waits, "canceled") {
+	if status := c.nodes[0].Status(); len(status.Moves) != 0 || status.RolledBack == 0 || status.Completed != uint64(moving) || !strings.Contains(status.WaitReason, "canceled") {
 		t.Errorf("after the cancel, status is %+v; want the moves in progress rolled back", status)
 	}
 }
 
 func TestNothingMovesBesideOldRelease(t *testing.T) {
 	c := newFakeCluster(t, 4, 64)
-	c.view.Members[2].Moves = false
+	c.view.Members[2].SupportsMoves = false
 	c.view.Members[0].State = ring.Draining
 	c.advance(60)
-	if status := c.nodes[0].Status(); c.numPublished != 0 || !strings.Contains(status.Waits, "node_3 runs a release that cannot move partitions") {
-		t.Errorf("%d tables were published, and Waits is %q; want no tables, and node_3's old release as the reason", c.numPublished, status.Waits)
+	if status := c.nodes[0].Status(); c.numPublished != 0 || !strings.Contains(status.WaitReason, "node_3 runs a release that cannot move partitions") {
+		t.Errorf("%d tables were published, and WaitReason is %q; want no tables, and node_3's old release as the reason", c.numPublished, status.WaitReason)
 	}
 }
 
-func TestMovesToDeadNodeAreTakenBack(t *testing.T) {
+func TestMovesToDeadNodeAreRolledBack(t *testing.T) {
 	c := newFakeCluster(t, 5, 64)
 	c.incomplete[2], c.obstacle = true, "the disk is full"
 	c.view.Members[0].State = ring.Draining
 	c.advance(2)
 	if status := c.nodes[0].Status(); !slices.ContainsFunc(status.Moves, func(m Move) bool {
-		return strings.Contains(m.Waits, "node_2 cannot finish copying yet: the disk is full")
+		return strings.Contains(m.WaitReason, "node_2 cannot finish copying yet: the disk is full")
 	}) {
 		t.Errorf("no move names node_2's full disk as its reason for waiting: %+v", status.Moves)
 	}
 	c.view.Members[1].Up = false
 	c.advance(20)
-	if status := c.nodes[0].Status(); status.TakenBack != 0 || !slices.ContainsFunc(status.Moves, func(m Move) bool { return strings.Contains(m.Waits, "node_2 is down") }) {
+	if status := c.nodes[0].Status(); status.RolledBack != 0 || !slices.ContainsFunc(status.Moves, func(m Move) bool { return strings.Contains(m.WaitReason, "node_2 is down") }) {
 		t.Errorf("soon after the node went down: %+v; want the moves to wait for it", status)
 	}
 	c.advance(20)
-	if status := c.nodes[0].Status(); status.TakenBack == 0 || len(status.Moves) != 0 || !strings.Contains(status.Waits, "node_2 should take partitions, but is down") {
+	if status := c.nodes[0].Status(); status.RolledBack == 0 || len(status.Moves) != 0 || !strings.Contains(status.WaitReason, "node_2 should take partitions, but is down") {
 		t.Errorf("long after the node went down: %+v; want the moves rolled back", status)
 	}
 }
@@ -212,8 +212,8 @@ func TestImpossibleDrainSaysWhy(t *testing.T) {
 		c.view.Members[i].State = ring.Draining
 	}
 	c.advance(5)
-	if status := c.nodes[0].Status(); c.numPublished != 0 || !strings.Contains(status.Waits, "no member can hold data") {
-		t.Errorf("%d tables were published, and Waits is %q; want no tables, because no member can hold data", c.numPublished, status.Waits)
+	if status := c.nodes[0].Status(); c.numPublished != 0 || !strings.Contains(status.WaitReason, "no member can hold data") {
+		t.Errorf("%d tables were published, and WaitReason is %q; want no tables, because no member can hold data", c.numPublished, status.WaitReason)
 	}
 }
 
@@ -275,8 +275,8 @@ func TestStatusStaysCurrentWithoutEtcd(t *testing.T) {
 	c.advance(2)
 	c.offline[4] = true
 	c.advance(10)
-	if status := c.nodes[3].Status(); len(status.Moves) == 0 || status.Offline != 10*time.Second || !strings.Contains(status.Waits, "etcd") {
-		t.Errorf("after 10s without etcd: %d moves, offline for %v, %q; want some moves, 10s, and etcd as the reason", len(status.Moves), status.Offline, status.Waits)
+	if status := c.nodes[3].Status(); len(status.Moves) == 0 || status.Offline != 10*time.Second || !strings.Contains(status.WaitReason, "etcd") {
+		t.Errorf("after 10s without etcd: %d moves, offline for %v, %q; want some moves, 10s, and etcd as the reason", len(status.Moves), status.Offline, status.WaitReason)
 	}
 	c.incomplete[2] = false
 	c.advance(10)

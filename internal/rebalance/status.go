@@ -11,17 +11,17 @@ import (
 
 // A Status describes the progress of rebalancing, and what blocks it.
 type Status struct {
-	Decides   ring.NodeID // the node that publishes ring tables, in this node's view; 0 if there is none
-	Paused    bool
-	Canceled  bool
-	Left      int           // partitions that are not yet where they should be, including those now moving
-	Done      int           // partitions that have finished moving since Left was last 0
-	End       time.Duration // estimated time until all partitions are in place; 0 if unknown
-	Waits     string        // why new moves cannot start; "" if they are not blocked
-	Moves     []Move        // moves in progress, sorted by partition
-	Completed uint64        // moves completed since this node started
-	TakenBack uint64        // moves rolled back since this node started
-	Offline   time.Duration // how long etcd has been unreachable from this node; 0 while connected
+	Decider    ring.NodeID // the node that publishes ring tables, in this node's view; 0 if there is none
+	Paused     bool
+	Canceled   bool
+	Left       int           // partitions that are not yet where they should be, including those now moving
+	Done       int           // partitions that have finished moving since Left was last 0
+	TimeLeft   time.Duration // estimated time until all partitions are in place; 0 if unknown
+	WaitReason string        // why new moves cannot start; "" if they are not blocked
+	Moves      []Move        // moves in progress, sorted by partition
+	Completed  uint64        // moves completed since this node started
+	RolledBack uint64        // moves rolled back since this node started
+	Offline    time.Duration // how long etcd has been unreachable from this node; 0 while connected
 }
 
 // Oldest is the age of the oldest move; 0 if there is none.
@@ -34,11 +34,11 @@ func (s *Status) Oldest() (age time.Duration) {
 
 // A Move is a partition that is currently moving.
 type Move struct {
-	Partition int
-	Set       ring.Set
-	Reason    string
-	Age       time.Duration // time since this node first saw the move
-	Waits     string        // what the move is waiting for
+	Partition  int
+	Set        ring.Set
+	Reason     string
+	Age        time.Duration // time since this node first saw the move
+	WaitReason string        // what the move is waiting for
 }
 
 // Status returns the current status.
@@ -50,17 +50,17 @@ func (r *Rebalancer) Status() Status {
 		return Status{}
 	}
 	s := Status{
-		Paused: v.Paused, Canceled: v.Canceled, Left: r.tracker.remaining, Done: r.tracker.peak - r.tracker.remaining, End: r.tracker.estimateRemaining(now),
-		Waits: r.blockedReason(), Completed: r.tracker.completed, TakenBack: r.tracker.rolledBack, Offline: r.offline,
+		Paused: v.Paused, Canceled: v.Canceled, Left: r.tracker.remaining, Done: r.tracker.peak - r.tracker.remaining, TimeLeft: r.tracker.estimateRemaining(now),
+		WaitReason: r.blockedReason(), Completed: r.tracker.completed, RolledBack: r.tracker.rolledBack, Offline: r.offline,
 	}
 	if first := slices.IndexFunc(v.Members, func(m Member) bool { return m.Up }); first >= 0 {
-		s.Decides = v.Members[first].ID
+		s.Decider = v.Members[first].ID
 	}
-	if s.Waits != "" && len(r.moves) == 0 {
-		s.End = 0 // no estimate while moves are blocked
+	if s.WaitReason != "" && len(r.moves) == 0 {
+		s.TimeLeft = 0 // no estimate while moves are blocked
 	}
 	for part, m := range r.moves {
-		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.moveReason(m.set), Age: now.Sub(m.since), Waits: r.moveWaitReason(part, m, now)})
+		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.moveReason(m.set), Age: now.Sub(m.since), WaitReason: r.moveWaitReason(part, m, now)})
 	}
 	slices.SortFunc(s.Moves, func(a, b Move) int { return a.Partition - b.Partition })
 	return s
@@ -128,7 +128,7 @@ func (r *Rebalancer) moveWaitReason(part int, m *move, now time.Time) string {
 // blockedReason explains why the remaining moves cannot start. It returns "" if nothing blocks them.
 func (r *Rebalancer) blockedReason() string {
 	v := &r.view
-	old := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return m.Moves })
+	old := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return m.SupportsMoves })
 	switch {
 	case r.plan.err != nil:
 		return r.plan.err.Error()

@@ -115,7 +115,7 @@ func TestAcceptorFollowsPaxos(t *testing.T) {
 			}
 			got := answer.Reply.String()
 			if answer.Reply == Refused {
-				got += " " + answer.Rests.String()
+				got += " " + answer.Bound.String()
 			} else if !answer.Record.Ballot.IsZero() {
 				got += " " + answer.Record.Ballot.String()
 			}
@@ -154,7 +154,7 @@ func TestRequestsWaitForPendingAccept(t *testing.T) {
 				t.Error("CanPrepareNow is wrong; want true only if the key is unlocked and the time is below the ceiling")
 			}
 			noWaitMsg := tc.msg
-			noWaitMsg.Now = true
+			noWaitMsg.NoWait = true
 			noWaitReq := c.a.Begin("k", noWaitMsg)
 			if s := noWaitReq.Step(); tc.wantStep == AwaitTurn && (s != Done || noWaitReq.Answer().Reply != 0) {
 				t.Fatalf("non-blocking request: step %d, answer %+v; want Done and no answer", s, noWaitReq.Answer())
@@ -225,7 +225,7 @@ func TestPromisesSurviveRestart(t *testing.T) {
 	c.ask(prepare(bal(99, 1)))
 	c.a = NewAcceptor(100)
 	for _, m := range []Message{prepare(bal(98, 1)), accept(bal(98, 1)), prepare(bal(99, 2))} {
-		if a := c.ask(m); a.Reply != Refused || a.Rests != bal(100, 0) {
+		if a := c.ask(m); a.Reply != Refused || a.Bound != bal(100, 0) {
 			t.Errorf("%v at %v after a restart: %+v, want it refused by the floor", m.Phase, m.ballot(), a)
 		}
 	}

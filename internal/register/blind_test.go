@@ -26,7 +26,7 @@ func unconditionalPrepare(b Stamp) Message {
 }
 
 // A damaged copy knows an upper bound of the ballots that it may have accepted. It promises only ballots above that
-// bound, and reports the bound in Answer.Rests.
+// bound, and reports the bound in Answer.Bound.
 func TestDamagedCopyPromisesOnlyAboveItsBound(t *testing.T) {
 	c := newCopy(100, Stamp{})
 	for _, b := range []Stamp{bal(10, 1), bal(20, 2)} {
@@ -42,15 +42,15 @@ func TestDamagedCopyPromisesOnlyAboveItsBound(t *testing.T) {
 		m    Message
 		want Answer
 	}{
-		{"a prepare below the accepted ballot", unconditionalPrepare(bal(15, 3)), Answer{Reply: Refused, Rests: bal(25, 1)}},
+		{"a prepare below the accepted ballot", unconditionalPrepare(bal(15, 3)), Answer{Reply: Refused, Bound: bal(25, 1)}},
 		{"a Learn, which may be older than the lost record", learn(bal(30, 1), 90), Answer{}},
-		{"a prepare above all stored ballots", unconditionalPrepare(bal(30, 3)), Answer{Reply: Promised, Damaged: true, Rests: bal(25, 1)}},
+		{"a prepare above all stored ballots", unconditionalPrepare(bal(30, 3)), Answer{Reply: Promised, Damaged: true, Bound: bal(25, 1)}},
 		{"a prepare that needs the old record", prepare(bal(40, 1)), Answer{}},
-		{"another promise", unconditionalPrepare(bal(31, 3)), Answer{Reply: Promised, Damaged: true, Rests: bal(25, 1)}},
-		{"an accept below the promise", accept(bal(30, 3)), Answer{Reply: Refused, Rests: bal(31, 3)}},
+		{"another promise", unconditionalPrepare(bal(31, 3)), Answer{Reply: Promised, Damaged: true, Bound: bal(25, 1)}},
+		{"an accept below the promise", accept(bal(30, 3)), Answer{Reply: Refused, Bound: bal(31, 3)}},
 	} {
 		q, s := c.beginDamaged(t, step.m)
-		if got := q.Answer(); s != Done || got.Reply != step.want.Reply || got.Damaged != step.want.Damaged || got.Rests != step.want.Rests {
+		if got := q.Answer(); s != Done || got.Reply != step.want.Reply || got.Damaged != step.want.Damaged || got.Bound != step.want.Bound {
 			t.Errorf("%s: step %v, answer %+v, want %+v", step.name, s, got, step.want)
 		}
 	}
@@ -62,8 +62,8 @@ func TestDamagedCopyPromisesOnlyAboveItsBound(t *testing.T) {
 	if q.Step(); q.Answer().Reply != Accepted {
 		t.Errorf("accept at the promised ballot: got %+v, want Accepted", q.Answer())
 	}
-	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(32, 1))); q.Answer().Rests != bal(31, 3) {
-		t.Errorf("after being damaged again, the copy reports the bound %v, want 1f-3", q.Answer().Rests)
+	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(32, 1))); q.Answer().Bound != bal(31, 3) {
+		t.Errorf("after being damaged again, the copy reports the bound %v, want 1f-3", q.Answer().Bound)
 	}
 }
 
@@ -75,14 +75,14 @@ func TestBoundOfDamagedCopySurvivesRestart(t *testing.T) {
 	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(49, 1))); q.Answer().Reply != Refused {
 		t.Errorf("prepare below the ceiling from before the restart: got %+v, want Refused", q.Answer())
 	}
-	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(60, 1))); q.Answer().Reply != Promised || q.Answer().Rests != (Stamp{Time: 50}) {
+	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(60, 1))); q.Answer().Reply != Promised || q.Answer().Bound != (Stamp{Time: 50}) {
 		t.Errorf("prepare above the old ceiling: got %+v, want a promise with that ceiling as its bound", q.Answer())
 	}
 }
 
 // damagedPromise returns the promise of a damaged copy that may have held any ballot up to b.
 func damagedPromise(b int) Answer {
-	return Answer{Reply: Promised, Damaged: true, Rests: bal(b, 1), Floor: 5}
+	return Answer{Reply: Promised, Damaged: true, Bound: bal(b, 1), Floor: 5}
 }
 
 func soundPromise(r Record) Answer { return Answer{Reply: Promised, Record: r, Floor: 5} }
@@ -138,7 +138,7 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 
 // A blind write waits for sound copies until the round times out. After that, any majority of promises is enough, even
 // if it includes damaged copies.
-func TestBlindWriteWaitsForSoundCopies(t *testing.T) {
+func TestBlindWriteWaitsForIntactCopies(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	round := o.Outbox()[0].Round
@@ -154,7 +154,7 @@ func TestBlindWriteWaitsForSoundCopies(t *testing.T) {
 	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	o.Begin(ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}, bal(0x50, 9))
 	o.Deliver(1, round, damagedPromise(0x30))
-	o.Deliver(2, round, Answer{Reply: Refused, Rests: bal(0x60, 1)})
+	o.Deliver(2, round, Answer{Reply: Refused, Bound: bal(0x60, 1)})
 	o.Deliver(3, round, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10)))
 	o.Deliver(4, round, damagedPromise(0x31))
 	if o.Timeout(); o.Phase() != 0 || o.IsOverwriting() {
@@ -164,8 +164,8 @@ func TestBlindWriteWaitsForSoundCopies(t *testing.T) {
 
 // A sound copy that refused one ballot may still promise a higher one. So the write retries instead of relying on
 // damaged copies.
-func TestRefusingSoundCopyIsAskedAgain(t *testing.T) {
-	refused, value := Answer{Reply: Refused, Rests: bal(0x60, 1)}, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10))
+func TestRefusingIntactCopyIsAskedAgain(t *testing.T) {
+	refused, value := Answer{Reply: Refused, Bound: bal(0x60, 1)}, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10))
 	for name, seen := range map[string][]Answer{
 		"refusal comes last":             {damagedPromise(0x30), value, refused},
 		"refusal comes first":            {refused, damagedPromise(0x30), value},
@@ -232,8 +232,8 @@ func TestBlindWriteFindsItsEarlierAttempt(t *testing.T) {
 				t.Errorf("%s, want %s", got, tc.want)
 			}
 			var unknown *UnknownError
-			if _, err := o.Outcome(); errors.As(err, &unknown) != o.Report().Lost {
-				t.Errorf("error %v with Lost = %v; want Lost exactly if the outcome is unknown", err, o.Report().Lost)
+			if _, err := o.Outcome(); errors.As(err, &unknown) != o.Report().Undeterminable {
+				t.Errorf("error %v with Undeterminable = %v; want Undeterminable exactly if the outcome is unknown", err, o.Report().Undeterminable)
 			}
 		})
 	}

@@ -14,11 +14,11 @@ type Report struct {
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
 	// proposal does not set Sent, because the Delegation already tracks that proposal.
-	Sent bool
-	Lost bool  // Err is an *UnknownError, and no other coordinator could determine the outcome
-	Err  error // the error of Operation.Outcome, or why the write was not started
+	Sent           bool
+	Undeterminable bool  // Err is an *UnknownError, and no other coordinator could determine the outcome
+	Err            error // the error of Operation.Outcome, or why the write was not started
 	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time. This
-	// ensures that the next ballot limit (Entry.Last) lies above this coordinator's clock.
+	// ensures that the next ballot limit (Entry.MaxBallot) lies above this coordinator's clock.
 	Clock Time
 }
 
@@ -75,7 +75,7 @@ func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: 
 func (d *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
 	d.assignment++
 	d.lastBallot = lastBallot
-	return d.assignment, Entry{Operation: d.operation, Last: lastBallot, SentBefore: d.sent}
+	return d.assignment, Entry{Operation: d.operation, MaxBallot: lastBallot, SentBefore: d.sent}
 }
 
 // LastBallot is the highest ballot that any node can generate at time t.
@@ -96,7 +96,7 @@ func (d *Delegation) HandleReport(assignment int, r Report) {
 		}
 		d.decided, d.report = true, r
 	case !current:
-	case r.Lost:
+	case r.Undeterminable:
 		d.decided, d.report = true, r
 	default:
 		if r.Sent {

@@ -26,10 +26,10 @@ func TestNextCoordinatorKnowsOfEarlierAssignment(t *testing.T) {
 		{"the local coordinator gives up after an accept", Stamp{}, func(d *Delegation) { d.HandleReport(1, Report{Sent: true, Err: unknown}) }, true, 0, false},
 		{"applied", last, func(d *Delegation) { d.HandleReport(1, Report{Sent: true, Changed: true}) }, false, 0, true},
 		{"refused", last, func(d *Delegation) { d.HandleReport(1, Report{Err: ErrPrecondition}) }, false, 0, true},
-		{"outcome cannot be determined", last, func(d *Delegation) { d.HandleReport(1, Report{Sent: true, Lost: true, Err: unknown}) }, false, 0, true},
+		{"outcome cannot be determined", last, func(d *Delegation) { d.HandleReport(1, Report{Sent: true, Undeterminable: true, Err: unknown}) }, false, 0, true},
 	} {
 		d := NewDelegation(operation)
-		if assignment, e := d.BeginAssignment(tc.last); assignment != 1 || e.SentBefore || e.Operation != operation || e.Last != tc.last {
+		if assignment, e := d.BeginAssignment(tc.last); assignment != 1 || e.SentBefore || e.Operation != operation || e.MaxBallot != tc.last {
 			t.Fatalf("%s: assignment %d, %+v", tc.name, assignment, e)
 		}
 		tc.step(d)
@@ -54,7 +54,7 @@ func TestOnlySuccessOfEarlierCoordinatorCounts(t *testing.T) {
 		{"success", Report{Sent: true, Changed: true}, true},
 		{"nothing to delete", Report{}, false},
 		{"refusal", Report{Err: ErrPrecondition}, false},
-		{"outcome cannot be determined", Report{Sent: true, Lost: true, Err: &UnknownError{}}, false},
+		{"outcome cannot be determined", Report{Sent: true, Undeterminable: true, Err: &UnknownError{}}, false},
 	} {
 		d := NewDelegation(Stamp{Time: 5, Node: 1})
 		d.BeginAssignment(LastBallot(100))

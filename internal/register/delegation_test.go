@@ -15,7 +15,7 @@ var (
 	reportRefused         = Report{Outcome: Outcome{Version: bal(0x20, 1)}, Err: ErrPrecondition}
 	reportTooLate         = Report{Err: &QuorumError{Cause: errBallotLimit}}
 	reportInterrupted     = Report{Sent: true, Err: &UnknownError{errBallotLimit}}
-	reportUndecidable     = Report{Sent: true, Lost: true, Err: &UnknownError{errHistoryTooShort}}
+	reportUndecidable     = Report{Sent: true, Undeterminable: true, Err: &UnknownError{errHistoryTooShort}}
 	reportNotStarted      = Report{Err: ErrOverload}
 )
 
@@ -225,9 +225,9 @@ func takeoverSuffix(e Entry) string {
 	return ""
 }
 
-func TestLaterTurnsUseHigherBallots(t *testing.T) {
+func TestLaterAssignmentsUseHigherBallots(t *testing.T) {
 	d := NewDelegation(bal(0x40, 9))
-	if _, e := d.BeginAssignment(LastBallot(100)); e.Operation != bal(0x40, 9) || e.Last.Time != 100 || d.MinClock() != 0 {
+	if _, e := d.BeginAssignment(LastBallot(100)); e.Operation != bal(0x40, 9) || e.MaxBallot.Time != 100 || d.MinClock() != 0 {
 		t.Fatalf("entry %+v, MinClock %v", e, d.MinClock())
 	}
 	d.MarkOverdue()

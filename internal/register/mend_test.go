@@ -84,7 +84,7 @@ func TestMendDoesNotCoverLaterDamage(t *testing.T) {
 	}
 }
 
-func TestSoundCopyIsNotMended(t *testing.T) {
+func TestIntactCopyIsNotMended(t *testing.T) {
 	c := newCopy(100, bal(10, 1))
 	if a := c.ask(Message{Phase: Mend}); a.Reply != Accepted || c.disk.Ballot != bal(10, 1) {
 		t.Errorf("repair of an undamaged copy: got %+v with %v on disk; want Accepted and no change", a, c.disk.Ballot)

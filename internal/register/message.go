@@ -37,7 +37,7 @@ type Message struct {
 	Unconditional bool
 	// If Now is set, the request does not block. If the replica would have to wait for the key's lock or for a
 	// RaiseCeiling step, the request ends without an answer. The field is never sent to another node.
-	Now    bool
+	NoWait bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
@@ -94,9 +94,9 @@ func (r Reply) Answers(p Phase) bool {
 // An Answer is one replica's answer to one message. It shows and acknowledges only what is on stable storage there.
 type Answer struct {
 	Reply Reply
-	// The field Rests has two uses. In a Refused reply, it is the ballot that the sender's next ballot must exceed. If
+	// Bound has two uses. In a Refused reply, it is the ballot that the sender's next ballot must exceed. If
 	// Damaged is set, it is an upper bound of the ballots that the replica has accepted.
-	Rests Stamp
+	Bound Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
 	// Record is set in Shown and Promised. A remote answer to a Look may hold only Ballot, Version and Kind, unless the

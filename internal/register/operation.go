@@ -21,9 +21,9 @@ const (
 // which received the write from the client.
 type Entry struct {
 	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
-	// Last is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means no
+	// MaxBallot is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means no
 	// limit, since no other coordinator will take over.
-	Last       Stamp
+	MaxBallot  Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
 	// Optimistic limits the write to one round. It is set only when the entry node itself coordinates the write, so it is never sent to another node.
 	Optimistic bool
@@ -149,7 +149,7 @@ func (o *Operation) State() (Record, error) {
 
 // Report returns a decided write's result for the entry node.
 func (o *Operation) Report() Report {
-	r := Report{Outcome: o.result.outcome, Changed: o.result.changed, Sent: o.sent, Lost: o.result.lost, Err: o.result.err}
+	r := Report{Outcome: o.result.outcome, Changed: o.result.changed, Sent: o.sent, Undeterminable: o.result.lost, Err: o.result.err}
 	if o.entry.Optimistic && o.sent {
 		r.Outcome = o.onAccept.outcome
 	}
@@ -215,7 +215,7 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 		o.giveUp()
 	case o.lookNext:
 		o.beginPhase(looking, Message{Phase: Look})
-	case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):
+	case !o.entry.MaxBallot.IsZero() && o.entry.MaxBallot.Less(ballot):
 		o.cause = errBallotLimit // the entry node may have delegated the write again
 		o.giveUp()
 	default:
@@ -281,7 +281,7 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 			o.finish(o.onAccept)
 		}
 	case answer.Reply == Refused:
-		o.highestRefusal = highest(o.highestRefusal, answer.Rests)
+		o.highestRefusal = highest(o.highestRefusal, answer.Bound)
 		o.refused = true
 		o.exclude(from)
 	case answer.Reply == Stale && answer.Epoch < o.set.Epoch:

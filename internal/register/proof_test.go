@@ -67,7 +67,7 @@ func TestTombstoneIsPurgedOnceProvenAndBelowFloor(t *testing.T) {
 
 func TestProofMustNameHeldTombstone(t *testing.T) {
 	c := newTombstoneCopy()
-	if a := c.ask(purge(bal(9, 1), 1, 50)); a.Reply != Refused || a.Rests != bal(10, 1) {
+	if a := c.ask(purge(bal(9, 1), 1, 50)); a.Reply != Refused || a.Bound != bal(10, 1) {
 		t.Errorf("proof for another ballot: got %+v, want a refusal that names the stored ballot", a)
 	}
 	if a := c.ask(purge(bal(10, 1), 1, 50)); a.Reply != Accepted {

@@ -94,11 +94,11 @@ func TestReadDuringWriteRetriesThenSettles(t *testing.T) {
 	if r.Version != recent.Record.Version || r.Ballot != bal(0x50, 9) || r.Operation != recent.Record.Operation {
 		t.Errorf("the read proposed %+v, want the newest state at its own ballot", r)
 	}
-	o.Deliver(1, o.round, Answer{Reply: Refused, Rests: bal(0x60, 8)})
+	o.Deliver(1, o.round, Answer{Reply: Refused, Bound: bal(0x60, 8)})
 	if o.Idle() {
 		t.Error("the round ended after only one of three replicas refused")
 	}
-	o.Deliver(2, o.round, Answer{Reply: Refused, Rests: bal(0x58, 8)})
+	o.Deliver(2, o.round, Answer{Reply: Refused, Bound: bal(0x58, 8)})
 	if !o.Idle() || o.NeedsBallot() {
 		t.Error("the read did not return to a Look after its proposal was refused")
 	}
@@ -233,7 +233,7 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	for range roundsMax {
 		o.Begin(threeReplicas, bal(0x50, 9))
-		o.Deliver(1, o.round, Answer{Reply: Refused, Rests: bal(0x60, 1)})
+		o.Deliver(1, o.round, Answer{Reply: Refused, Bound: bal(0x60, 1)})
 		o.Fail(2, o.round, errors.New("down"))
 		if !o.Idle() {
 			t.Fatal("the write does not retry at a higher ballot")
@@ -358,7 +358,7 @@ func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
 				t.Errorf("Unconditional = %v, want the opposite", m.Unconditional)
 			}
 			if m.Unconditional {
-				o.Deliver(1, m.Round, Answer{Reply: Promised, Damaged: true, Rests: bal(0x30, 1), Floor: 5})
+				o.Deliver(1, m.Round, Answer{Reply: Promised, Damaged: true, Bound: bal(0x30, 1), Floor: 5})
 				if h := o.proposal.History; len(h) != 1 || h[0] != (HistoryEntry{Version: bal(0x30, 1)}) {
 					t.Errorf("history %v, want only the upper bound that the damaged copy reported", h)
 				}

@@ -47,7 +47,7 @@ func (a *Acceptor) Begin(k string, m Message) Request {
 // request always returns Done.
 func (q *Request) Step() Step {
 	step := q.next()
-	if q.Message.Now && (step == AwaitTurn || step == RaiseCeiling) {
+	if q.Message.NoWait && (step == AwaitTurn || step == RaiseCeiling) {
 		q.Fail()
 		return Done
 	}
@@ -199,7 +199,7 @@ func (q *Request) promise(ks keyState) Step {
 	}
 	ks.promised = q.Message.Ballot
 	q.unlock(ks)
-	q.answer.Rests = ks.lostBound
+	q.answer.Bound = ks.lostBound
 	return q.replyWithRecord(Promised)
 }
 
@@ -283,7 +283,7 @@ func (q *Request) unregister() {
 
 func (q *Request) refuse(bound Stamp) Step {
 	q.unregister()
-	q.answer = Answer{Reply: Refused, Rests: bound}
+	q.answer = Answer{Reply: Refused, Bound: bound}
 	q.done = true
 	return Done
 }

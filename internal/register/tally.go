@@ -40,9 +40,9 @@ func (t *tally) add(from ring.NodeID, answer Answer) {
 // addDamaged records the promise of a damaged copy. The promise counts towards a quorum only if there are too few
 // undamaged copies.
 func (t *tally) addDamaged(from ring.NodeID, answer Answer) {
-	if !answer.Rests.IsZero() {
+	if !answer.Bound.IsZero() {
 		t.promises.Ack(from)
-		t.lostBound = highest(t.lostBound, answer.Rests, Stamp{Time: answer.Floor})
+		t.lostBound = highest(t.lostBound, answer.Bound, Stamp{Time: answer.Floor})
 	}
 }
 

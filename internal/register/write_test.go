@@ -151,7 +151,7 @@ func TestHistoryWithoutRecordStartsAtFloor(t *testing.T) {
 }
 
 func TestWriteStopsAtItsLastBallot(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), Last: bal(0x50, 9)})
+	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), MaxBallot: bal(0x50, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	if o.Decided() {
 		t.Fatal("the write gave up at Entry.Last; want that ballot to be allowed")
@@ -166,7 +166,7 @@ func TestWriteStopsAtItsLastBallot(t *testing.T) {
 	if got := acceptAndDescribe(o); got != "unknown" || !o.Sent() {
 		t.Errorf("%s, sent %v; want it to give up and to say that it sent an accept", got, o.Sent())
 	}
-	o = NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), Last: bal(0x50, 9)})
+	o = NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), MaxBallot: bal(0x50, 9)})
 	o.Begin(threeReplicas, bal(0x51, 9))
 	var quorumErr *QuorumError
 	if _, err := o.Outcome(); !errors.As(err, &quorumErr) || o.Sent() {

@@ -15,7 +15,7 @@ func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Dige
 	d.Floor = max(r.config.Clock.Floor(), 1) // never send 0, which identifies old releases that lack this field
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	d.Owed, d.Catching = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
+	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
 	if len(i.Places) == 0 {
 		d.Moves, d.Obstacle = r.moves.list(), r.obstacle
 	}
@@ -94,11 +94,11 @@ func (r *Repairer) localEntries(ctx context.Context, l inventory.Listing) (inven
 		return nil
 	})
 	for leaf := range wanted { // check after Store.List, which may find files missing and mark a leaf as suspect
-		e.Doubted = e.Doubted || r.config.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
+		e.Suspect = e.Suspect || r.config.Store.IsSuspect(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.config.Clock.Floor()
 	if errors.Is(err, errTruncated) {
-		return inventory.Entries{Epoch: e.Epoch, Cut: true, Doubted: e.Doubted, Floor: e.Floor}, nil
+		return inventory.Entries{Epoch: e.Epoch, TooLarge: true, Suspect: e.Suspect, Floor: e.Floor}, nil
 	}
 	return e, err
 }

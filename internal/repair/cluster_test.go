@@ -95,7 +95,7 @@ func (c *cluster) newNode(id ring.NodeID) *node {
 	n.Coordinator = coordinator.New(coordinator.Config{
 		Node: id, Local: n.Replica, Clock: n.Replica, Table: table, Hash: hash,
 		Peer: func(to ring.NodeID) coordinator.Peer { return link{c.nodes[to-1], n} },
-		Missed: func(target ring.NodeID, k key.Key) {
+		OnMissedWrite: func(target ring.NodeID, k key.Key) {
 			if !n.noHints.Load() {
 				n.Repairer.Missed(target, k)
 			}
@@ -108,7 +108,7 @@ func (c *cluster) newNode(id ring.NodeID) *node {
 			c.Logf("%v: %v: %v", n.id, cause, err)
 		}
 	}
-	n.events.Drained = n.recordReplay
+	n.events.HintsReplayed = n.recordReplay
 	n.Repairer = repair.New(repair.Config{
 		Node: id, Store: n.disk, Replica: n.Replica, Coordinator: n, Clock: n.Replica, Table: table, Hash: hash, Busy: n.busy.Load,
 		Peer:   func(to ring.NodeID) repair.Peer { return link{c.nodes[to-1], n} },

@@ -71,7 +71,7 @@ func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up ma
 		if err == nil {
 			hasHints = hasHints || d.Owed > 0
 			if node == roundPeer {
-				peerBehind = d.Catching
+				peerBehind = d.CatchingUpFor
 			}
 		}
 	}

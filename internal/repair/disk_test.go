@@ -103,7 +103,7 @@ func (d *disk) Suspects() (list []inventory.Suspect) {
 	return list
 }
 
-func (d *disk) Doubted(s inventory.Suspect) bool {
+func (d *disk) IsSuspect(s inventory.Suspect) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.suspects[s]

@@ -59,8 +59,8 @@ func ObstacleOf(err error) Obstacle {
 type Events struct {
 	// Hinted is called when a replica misses a write. The key is normally queued as a hint, to be replayed later. The argument "kept" is false if the hint was dropped because the queue is full.
 	Hinted func(node ring.NodeID, kept bool)
-	// Drained is called when no hints are left for a replica.
-	Drained func(d ReplayResult)
+	// HintsReplayed is called when no hints are left for a replica.
+	HintsReplayed func(d ReplayResult)
 	// Key is called when the repair of a key ends, with the number of value bytes transferred.
 	Key func(ctx context.Context, k key.Key, cause Cause, result Result, bytes int64, err error)
 	// Round is called when this node has compared its copies with those of another node.
@@ -82,12 +82,12 @@ type Events struct {
 
 // A ReplayResult is the result of replaying all hints for one replica.
 type ReplayResult struct {
-	Node  ring.NodeID
-	Keys  int   // keys that are now up to date at the replica
-	Left  int   // keys whose replay failed; a later round finds them
-	Bytes int64 // value bytes transferred
-	Away  bool  // the replica was down rather than just slow
-	Took  time.Duration
+	Node    ring.NodeID
+	Keys    int   // keys that are now up to date at the replica
+	Failed  int   // keys whose replay failed; a later round finds them
+	Bytes   int64 // value bytes transferred
+	WasDown bool  // the replica was down rather than just slow
+	Took    time.Duration
 }
 
 // A Round is the result of one comparison with another node.
@@ -96,7 +96,7 @@ type Round struct {
 	Partitions int // partitions compared
 	Divergent  int // partitions that still differed after the wait for writes in flight
 	Lacking    int // keys that the listings showed as missing or outdated on this node
-	Taught     int // keys brought up to date here
+	Updated    int // keys brought up to date here
 	Settled    int
 	Failed     int // keys whose repair failed
 	Took       time.Duration
@@ -105,10 +105,10 @@ type Round struct {
 
 // Status is the state of a repairer at one moment.
 type Status struct {
-	Catching bool             // this node has not caught up yet after a restart or disconnection
-	Blocked  map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by cause
-	Speed    float64          // current multiplier for the rate limits of a busy node; see governor
-	Peers    []PeerStatus
+	CatchingUp bool             // this node has not caught up yet after a restart or disconnection
+	Blocked    map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by cause
+	Speed      float64          // current multiplier for the rate limits of a busy node; see governor
+	Peers      []PeerStatus
 }
 
 // A PeerStatus describes how this node's copies differ from those of one peer.
@@ -116,5 +116,5 @@ type PeerStatus struct {
 	Node      ring.NodeID
 	Owed      int       // number of hints that this node has yet to replay to the peer
 	Differing int       // partitions that differed in the latest round
-	Agreed    time.Time // when a round last found no difference; reset to zero when the peer reconnects
+	AgreedAt  time.Time // when a round last found no difference; reset to zero when the peer reconnects
 }

@@ -79,7 +79,7 @@ func TestBusyNodeRepairsFasterUntilClientsNotice(t *testing.T) {
 	}
 }
 
-func TestGovernorForgetsWhatItKnewBeforeALongRest(t *testing.T) {
+func TestGovernorResetsAfterLongIdlePeriod(t *testing.T) {
 	n := newBusyNode(speedMax, 0)
 	n.run(4*pauseInterval, true)
 	n.now = n.now.Add(time.Hour)

@@ -102,7 +102,7 @@ func (h *hints) drop(node ring.NodeID, k key.Key) {
 	q := h.queues[node]
 	delete(q.tries, k)
 	q.inFlight--
-	q.result.Left++
+	q.result.Failed++
 }
 
 // requeue puts a hint back into the queue after a failed replay. It returns false if there is no space for the hint.

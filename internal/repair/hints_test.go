@@ -44,7 +44,7 @@ func TestHintsAreUniqueAndOrdered(t *testing.T) {
 		t.Errorf("the queue is drained while a key is being replayed: %+v", q)
 	}
 	h.markDelivered(2, "b", 300)
-	if q := h.removeIfEmpty(2); q == nil || q.result != (ReplayResult{Keys: 3, Left: 1, Bytes: 321}) {
+	if q := h.removeIfEmpty(2); q == nil || q.result != (ReplayResult{Keys: 3, Failed: 1, Bytes: 321}) {
 		t.Errorf("removeIfEmpty returned %+v, want 3 keys replayed, 1 left and 321 bytes", q)
 	}
 	if h.countPending(2) != 0 || len(h.queues) != 0 || h.take(2, 1) != nil {

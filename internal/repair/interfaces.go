@@ -25,8 +25,8 @@ type Store interface {
 	// Suspects returns the suspect leaves that are due for repair from other nodes. A leaf is suspect if its hash does
 	// not match this node's files.
 	Suspects() []inventory.Suspect
-	// Doubted reports whether a leaf is suspect, even if Suspects does not return it yet.
-	Doubted(s inventory.Suspect) bool
+	// IsSuspect reports whether a leaf is suspect, even if Suspects does not return it yet.
+	IsSuspect(s inventory.Suspect) bool
 	// ClearSuspect marks a leaf as healthy again. The caller must have repaired every key that the other nodes listed
 	// for the leaf. listedAt is a time taken before the first of these nodes was asked.
 	ClearSuspect(ctx context.Context, s inventory.Suspect, listedAt time.Time) error

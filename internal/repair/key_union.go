@@ -50,10 +50,10 @@ func (u *KeyUnion) AddListing(from ring.NodeID, e inventory.Entries) error {
 	switch {
 	case from == u.self:
 		u.selfListed = true
-	case !e.Doubted:
+	case !e.Suspect:
 		u.votes.Ack(from)
 	}
-	u.truncated = u.truncated || e.Cut
+	u.truncated = u.truncated || e.TooLarge
 	u.floor = max(u.floor, e.Floor)
 	for _, entry := range e.List {
 		u.keys[entry.Key] = true

@@ -58,7 +58,7 @@ func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 
 // oldTombstones returns up to purgeMax keys whose tombstones are old enough to purge. Any others are left for the partition's next scan.
 func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key) {
-	cutoff := register.TimeOf(time.Now().Add(-r.config.Tombstones))
+	cutoff := register.TimeOf(time.Now().Add(-r.config.TombstoneAge))
 	_ = r.config.Store.Tombstones(ctx, part, func(k key.Key, ballot register.Stamp) error {
 		if ballot.Time < cutoff {
 			keys = append(keys, k)

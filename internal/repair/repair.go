@@ -20,13 +20,13 @@
 // updates. A state that is not known to be chosen is never copied. Instead, the coordinator settles the key: it runs a
 // Paxos round to choose a state.
 //
-// The package has two more duties. Each node repairs its own damaged copies (leaf.go, mend.go). In addition, the first
+// The package has two more duties. Each node repairs its own damaged copies (leaf.go, sweep.go). In addition, the first
 // node in each replica set starts the purge of each tombstone, after checking that every replica holds it (purge.go).
 // An undelivered purge is retried. Losing or abandoning the retries is safe: a later round notices that the copies
 // differ, and settles the key again.
 //
 // Client requests take priority over repair. Repair has rate limits for keys and bytes, which are lower while the node
-// is busy. Repairs in turn take priority over purges (pace.go).
+// is busy. Repairs in turn take priority over purges (ratelimit.go).
 //
 // The decision logic is in these types: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries
 // and rateLimiter. They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
@@ -113,9 +113,9 @@ type Config struct {
 	// P99 returns the client latencies since its last call, or 0 if they are unknown. It may be nil.
 	P99 func() (reads, writes time.Duration)
 	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
-	Jitter     func(limit time.Duration) time.Duration
-	Tombstones time.Duration // minimum age for purging a tombstone; defaults to TombstoneAge
-	Events     Events
+	Jitter       func(limit time.Duration) time.Duration
+	TombstoneAge time.Duration // minimum age for purging a tombstone; defaults to TombstoneAge
+	Events       Events
 }
 
 // A Repairer repairs this node's copies. It is safe for concurrent use.
@@ -143,8 +143,8 @@ func New(c Config) *Repairer {
 	if c.Jitter == nil {
 		c.Jitter = func(limit time.Duration) time.Duration { return rand.N(limit + 1) }
 	}
-	if c.Tombstones == 0 {
-		c.Tombstones = TombstoneAge
+	if c.TombstoneAge == 0 {
+		c.TombstoneAge = TombstoneAge
 	}
 	if c.P99 == nil {
 		c.P99 = func() (reads, writes time.Duration) { return 0, 0 }
@@ -186,12 +186,12 @@ func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 func (r *Repairer) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := Status{Catching: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Speed: 1}
+	s := Status{CatchingUp: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Speed: 1}
 	if !r.governor.idle(time.Now()) {
 		s.Speed = max(1, r.governor.speed)
 	}
 	for node, ps := range r.schedule.peers {
-		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: ps.differing, Agreed: ps.agreedAt})
+		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: ps.differing, AgreedAt: ps.agreedAt})
 	}
 	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return int(a.Node) - int(b.Node) })
 	return s

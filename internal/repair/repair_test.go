@@ -128,7 +128,7 @@ func TestEqualCopiesCauseNoTransfer(t *testing.T) {
 			for _, kind := range append(traffic, "digests") {
 				after[kind] += m.eventCount(kind)
 			}
-			if s := m.Repairer.Status(); s.Catching || s.Peers[0].Agreed.IsZero() || time.Since(s.Peers[0].Agreed) > 2*time.Minute {
+			if s := m.Repairer.Status(); s.CatchingUp || s.Peers[0].AgreedAt.IsZero() || time.Since(s.Peers[0].AgreedAt) > 2*time.Minute {
 				t.Errorf("%v has status %+v; want it caught up, with a recent round that found no difference", m.id, s)
 			}
 		}
@@ -230,7 +230,7 @@ func TestDamagedCopiesAreMendedWithBackoff(t *testing.T) {
 
 // A repair can be blocked because another copy is damaged too, which needs an operator. It can also be blocked until an
 // unreachable node returns. The status counts the two cases separately.
-func TestUnmendableKeysAreCounted(t *testing.T) {
+func TestUnrepairableKeysAreCounted(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		m.mu.Lock()
@@ -271,7 +271,7 @@ func TestUnmendableKeysAreCounted(t *testing.T) {
 	})
 }
 
-func TestSuspectLeafIsMendedFromAMajority(t *testing.T) {
+func TestSuspectLeafIsRepairedFromAMajority(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		var leaf []key.Key // keys of one leaf, each held by one node
@@ -424,10 +424,10 @@ func TestOnlyCommonPartitionsAreCompared(t *testing.T) {
 		c.table.Sets[0].Current = []ring.NodeID{1, 2}
 	}, func(t *testing.T, c *cluster) {
 		c.sleep(5 * time.Minute)
-		if s := c.nodes[0].Repairer.Status(); len(s.Peers) != 1 || s.Peers[0].Node != 2 || s.Peers[0].Agreed.IsZero() {
+		if s := c.nodes[0].Repairer.Status(); len(s.Peers) != 1 || s.Peers[0].Node != 2 || s.Peers[0].AgreedAt.IsZero() {
 			t.Errorf("unexpected status %+v; want finished rounds with exactly the peers that share a partition", s)
 		}
-		if s := c.nodes[1].Repairer.Status(); len(s.Peers) != 2 || s.Catching {
+		if s := c.nodes[1].Repairer.Status(); len(s.Peers) != 2 || s.CatchingUp {
 			t.Errorf("unexpected status %+v; want finished rounds with exactly the peers that share a partition", s)
 		}
 	})

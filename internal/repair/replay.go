@@ -47,7 +47,7 @@ func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 				q.began = time.Now()
 			}
 		default:
-			q.result.Away = true
+			q.result.WasDown = true
 		}
 	}
 	return list
@@ -77,9 +77,9 @@ func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 	r.mu.Lock()
 	q := r.hints.removeIfEmpty(node)
 	r.mu.Unlock()
-	if q != nil && r.config.Events.Drained != nil {
+	if q != nil && r.config.Events.HintsReplayed != nil {
 		q.result.Node, q.result.Took = node, time.Since(q.began)
-		r.config.Events.Drained(q.result)
+		r.config.Events.HintsReplayed(q.result)
 	}
 }
 

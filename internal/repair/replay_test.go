@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 )
 
-// recordReplay records a Drained event. The repairer sends it when no hints (notices of missed writes) are left for a
+// recordReplay records a HintsReplayed event. The repairer sends it when no hints (notices of missed writes) are left for a
 // replica.
 func (n *node) recordReplay(d repair.ReplayResult) {
 	n.mu.Lock()
@@ -57,14 +57,14 @@ func TestEndOfHintsIsReportedOnce(t *testing.T) {
 		c.sleep(time.Minute)
 		last.down.Store(false)
 		c.waitUntil(5*time.Second, "the copies are equal", c.converged)
-		expectReplay(time.Minute, repair.ReplayResult{Node: last.id, Keys: 300, Bytes: 300 * int64(len("value")), Away: true})
+		expectReplay(time.Minute, repair.ReplayResult{Node: last.id, Keys: 300, Bytes: 300 * int64(len("value")), WasDown: true})
 
 		last.down.Store(true)
 		first.put(t, testKey(0), []byte("another"))
 		c.sleep(time.Second)
 		last.learnsToRefuse.Store(100)
 		last.down.Store(false)
-		expectReplay(0, repair.ReplayResult{Node: last.id, Left: 1, Away: true})
+		expectReplay(0, repair.ReplayResult{Node: last.id, Failed: 1, WasDown: true})
 	})
 }
 

@@ -163,8 +163,8 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	l := c.listings[0]
 	c.listings = c.listings[1:]
 	c.floor = max(c.floor, remote.Floor)
-	c.incomplete[l.Partition] = c.incomplete[l.Partition] || remote.Doubted
-	if local.Cut || remote.Cut {
+	c.incomplete[l.Partition] = c.incomplete[l.Partition] || remote.Suspect
+	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
 			c.result.Failed++ // a listing split this finely cannot overflow, so one node answered wrongly
@@ -191,7 +191,7 @@ func (c *Comparison) queueKeys(part int, keys []key.Key) {
 }
 
 // differences returns the keys whose copy is newer at the other node (lacking), and those whose copy is newer at this
-// node (newerHere). It skips this node's damaged copies, which are repaired in mend.go. The boolean result reports
+// node (newerHere). It skips this node's damaged copies, which are repaired in sweep.go. The boolean result reports
 // whether either node has a damaged copy, which may hide a difference.
 func differences(local, remote []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
 	type ballots struct {
@@ -238,7 +238,7 @@ func (c *Comparison) Examined(results []Result) {
 	for i, result := range results {
 		switch result {
 		case Taught:
-			c.result.Taught++
+			c.result.Updated++
 		case Settled:
 			c.result.Settled++
 		case Failed:

@@ -37,7 +37,7 @@ func (fc fakeCopies) entries(l inventory.Listing, limit int) inventory.Entries {
 		}
 	}
 	if len(e.List) > limit {
-		return inventory.Entries{Cut: true}
+		return inventory.Entries{TooLarge: true}
 	}
 	return e
 }

@@ -125,7 +125,7 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 		return
 	}
 	ps.postponedAt = time.Time{}
-	defer func() { ps.settled = r.Settled > 0 && r.Taught == 0 }()
+	defer func() { ps.settled = r.Settled > 0 && r.Updated == 0 }()
 	if r.Err == nil {
 		ps.differing, ps.nothingToPull = r.Divergent, nothingToPull
 	}
@@ -135,7 +135,7 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 		ps.due = now.Add(roundInterval/2 + s.jitter(roundInterval))
 		s.checkCaughtUp()
 	// Run the next round soon if this one made progress. Settling keys without copying any counts as progress, unless the previous round did the same.
-	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !ps.settled):
+	case r.Err == nil && (r.Updated > 0 || r.Settled > 0 && !ps.settled):
 		ps.backoff = 0
 		ps.due = now.Add(roundDelayAfterRepair)
 	default:

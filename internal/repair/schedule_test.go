@@ -64,7 +64,7 @@ func TestRoundsAreFrequentAfterStartThenRare(t *testing.T) {
 		t.Error("the node counts as caught up before its first round; want catching up")
 	}
 	s.expect(2, 0, 2*firstRoundJitter)
-	s.endRound(2, Round{Divergent: 3, Taught: 5})
+	s.endRound(2, Round{Divergent: 3, Updated: 5})
 	s.expect(2, roundDelayAfterRepair, roundDelayAfterRepair+time.Second)
 	s.endRound(2, Round{})
 	if s.catchUpDuration(s.now) != 0 {

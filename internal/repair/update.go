@@ -107,7 +107,7 @@ func (r *Repairer) askReplica(ctx context.Context, k key.Key, m register.Message
 	defer cancel()
 	a, err := replica.Ask(ctx, k, m)
 	if err == nil && m.To != r.config.Node {
-		err = r.config.Clock.Merge(max(a.Clock, a.Record.Ballot.Time, a.Rests.Time))
+		err = r.config.Clock.Merge(max(a.Clock, a.Record.Ballot.Time, a.Bound.Time))
 	}
 	if err != nil {
 		return register.Answer{}, err

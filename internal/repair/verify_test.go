@@ -112,7 +112,7 @@ func entriesOf(ballot uint64) inventory.Entries {
 }
 
 func markSuspect(e inventory.Entries) inventory.Entries {
-	e.Doubted = true
+	e.Suspect = true
 	return e
 }
 

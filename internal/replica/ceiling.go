@@ -43,7 +43,7 @@ func (r *Replica) tick(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, raiseCeilingTimeout)
 	defer cancel()
-	_ = r.raiseCeiling(ctx, now.Add(minCeilingLead), false) // errors go to Events.Raised; requests retry on demand
+	_ = r.raiseCeiling(ctx, now.Add(minCeilingLead), false) // errors go to Events.CeilingRaised; requests retry on demand
 }
 
 // Stamp generates a new stamp for this node. The stamp lies above the given time, and above every stamp that this node
@@ -122,8 +122,8 @@ func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bo
 	}
 	began := time.Now()
 	err := r.store.RaiseCeiling(ctx, ceiling)
-	if r.events.Raised != nil {
-		r.events.Raised(ceiling, time.Since(began), onDemand, err)
+	if r.events.CeilingRaised != nil {
+		r.events.CeilingRaised(ceiling, time.Since(began), onDemand, err)
 	}
 	if err != nil {
 		return fmt.Errorf("raise the promise ceiling: %w", unwrapUnknown(err))

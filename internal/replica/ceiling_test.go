@@ -53,7 +53,7 @@ func TestCeilingIsRaisedAheadOnlyWhileBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}
 		waited := 0
-		d := driver{t, newReplica(store, replica.Events{Raised: func(_ register.Time, _ time.Duration, onDemand bool, _ error) {
+		d := driver{t, newReplica(store, replica.Events{CeilingRaised: func(_ register.Time, _ time.Duration, onDemand bool, _ error) {
 			if onDemand {
 				waited++
 			}

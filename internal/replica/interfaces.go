@@ -61,9 +61,9 @@ type Events struct {
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched is called after each attempt to fetch a missing value from another node.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// Raised is called after each attempt to persist a higher ceiling. onDemand reports whether a request waited for
+	// CeilingRaised is called after each attempt to persist a higher ceiling. onDemand reports whether a request waited for
 	// the ceiling.
-	Raised func(ceiling register.Time, took time.Duration, onDemand bool, err error)
+	CeilingRaised func(ceiling register.Time, took time.Duration, onDemand bool, err error)
 }
 
 // Status describes a replica at one moment. Reading it takes one lock.

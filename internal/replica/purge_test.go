@@ -151,7 +151,7 @@ func TestDamagedCopyIsMended(t *testing.T) {
 	}
 }
 
-func TestMendOfSoundCopyNeedsNoRound(t *testing.T) {
+func TestMendOfIntactCopyNeedsNoRound(t *testing.T) {
 	d := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}
 	if err := d.Mend(t.Context(), "k", func(context.Context) (register.MendResult, error) { panic("unexpected round for an intact copy") }); err != nil {
 		t.Error(err)

@@ -103,7 +103,7 @@ func TestOpenReturnsRecordAndValue(t *testing.T) {
 	store := &replicatest.Store{}
 	var behind uint64
 	d := driver{t, replica.New(replica.Config{
-		Node: 1, Store: store, Epoch: func(key.Key) uint64 { return 2 }, Behind: func(epoch uint64) { behind = epoch },
+		Node: 1, Store: store, Epoch: func(key.Key) uint64 { return 2 }, OnNewerEpoch: func(epoch uint64) { behind = epoch },
 	})}
 	look := register.Message{Phase: register.Look, Epoch: 2}
 	if a, body, err := d.Open(t.Context(), "k", look); err != nil || body != nil || a.Reply != register.Shown || !a.Record.Ballot.IsZero() {
@@ -123,7 +123,7 @@ func TestOpenReturnsRecordAndValue(t *testing.T) {
 	for epoch, wantBehind := range map[uint64]uint64{1: 0, 3: 3} {
 		behind, look.Epoch = 0, epoch
 		if a, body, err := d.Open(t.Context(), "k", look); err != nil || body != nil || a.Reply != register.Stale || behind != wantBehind {
-			t.Errorf("Open in epoch %d = %+v, %v, and Behind got %d; want Stale, with Behind called only for a newer epoch", epoch, a, err, behind)
+			t.Errorf("Open in epoch %d = %+v, %v, and OnNewerEpoch got %d; want Stale, with OnNewerEpoch called only for a newer epoch", epoch, a, err, behind)
 		}
 	}
 	store.Damage("k")

@@ -51,13 +51,13 @@ type Config struct {
 	// Epoch returns the epoch of the key's replica set, according to this node's ring table. While it returns 0, the
 	// replica serves no requests for the key.
 	Epoch func(k key.Key) uint64
-	// Behind is called when a message names a newer epoch than this node knows. It must be quick, and may be nil.
-	Behind func(epoch uint64)
+	// OnNewerEpoch is called when a message names a newer epoch than this node knows. It must be quick, and may be nil.
+	OnNewerEpoch func(epoch uint64)
 	// Fetch returns another node's copy of k and its bytes, if that copy has the given version. The caller closes body.
 	// If Fetch is nil, the replica fetches nothing.
-	Fetch  func(ctx context.Context, from ring.NodeID, k key.Key, version register.Stamp) (rec register.Record, body io.ReadCloser, err error)
-	Wall   func() time.Time // reads the wall clock; defaults to time.Now
-	Events Events
+	Fetch     func(ctx context.Context, from ring.NodeID, k key.Key, version register.Stamp) (rec register.Record, body io.ReadCloser, err error)
+	WallClock func() time.Time // reads the wall clock; defaults to time.Now
+	Events    Events
 }
 
 // A Replica is this node's replica of every key that the node holds. It is safe for concurrent use.
@@ -84,19 +84,19 @@ type Replica struct {
 // New makes the replica of a node that has just started: its clock and floor begin at the durable ceiling.
 func New(c Config) *Replica {
 	ceiling := c.Store.Ceiling()
-	if c.Behind == nil {
-		c.Behind = func(uint64) {}
+	if c.OnNewerEpoch == nil {
+		c.OnNewerEpoch = func(uint64) {}
 	}
-	if c.Wall == nil {
-		c.Wall = time.Now
+	if c.WallClock == nil {
+		c.WallClock = time.Now
 	}
 	return &Replica{
 		node:         c.Node,
 		store:        c.Store,
 		epoch:        c.Epoch,
-		onNewerEpoch: c.Behind,
+		onNewerEpoch: c.OnNewerEpoch,
 		fetch:        c.Fetch,
-		wall:         c.Wall,
+		wall:         c.WallClock,
 		events:       c.Events,
 		ceilingSem:   make(chan struct{}, 1),
 		clock:        register.NewClock(c.Node, ceiling),
@@ -176,7 +176,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 		r.mu.Unlock()
 	}
 	if answer.Reply == register.Refused && r.events.Refused != nil {
-		r.events.Refused(ctx, m.Phase, answer.Rests)
+		r.events.Refused(ctx, m.Phase, answer.Bound)
 	}
 	return answer, nil
 }

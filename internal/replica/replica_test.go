@@ -86,7 +86,7 @@ func TestRoundMakesRecordDurable(t *testing.T) {
 	if a := d.look("k"); a.Reply != register.Shown || a.Record.Ballot != b {
 		t.Errorf("look: %+v", a)
 	}
-	if a := d.prepare("k", b); a.Reply != register.Refused || a.Rests != b {
+	if a := d.prepare("k", b); a.Reply != register.Refused || a.Bound != b {
 		t.Errorf("prepare at the accepted ballot: got %+v, want Refused", a)
 	}
 	if n := store.Calls("Head"); n != 4 {
@@ -294,7 +294,7 @@ func TestDamagedCopyAnswersOnlyBlindWrites(t *testing.T) {
 	}
 	b := d.stamp()
 	a := d.ask("k", register.Message{Phase: register.Prepare, Ballot: b, Unconditional: true})
-	if a.Reply != register.Promised || !a.Damaged || a.Rests.IsZero() {
+	if a.Reply != register.Promised || !a.Damaged || a.Bound.IsZero() {
 		t.Fatalf("prepare to overwrite the damaged copy: got %+v, want a promise that reports the damage", a)
 	}
 	if a := d.accept("k", b); a.Reply != register.Accepted {
@@ -411,7 +411,7 @@ func TestConcurrentRoundsKeepTheOrderOfBallots(t *testing.T) {
 	}
 }
 
-func TestRequestsAnsweredFromMemoryArePrompt(t *testing.T) {
+func TestCanAnswerNowOnlyFromMemory(t *testing.T) {
 	inMemory, onDisk := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}, driver{t, newReplica(&replicatest.Store{
 		Before: func(context.Context, replicatest.Call) error { return nil },
 	}, replica.Events{})}

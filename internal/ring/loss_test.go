@@ -53,7 +53,7 @@ func TestPartitionGoesOnWithOneOfTwoCopies(t *testing.T) {
 	}
 }
 
-func TestGivingUpNamesWhatIsLost(t *testing.T) {
+func TestAcceptLossNamesWhatIsLost(t *testing.T) {
 	current := &Table{Epoch: 7, Sets: []Set{
 		{Epoch: 1, Current: []NodeID{1, 2, 3}}, {Epoch: 1, Current: []NodeID{1, 2, 4}}, {Epoch: 1, Current: []NodeID{2, 3}}, {Epoch: 1, Current: []NodeID{3, 4, 5}, Next: []NodeID{1, 4, 5}},
 	}}

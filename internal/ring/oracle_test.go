@@ -190,7 +190,7 @@ func (o *oracle) residual(from, to *ring.Table) (edges []edge, vertices int) {
 }
 
 // This tests the oracle itself. A plan that ignores the current table is balanced, but moves too much.
-func TestYardstickDetectsWastefulPlan(t *testing.T) {
+func TestOracleDetectsWastefulPlan(t *testing.T) {
 	members := parseMembers(t, "a@x b@x c@y d@y e@z f@z")
 	current := mustPlan(t, emptyTable(t, 64), members, 3)
 	members = append(members, parseMembers(t, "g@z")...)

@@ -156,7 +156,7 @@ func TestCertificateInstalledEarlyIsLoadedOnceValid(t *testing.T) {
 	})
 }
 
-func TestWatchTakesOnlyWhatFits(t *testing.T) {
+func TestWatchLoadsOnlyUsableCertificates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		folder, other := t.TempDir(), t.TempDir()
 		mustIssue(t, folder, node1)

@@ -8,7 +8,7 @@ import (
 )
 
 // When all connection slots are taken, Acquire evicts unauthenticated connections, oldest first.
-func TestStrangersGiveWayInOrder(t *testing.T) {
+func TestUnauthenticatedConnsAreEvictedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l *ConnLimiter
 		var evicted []net.Conn

@@ -194,7 +194,7 @@ func TestTokensAddedAtOnceAreAllKept(t *testing.T) {
 	}
 }
 
-func TestNewVersionsAreTakenOverAndBrokenOnesRefused(t *testing.T) {
+func TestNewVersionsAreLoadedAndBrokenOnesRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := tokenEntry("a")+"  admin: true\n", tokenEntry("b")+"  admin: true\n"
 		path := writeTokenFile(t, a)

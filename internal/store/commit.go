@@ -53,7 +53,7 @@ func (m *machine) nextBatch() (*batch, bool) {
 	m.batches++
 	cur := m.currentSegment()
 	m.inFlight = &batch{
-		header: journal.Header{At: journal.Position{Segment: cur.id, Offset: cur.end}, Durable: m.durable, Before: m.prevSegmentEnd(), Number: m.batches},
+		header: journal.Header{At: journal.Position{Segment: cur.id, Offset: cur.end}, Durable: m.durable, PrevSegmentEnd: m.prevSegmentEnd(), Number: m.batches},
 		items:  items,
 		bytes:  bytes,
 	}

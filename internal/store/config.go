@@ -104,15 +104,15 @@ type Events struct {
 	// Durable: the journal entry written by a method call, such as a Put, is durable. The callback receives the number
 	// of the entry's batch, and how long the entry waited for that batch to start.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
-	// Filed: a background write of a key file has succeeded or failed.
-	Filed func(bytes int64, took time.Duration, err error)
+	// WrittenBack: a background write of a key file has succeeded or failed.
+	WrittenBack func(bytes int64, took time.Duration, err error)
 	// Checkpointed: a checkpoint has completed, or one of its steps has failed. The duration is measured from the
 	// creation of the new segment to the removal of the old ones.
 	Checkpointed func(took time.Duration, err error)
 	// Recovered: Open has replayed the journal.
 	Recovered func(Recovered)
-	// Unclaimed: staged values were removed, because they expired before any record referred to them.
-	Unclaimed func(files int, bytes int64)
+	// StagedExpired: staged values were removed, because they expired before any record referred to them.
+	StagedExpired func(files int, bytes int64)
 	// Damaged: a key file was found to be damaged; foundBy is "read" or "scrub".
 	Damaged func(ctx context.Context, file, what, foundBy string)
 	// Suspected: a scrub found that a leaf of a partition's digest does not match the key files that it covers. Files
@@ -122,15 +122,15 @@ type Events struct {
 	Stray func(file string)
 	// Scrubbed: a scrub read a file; damage is nil if the file is intact.
 	Scrubbed func(bytes int64, damage error)
-	// ScrubPassed: a scrub has completed a pass over all files. ScrubFailed: an error other than a damaged file
+	// ScrubCompleted: a scrub has completed a pass over all files. ScrubFailed: an error other than a damaged file
 	// interrupted the scrub, which will retry.
-	ScrubPassed func(ScrubStatus)
-	ScrubFailed func(err error)
+	ScrubCompleted func(ScrubStatus)
+	ScrubFailed    func(err error)
 	// Failed: a sync failed, or the disk gave another error, and the store takes no more writes. Reported once.
 	Failed func(err error)
-	// Full: free space has fallen below the amount that the store keeps in reserve. Room: enough space is free again.
-	Full func(Usage)
-	Room func(Usage)
+	// Full: free space has fallen below the amount that the store keeps in reserve. SpaceAvailable: enough space is free again.
+	Full           func(Usage)
+	SpaceAvailable func(Usage)
 	// CacheHit and CacheMiss: a read was, or was not, answered from memory.
 	CacheHit  func()
 	CacheMiss func()
@@ -150,13 +150,13 @@ type Synced struct {
 
 // Recovered describes what Open found.
 type Recovered struct {
-	Segments int
-	Batches  int
-	Entries  int
-	Bytes    int64 // bytes read from the journal
-	Torn     int64 // bytes of an unfinished batch that recovery discarded
-	Pending  int   // number of keys whose files must be rewritten from the journal
-	Staged   int   // staged values removed because no durable record referred to them
-	Spare    bool  // the checkpoint was damaged, so its backup copy was used
-	Took     time.Duration
+	Segments   int
+	Batches    int
+	Entries    int
+	Bytes      int64 // bytes read from the journal
+	Torn       int64 // bytes of an unfinished batch that recovery discarded
+	Pending    int   // number of keys whose files must be rewritten from the journal
+	Staged     int   // staged values removed because no durable record referred to them
+	UsedBackup bool  // the checkpoint was damaged, so its backup copy was used
+	Took       time.Duration
 }

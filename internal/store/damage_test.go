@@ -283,7 +283,7 @@ func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 	}
 }
 
-func TestExamineFindsAllDamage(t *testing.T) {
+func TestVerifyKeyFileFindsAllDamage(t *testing.T) {
 	const k = key.Key("a key")
 	value := make([]byte, 3*keyfile.BlockSize/2)
 	rec := register.Record{Ballot: register.Stamp{Time: 7, Node: 1}, Version: register.Stamp{Time: 7, Node: 1}, Kind: register.Data}

@@ -211,8 +211,8 @@ func (s *Store) Suspects() []inventory.Suspect {
 	})
 }
 
-// Doubted reports whether a leaf is suspect. A suspect leaf may have lost files.
-func (s *Store) Doubted(leafID inventory.Suspect) bool {
+// IsSuspect reports whether a leaf is suspect. A suspect leaf may have lost files.
+func (s *Store) IsSuspect(leafID inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.m.state.doubts.suspects[leafID] != nil

@@ -181,7 +181,7 @@ func (s *Store) createFirstCheckpoint() (snapshot, error) {
 		if err != nil {
 			return snapshot{}, err
 		}
-		if seg.Stray > 0 || len(seg.Chain) > 0 {
+		if seg.TrailingBytes > 0 || len(seg.Chain) > 0 {
 			return snapshot{}, fmt.Errorf("%s: %w", checkpointName, errIncompleteDataDir)
 		}
 		if err := s.fs.Remove(journal.FileName(id)); err != nil {

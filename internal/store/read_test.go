@@ -217,7 +217,7 @@ func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
 	}
 }
 
-func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
+func TestPeekReturnsOnlyWhatIsInMemory(t *testing.T) {
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d})
 	near := func(when string, k key.Key, ballot uint64, wantHead, wantValue bool) {

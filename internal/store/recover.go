@@ -50,7 +50,7 @@ func (s *Store) load() (Recovered, error) {
 			return stats, err
 		}
 		stats.Bytes += seg.End
-		stats.Torn += seg.Stray
+		stats.Torn += seg.TrailingBytes
 		parsed = append(parsed, seg)
 	}
 	if err := journal.Trim(parsed); err != nil {
@@ -91,7 +91,7 @@ func splitSegments(ids []uint64, first uint64) (old, live []uint64) {
 func checkConsecutive(live []uint64, first uint64) error {
 	for i := range max(len(live), 1) {
 		if want := first + uint64(i); i >= len(live) || live[i] != want {
-			return &journal.Error{File: journal.FileName(want), Offset: 0, What: "the file is missing"}
+			return &journal.Error{File: journal.FileName(want), Offset: 0, Problem: "the file is missing"}
 		}
 	}
 	return nil
@@ -132,7 +132,7 @@ func (m *machine) replay(segments []journal.Segment, hash func(key.Key) uint64) 
 					err = fmt.Errorf("there is no leaf %d in partition %d", e.Leaf, e.Part)
 				}
 				if err != nil {
-					return 0, 0, &journal.Error{File: journal.FileName(s.ID), Offset: b.At.Offset, What: err.Error()}
+					return 0, 0, &journal.Error{File: journal.FileName(s.ID), Offset: b.At.Offset, Problem: err.Error()}
 				}
 				seg.entries++
 				m.replayEntry(seg, e, hash)

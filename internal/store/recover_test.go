@@ -237,11 +237,11 @@ func TestDamagedCheckpointIsReadFromItsCopy(t *testing.T) {
 			t.Fatalf("there is no %s to damage", name)
 		}
 		usedCopy := false
-		s = startStore(t, Config{FS: d, Events: Events{Recovered: func(r Recovered) { usedCopy = r.Spare }}})
+		s = startStore(t, Config{FS: d, Events: Events{Recovered: func(r Recovered) { usedCopy = r.UsedBackup }}})
 		s.mustGet("k", []byte("v"))
 		s.stop() // the last checkpoint rewrites both files
 		if usedCopy != (name == checkpointName) {
-			t.Errorf("with %s damaged, Recovered.Spare is %v; want the copy used only if the main checkpoint is damaged", name, usedCopy)
+			t.Errorf("with %s damaged, Recovered.UsedBackup is %v; want the copy used only if the main checkpoint is damaged", name, usedCopy)
 		}
 	}
 }
@@ -287,7 +287,7 @@ func TestDamagedVersionOfCheckpointDoesNotStopTheStart(t *testing.T) {
 	}
 }
 
-func TestMissingCheckpointIsToldFromMissingDirectory(t *testing.T) {
+func TestMissingCheckpointIsDistinguishedFromMissingDirectory(t *testing.T) {
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d})
 	s.mustPut("k", 1, []byte("v"))

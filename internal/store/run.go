@@ -157,7 +157,7 @@ func (s *Store) housekeeping(ctx context.Context) {
 		usage, nowFull := s.space.lastUsage()
 		if nowFull != full {
 			full = nowFull
-			report := s.cfg.Events.Room
+			report := s.cfg.Events.SpaceAvailable
 			if full {
 				report = s.cfg.Events.Full
 			}

@@ -78,7 +78,7 @@ func (sc *scrubber) runPass(ctx context.Context, throttle func(bytes int64) erro
 			}
 		}
 		if passDone {
-			if f := sc.s.cfg.Events.ScrubPassed; f != nil {
+			if f := sc.s.cfg.Events.ScrubCompleted; f != nil {
 				f(sc.status)
 			}
 			return nil

@@ -55,7 +55,7 @@ func TestScrubKeepsItsPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var ends []time.Time
-		s := startStore(t, Config{FS: newSimDisk(t), CacheBytes: -1, Events: Events{ScrubPassed: func(ScrubStatus) {
+		s := startStore(t, Config{FS: newSimDisk(t), CacheBytes: -1, Events: Events{ScrubCompleted: func(ScrubStatus) {
 			mu.Lock()
 			ends = append(ends, time.Now())
 			mu.Unlock()
@@ -86,7 +86,7 @@ func TestScrubKeepsItsPace(t *testing.T) {
 func TestScrubRunsAfterClockWasSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var passes atomic.Int64
-		s := startStore(t, Config{FS: newSimDisk(t), CacheBytes: -1, Events: Events{ScrubPassed: func(ScrubStatus) { passes.Add(1) }}})
+		s := startStore(t, Config{FS: newSimDisk(t), CacheBytes: -1, Events: Events{ScrubCompleted: func(ScrubStatus) { passes.Add(1) }}})
 		future := time.Now().Add(1000 * time.Hour)
 		last := &scrubber{s: s.Store, status: ScrubStatus{Started: future, Finished: future, Done: 1}}
 		if err := last.save(); err != nil {

@@ -94,7 +94,7 @@ func (s *Store) loadCheckpoint(stats *Recovered) (snapshot, error) {
 		err = s.repairCheckpointCopy(b)
 	case errors.Is(err, errCheckpointDamaged) || isCorruption(err):
 		state, err = s.loadCheckpointCopy(err)
-		stats.Spare = err == nil
+		stats.UsedBackup = err == nil
 	}
 	if errors.Is(err, errCheckpointDamaged) {
 		return snapshot{}, fmt.Errorf("%w: restore the data directory from a backup, or start with an empty one", err)

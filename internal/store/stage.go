@@ -175,7 +175,7 @@ func (s *Store) expireStaged() {
 			bytes += st.length
 		}
 	}
-	if f := s.cfg.Events.Unclaimed; f != nil && files > 0 {
+	if f := s.cfg.Events.StagedExpired; f != nil && files > 0 {
 		f(files, bytes)
 	}
 }

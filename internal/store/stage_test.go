@@ -19,7 +19,7 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSimDisk(t)
 		var files, size atomic.Int64
-		s := startStore(t, Config{FS: d, Events: Events{Unclaimed: func(n int, bytes int64) { files.Add(int64(n)); size.Add(bytes) }}})
+		s := startStore(t, Config{FS: d, Events: Events{StagedExpired: func(n int, bytes int64) { files.Add(int64(n)); size.Add(bytes) }}})
 		value := pattern(3 * register.InlineMax)
 		stage := func(n uint64, body io.Reader) register.Record {
 			t.Helper()

@@ -365,8 +365,8 @@ func (sd *Stepped) Damaged(yield func(k key.Key) bool) { sd.s.Damaged(yield) }
 // Suspects works like Store.Suspects.
 func (sd *Stepped) Suspects() []inventory.Suspect { return sd.s.Suspects() }
 
-// Doubted works like Store.Doubted.
-func (sd *Stepped) Doubted(leafID inventory.Suspect) bool { return sd.s.Doubted(leafID) }
+// IsSuspect works like Store.IsSuspect.
+func (sd *Stepped) IsSuspect(leafID inventory.Suspect) bool { return sd.s.IsSuspect(leafID) }
 
 // AllSuspects returns all suspect leaves, including those that Suspects omits because they are not ready for repair.
 func (sd *Stepped) AllSuspects() []inventory.Suspect { return sd.s.m.state.doubts.suspectLeaves() }

@@ -239,7 +239,7 @@ func TestClearSuspectKeepsDigestRightAfterLateDamage(t *testing.T) {
 	r.runTask(mark)
 	r.runTask(clearing)
 	write(3)
-	if got, want := r.Digest(part)[leafOf(hash)], recordHash(hash, stamp(3)); got != want && !r.Doubted(r.Leaf("k")) {
+	if got, want := r.Digest(part)[leafOf(hash)], recordHash(hash, stamp(3)); got != want && !r.IsSuspect(r.Leaf("k")) {
 		t.Errorf("the digest holds %x, want %x", got, want)
 	}
 }

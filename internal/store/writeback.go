@@ -35,7 +35,7 @@ func (s *Store) writeNextFile() (bool, time.Duration) {
 	start := time.Now()
 	err := s.writeFile(job)
 	s.finishFile(job, err)
-	if f := s.cfg.Events.Filed; f != nil {
+	if f := s.cfg.Events.WrittenBack; f != nil {
 		f(job.item.Rec.Value.Length, time.Since(start), err)
 	}
 	if retryable(err) {

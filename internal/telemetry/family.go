@@ -6,7 +6,7 @@ import (
 
 // A Family holds the handles of one metric, one for each combination of its label values. A handle is the counter,
 // gauge or histogram through which code updates one series. All handles exist from the start, so no hot path ever looks
-// up a label. Each series is exported as 0 from the start, unless Metric.Late hides it until its first observation.
+// up a label. Each series is exported as 0 from the start, unless Metric.Lazy hides it until its first observation.
 type Family[H any] struct {
 	sizes    []int // number of values of each label, in the order of Metric.Labels
 	handles  []H
@@ -40,7 +40,7 @@ func (f *Family[H]) fill(m *Metric, newHandle func(values []string, late bool) H
 		i := flatIndex(f.sizes, indexes)
 		h, ok := byIndex[i]
 		if !ok {
-			h = newHandle(m.labelValues(indexes), m.Late != nil && m.Late(indexes))
+			h = newHandle(m.labelValues(indexes), m.Lazy != nil && m.Lazy(indexes))
 			byIndex[i] = h
 		}
 		f.handles = append(f.handles, h)

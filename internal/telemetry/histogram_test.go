@@ -116,7 +116,7 @@ func TestHistogramLosesNoConcurrentValue(t *testing.T) {
 	}
 }
 
-func TestLateSeriesAppearWithTheirFirstEvent(t *testing.T) {
+func TestLazySeriesAppearWithTheirFirstEvent(t *testing.T) {
 	s := newSeries(newScale(DurationBuckets()), nil, true)
 	desc := prometheus.NewDesc("x", "x", nil, nil)
 	if m, err := s.scrape(desc); m != nil || err != nil {

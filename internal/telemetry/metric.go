@@ -23,12 +23,12 @@ type Metric struct {
 	// merge that combination into another series, Fold overwrites the indexes with those of the target series.
 	Fold func(indexes []int)
 
-	// Late, if set, reports whether a series is hidden until its first observation. It applies to histograms only.
-	Late func(indexes []int) bool
+	// Lazy, if set, reports whether a series is hidden until its first observation. It applies to histograms only.
+	Lazy func(indexes []int) bool
 
-	// Into points to the variable that NewMetrics initializes for this metric. Its type is *Counters, *Gauges,
+	// Target points to the variable that NewMetrics initializes for this metric. Its type is *Counters, *Gauges,
 	// *Histograms, *ScrapedCounter or *ScrapedGauge.
-	Into any
+	Target any
 }
 
 // FullName is the name under which the metric is scraped.
@@ -36,7 +36,7 @@ func (m *Metric) FullName() string { return Namespace + m.Name }
 
 // Type is counter, gauge or histogram.
 func (m *Metric) Type() string {
-	switch m.Into.(type) {
+	switch m.Target.(type) {
 	case *Counters, *ScrapedCounter:
 		return "counter"
 	case *Histograms:
@@ -93,7 +93,7 @@ func (m *Metric) SeriesCount() int {
 	}
 	n := 0
 	forEachCombination(m.labelSizes(), func(indexes []int) {
-		if slices.Equal(m.folded(indexes), indexes) && (m.Late == nil || !m.Late(indexes)) {
+		if slices.Equal(m.folded(indexes), indexes) && (m.Lazy == nil || !m.Lazy(indexes)) {
 			n++
 		}
 	})

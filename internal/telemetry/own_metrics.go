@@ -6,32 +6,32 @@ func OwnMetrics() []Metric { return new(Metrics).table() }
 func (m *Metrics) table() []Metric {
 	return []Metric{
 		{
-			Name: "telemetry_spans_total", Unit: "spans", Labels: []Label{SpanResults}, Into: &m.Spans,
+			Name: "telemetry_spans_total", Unit: "spans", Labels: []Label{SpanResults}, Target: &m.Spans,
 			Help: "Spans, by result. Each span is counted as ended, and again as exported, failed (export error) or dropped (queue full).",
 			Use:  "If the count of failed or dropped spans grows, the collector is unreachable or too slow. Requests are not affected.",
 		},
 		{
-			Name: "telemetry_span_queue_length", Unit: "spans", Into: &m.SpanQueue,
+			Name: "telemetry_span_queue_length", Unit: "spans", Target: &m.SpanQueue,
 			Help: "Spans that wait to be exported.",
 			Use:  "New spans are dropped when the queue length reaches telemetry_span_queue_capacity.",
 		},
 		{
-			Name: "telemetry_span_queue_capacity", Unit: "spans", Into: &m.SpanQueueLimit,
+			Name: "telemetry_span_queue_capacity", Unit: "spans", Target: &m.SpanQueueLimit,
 			Help: "Maximum number of queued spans; 0 if trace export is off.",
 			Use:  "Compare with telemetry_span_queue_length.",
 		},
 		{
-			Name: "telemetry_export_duration_seconds", Unit: "seconds", Buckets: DurationBuckets(), Into: &m.ExportDuration,
+			Name: "telemetry_export_duration_seconds", Unit: "seconds", Buckets: DurationBuckets(), Target: &m.ExportDuration,
 			Help: "Time for exporting one batch of spans, retries included.",
 			Use:  "High values mean that the collector is slow or hard to reach.",
 		},
 		{
-			Name: "telemetry_last_export_success_timestamp_seconds", Unit: "seconds", Into: &m.ExportSuccess,
+			Name: "telemetry_last_export_success_timestamp_seconds", Unit: "seconds", Target: &m.ExportSuccess,
 			Help: "When spans were last exported, in seconds since 1970; 0 before the first successful export.",
 			Use:  "If it stops advancing while telemetry_spans_total grows, traces are being lost.",
 		},
 		{
-			Name: "log_messages_total", Unit: "messages", Labels: []Label{Levels}, Into: &m.LogMessages,
+			Name: "log_messages_total", Unit: "messages", Labels: []Label{Levels}, Target: &m.LogMessages,
 			Help: "Log messages written, by level.",
 			Use:  "A rising rate of warnings or errors can reveal a problem before an alert fires.",
 		},

@@ -62,10 +62,10 @@ func NewMetrics(table []Metric) *Metrics {
 	return m
 }
 
-// register registers one metric and stores its series in row.Into. For a ScrapedCounter or ScrapedGauge, it skips the
+// register registers one metric and stores its series in row.Target. For a ScrapedCounter or ScrapedGauge, it skips the
 // registration and returns the descriptor. The caller registers all such metrics as one collector.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
-	switch into := row.Into.(type) {
+	switch into := row.Target.(type) {
 	case *Counters:
 		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: row.FullName(), Help: row.Help}, row.labelNames())
 		m.registry.MustRegister(v)

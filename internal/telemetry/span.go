@@ -46,9 +46,9 @@ type event struct {
 
 // SpanOptions holds the options for starting a span.
 type SpanOptions struct {
-	Kind  trace.SpanKind      // zero means SpanKindInternal
-	At    time.Time           // start time; zero means now
-	Links []trace.SpanContext // the span retains this slice without copying it
+	Kind      trace.SpanKind      // zero means SpanKindInternal
+	StartTime time.Time           // start time; zero means now
+	Links     []trace.SpanContext // the span retains this slice without copying it
 }
 
 // Start begins a span in ctx's trace, if the trace is sampled. Otherwise it returns ctx and the zero Span.
@@ -63,7 +63,7 @@ func (t *Tracer) StartWithOptions(ctx context.Context, name string, o SpanOption
 		return ctx, Span{}
 	}
 	r := recordPool.Get().(*record)
-	r.tracer, r.parent, r.name, r.kind, r.start = t, c.parent(), name, trace.ValidateSpanKind(o.Kind), o.At
+	r.tracer, r.parent, r.name, r.kind, r.start = t, c.parent(), name, trace.ValidateSpanKind(o.Kind), o.StartTime
 	if r.start.IsZero() {
 		r.start = time.Now()
 	}

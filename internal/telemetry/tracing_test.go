@@ -76,7 +76,7 @@ func TestRootSpanHasAnnouncedTraceID(t *testing.T) {
 	}
 }
 
-func TestRootStartsItsOwnTrace(t *testing.T) {
+func TestNewRootStartsItsOwnTrace(t *testing.T) {
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 0, Getenv: env{}.get}, NewMetrics(nil))
 	request := tracer.Begin(t.Context(), strings.TrimSuffix(testTraceparent, "00")+"01", "")
@@ -125,7 +125,7 @@ func shutdown(t *testing.T, tracer *Tracer) {
 }
 
 // Sampling at a client's request is rate-limited. Sampling at another node's request is not.
-func TestClientsCannotHaveAllTracesKept(t *testing.T) {
+func TestClientsCannotHaveAllTracesSampled(t *testing.T) {
 	tracer := newNeverSamplingTracer(t)
 	parent := Trace{ID: randomTraceID(), Span: randomSpanID(), Sampled: true}.Traceparent()
 	kept := 0

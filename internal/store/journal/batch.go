@@ -36,10 +36,10 @@ func (p Position) LSN() uint64 { return p.Segment<<offsetBits | uint64(p.Offset)
 
 // A Header records a batch's position, and how far the journal had been synced when the batch was written.
 type Header struct {
-	At      Position
-	Durable Position // everything before this position had been synced
-	Before  Position // where the valid part of the previous segment ends
-	Number  uint64   // sequence number of the batch; numbering begins again at each process start
+	At             Position
+	Durable        Position // everything before this position had been synced
+	PrevSegmentEnd Position // where the valid part of the previous segment ends
+	Number         uint64   // sequence number of the batch; numbering begins again at each process start
 }
 
 // EncodeBatch writes a batch of entries into buf[:0]. The checksum is seeded with the store's random salt and covers
@@ -60,8 +60,8 @@ func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []
 	le.PutUint32(b[20:], uint32(count))
 	le.PutUint64(b[24:], h.Durable.Segment)
 	le.PutUint64(b[32:], uint64(h.Durable.Offset))
-	le.PutUint64(b[40:], h.Before.Segment)
-	le.PutUint64(b[48:], uint64(h.Before.Offset))
+	le.PutUint64(b[40:], h.PrevSegmentEnd.Segment)
+	le.PutUint64(b[48:], uint64(h.PrevSegmentEnd.Offset))
 	le.PutUint64(b[56:], h.Number)
 	le.PutUint32(b[4:], crc32.Update(salt, castagnoli, b[8:]))
 	if rem := len(b) % sectorSize; rem > 0 {
@@ -89,10 +89,10 @@ func decodeBatch(b []byte, pos Position, salt uint32) (batch Batch, size int64, 
 		return Batch{}, 0, false
 	}
 	h := Header{
-		At:      pos,
-		Durable: Position{le.Uint64(b[24:]), int64(le.Uint64(b[32:]))},
-		Before:  Position{le.Uint64(b[40:]), int64(le.Uint64(b[48:]))},
-		Number:  le.Uint64(b[56:]),
+		At:             pos,
+		Durable:        Position{le.Uint64(b[24:]), int64(le.Uint64(b[32:]))},
+		PrevSegmentEnd: Position{le.Uint64(b[40:]), int64(le.Uint64(b[48:]))},
+		Number:         le.Uint64(b[56:]),
 	}
 	size = (length + sectorSize - 1) / sectorSize * sectorSize
 	return Batch{h, int(le.Uint32(b[20:])), b[batchHeaderSize:length]}, size, true

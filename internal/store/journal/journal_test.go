@@ -45,7 +45,7 @@ func entrySeq(entries ...Entry) iter.Seq[*Entry] {
 
 func TestBatchRoundTrip(t *testing.T) {
 	want := sampleEntries()
-	h := Header{At: Position{4, 512}, Durable: Position{4, 512}, Before: Position{3, 1024}, Number: 6}
+	h := Header{At: Position{4, 512}, Durable: Position{4, 512}, PrevSegmentEnd: Position{3, 1024}, Number: 6}
 	b := EncodeBatch(nil, 5, h, entrySeq(want...))
 	if len(b)%sectorSize != 0 {
 		t.Errorf("a batch of %d bytes does not end on a sector boundary", len(b))
@@ -97,7 +97,7 @@ func segmentOfBatches(t *testing.T, id uint64, before Position, corrupt map[int]
 	t.Helper()
 	var b []byte
 	for i, d := range durable {
-		batch := EncodeBatch(nil, 5, Header{At: Position{id, int64(len(b))}, Durable: d, Before: before}, entrySeq(Entry{Kind: Ceiling, Ceiling: 1}))
+		batch := EncodeBatch(nil, 5, Header{At: Position{id, int64(len(b))}, Durable: d, PrevSegmentEnd: before}, entrySeq(Entry{Kind: Ceiling, Ceiling: 1}))
 		if corrupt[i] {
 			batch[80] ^= 1
 		}

@@ -10,14 +10,14 @@ import (
 
 // An Error means that the journal lost entries that had been durable. Acknowledged writes may be lost, and the store cannot tell which.
 type Error struct {
-	File   string // path of the segment, relative to the data directory
-	Offset int64  // offset of the first byte that cannot be trusted
-	What   string
+	File    string // path of the segment, relative to the data directory
+	Offset  int64  // offset of the first byte that cannot be trusted
+	Problem string
 }
 
 func (e *Error) Error() string {
 	return fmt.Sprintf("%s is damaged at byte %d (%s): acknowledged writes may be lost, so this node does not start; "+
-		"restore the data directory from a backup, or start with an empty one", e.File, e.Offset, e.What)
+		"restore the data directory from a backup, or start with an empty one", e.File, e.Offset, e.Problem)
 }
 
 // Dir is the folder of the segments, relative to the data directory.
@@ -41,8 +41,8 @@ type Segment struct {
 	size  int64 // size of the file
 	// Each batch header records how far the journal was durable when the batch was written. Segment.maxDurable is the
 	// highest such position in any complete batch of this segment, even a batch outside the chain.
-	maxDurable Position
-	Stray      int64 // length of the leftover data after the chain, up to the last non-zero sector; 0 if none
+	maxDurable    Position
+	TrailingBytes int64 // length of the leftover data after the chain, up to the last non-zero sector; 0 if none
 }
 
 // Parse follows the chain of batches from the start of a segment. Then it searches the rest of the file for remains of other batches. Their headers may show that the chain was broken by damage, not by a crash (see Trim). Only the chain's entries stay in memory.
@@ -99,7 +99,7 @@ func (s *Segment) scanTail(r io.ReaderAt) error {
 			if bytes.Equal(sector, zero[:len(sector)]) {
 				continue
 			}
-			s.Stray = off + int64(o+len(sector)) - s.End
+			s.TrailingBytes = off + int64(o+len(sector)) - s.End
 			if _, ok := batchLength(sector, Position{s.ID, off + int64(o)}); !ok {
 				continue
 			}
@@ -135,14 +135,14 @@ func Trim(segments []Segment) error {
 		if i == 0 || len(s.Chain) == 0 {
 			continue
 		}
-		if err := trimEarlier(segments[:i], s.Chain[0].Before); err != nil {
+		if err := trimEarlier(segments[:i], s.Chain[0].PrevSegmentEnd); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// trimEarlier truncates the earlier segments at the given position. The position comes from Header.Before of the following segment's first batch.
+// trimEarlier truncates the earlier segments at the given position. The position comes from Header.PrevSegmentEnd of the following segment's first batch.
 func trimEarlier(earlier []Segment, end Position) error {
 	for i := range earlier {
 		s := &earlier[i]

@@ -40,7 +40,7 @@ type Request struct {
 	Kind         string // get, put, delete, if-match, if-absent
 	Key          string
 	Server       string // host:port
-	What         string // a description of the request and its answer; set only by a HistoryClient
+	Description  string // a description of the request and its answer; set only by a HistoryClient
 	Began, Ended time.Time
 	Result       Result
 	Cause        string // why it failed, see CauseOf
@@ -202,7 +202,7 @@ func (c *HistoryClient) do(ctx context.Context, kind history.Kind, n, generation
 	ended := time.Now()
 	inHistory := c.recordResponse(&op, resp, err)
 	r := Request{
-		Kind: kindName(kind), Key: op.Key, Server: c.client.Host, What: op.String(), Began: began, Ended: ended, Result: resultOf(&op, inHistory), Cause: CauseOf(resp, err),
+		Kind: kindName(kind), Key: op.Key, Server: c.client.Host, Description: op.String(), Began: began, Ended: ended, Result: resultOf(&op, inHistory), Cause: CauseOf(resp, err),
 	}
 	rec.mu.Lock()
 	defer rec.mu.Unlock()

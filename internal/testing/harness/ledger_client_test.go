@@ -107,7 +107,7 @@ func TestLedgerClientDetectsLostWrites(t *testing.T) {
 	}
 }
 
-func TestUntouched(t *testing.T) {
+func TestNothingChanged(t *testing.T) {
 	for _, tc := range []struct {
 		body string
 		want bool

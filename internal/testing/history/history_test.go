@@ -12,7 +12,7 @@ import (
 const never = math.MaxInt64
 
 // Check must accept linearizable histories and reject all others.
-func TestJudge(t *testing.T) {
+func TestCheck(t *testing.T) {
 	op := func(call, ret int64, o Operation) porcupine.Operation {
 		o.Key = "k"
 		return porcupine.Operation{Input: o, Call: call, Return: ret}
@@ -72,7 +72,7 @@ func TestJudge(t *testing.T) {
 }
 
 // Each key's history is checked independently.
-func TestJudgeTreatsKeysSeparately(t *testing.T) {
+func TestCheckTreatsKeysSeparately(t *testing.T) {
 	ops := []porcupine.Operation{
 		{Input: Operation{Key: "a", Kind: Put, Value: 1, Result: Done}, Call: 1, Return: 2},
 		{Input: Operation{Key: "b", Kind: Get, Result: Done}, Call: 3, Return: 4},

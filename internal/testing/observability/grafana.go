@@ -51,13 +51,13 @@ type Annotation struct {
 
 // A Query is an expression and its location in a dashboard or rule.
 type Query struct {
-	Place  string // for example "estorajed-store, panel 12 A", or the rule's name
-	Title  string // the panel's title
-	Expr   string
-	Single bool // the panel shows only the latest value of each series
+	Location   string // for example "estorajed-store, panel 12 A", or the rule's name
+	Title      string // the panel's title
+	Expr       string
+	LatestOnly bool // the panel shows only the latest value of each series
 }
 
-func (q Query) String() string { return fmt.Sprintf("%s (%s): %s", q.Place, q.Title, q.Expr) }
+func (q Query) String() string { return fmt.Sprintf("%s (%s): %s", q.Location, q.Title, q.Expr) }
 
 // LoadDashboards reads all dashboards in a folder.
 func LoadDashboards(dir string) ([]Dashboard, error) {
@@ -87,7 +87,7 @@ func LoadDashboards(dir string) ([]Dashboard, error) {
 func (d Dashboard) Queries() (list []Query) {
 	for _, a := range d.Annotations.List {
 		if expr := cmp.Or(a.Expr, a.Target.Expr); expr != "" {
-			list = append(list, Query{Place: d.UID + ", annotation " + a.Name, Title: a.Name, Expr: expr})
+			list = append(list, Query{Location: d.UID + ", annotation " + a.Name, Title: a.Name, Expr: expr})
 		}
 	}
 	return append(list, d.queries(d.Panels)...)
@@ -97,8 +97,8 @@ func (d Dashboard) queries(panels []Panel) (list []Query) {
 	for _, p := range panels {
 		for _, t := range p.Targets {
 			list = append(list, Query{
-				Place: fmt.Sprintf("%s, panel %d %s", d.UID, p.ID, t.RefID), Title: p.Title, Expr: t.Expr,
-				Single: slices.Contains([]string{"stat", "gauge", "bargauge"}, p.Type),
+				Location: fmt.Sprintf("%s, panel %d %s", d.UID, p.ID, t.RefID), Title: p.Title, Expr: t.Expr,
+				LatestOnly: slices.Contains([]string{"stat", "gauge", "bargauge"}, p.Type),
 			})
 		}
 		list = append(list, d.queries(p.Panels)...)

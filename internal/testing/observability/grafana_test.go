@@ -35,10 +35,10 @@ func TestAllQueriesOfADashboardAreFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []Query{
-		{Place: "d, annotation Restarts", Title: "Restarts", Expr: "a"},
-		{Place: "d, panel 1 A", Title: "One", Expr: "b", Single: true},
-		{Place: "d, panel 1 B", Title: "One", Expr: "c", Single: true},
-		{Place: "d, panel 3 A", Title: "Hidden", Expr: "d"},
+		{Location: "d, annotation Restarts", Title: "Restarts", Expr: "a"},
+		{Location: "d, panel 1 A", Title: "One", Expr: "b", LatestOnly: true},
+		{Location: "d, panel 1 B", Title: "One", Expr: "c", LatestOnly: true},
+		{Location: "d, panel 3 A", Title: "Hidden", Expr: "d"},
 	}
 	got := d.Queries()
 	if len(got) != len(want) {

@@ -31,7 +31,7 @@ type exemption struct {
 	mayHaveData bool // the query occasionally has data, which is not an error
 }
 
-// queriesWithoutData returns the queries that have no data in this test, keyed by Query.Place.
+// queriesWithoutData returns the queries that have no data in this test, keyed by Query.Location.
 func queriesWithoutData() map[string]exemption {
 	exemptions := map[string]exemption{
 		"estorajed-cluster, panel 44 A": {reason: "no node has a reason to refuse another"},
@@ -51,8 +51,8 @@ func (r *rig) checkQueries(t *testing.T) {
 	exemptions := queriesWithoutData()
 	var pending []Query
 	for _, q := range queries {
-		exemption, exempt := exemptions[q.Place]
-		delete(exemptions, q.Place)
+		exemption, exempt := exemptions[q.Location]
+		delete(exemptions, q.Location)
 		if !exempt {
 			pending = append(pending, q)
 		} else if !exemption.mayHaveData && r.checkHasData(t.Context(), q) == nil {
@@ -80,7 +80,7 @@ func (r *rig) checkQueries(t *testing.T) {
 
 // checkHasData returns nil if a query has the data that its panel needs.
 func (r *rig) checkHasData(ctx context.Context, q Query) error {
-	if q.Single {
+	if q.LatestOnly {
 		return r.checkInstantData(ctx, q.Expr)
 	}
 	return r.checkRangeData(ctx, q.Expr)
@@ -118,7 +118,7 @@ func (r *rig) ruleQueries(t *testing.T) (list []Query) {
 		for _, rule := range group.Rules {
 			switch rule := rule.(type) {
 			case prometheus.RecordingRule:
-				list = append(list, Query{Place: "rule " + rule.Name, Expr: rule.Name})
+				list = append(list, Query{Location: "rule " + rule.Name, Expr: rule.Name})
 				if rule.LastError != "" {
 					t.Errorf("rule %s: %s", rule.Name, rule.LastError)
 				}
@@ -131,7 +131,7 @@ func (r *rig) ruleQueries(t *testing.T) (list []Query) {
 					t.Errorf("alert %s: %v", rule.Name, err)
 				}
 				for i, part := range parts {
-					list = append(list, Query{Place: fmt.Sprintf("alert %s, condition %d", rule.Name, i+1), Expr: part})
+					list = append(list, Query{Location: fmt.Sprintf("alert %s, condition %d", rule.Name, i+1), Expr: part})
 				}
 			}
 		}

@@ -128,7 +128,7 @@ func (r *rig) checkNodeSelection(t *testing.T) {
 	}
 	for _, d := range dashboards {
 		for _, q := range d.Queries() {
-			if !strings.Contains(q.Place, "State of the nodes") {
+			if !strings.Contains(q.Title, "State of the nodes") {
 				continue
 			}
 			vars := r.variableValues(t, d)

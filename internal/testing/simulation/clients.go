@@ -142,7 +142,7 @@ func (w *world) finishWrite(e *entryWrite, r register.Report) {
 	_, unknown := errors.AsType[*register.UnknownError](r.Err)
 	switch {
 	case unknown:
-		w.counts.Lost += boolToInt(r.Lost)
+		w.counts.Undeterminable += boolToInt(r.Undeterminable)
 		op.end(w, unknownOutcome)
 	case r.Err == nil && r.Changed:
 		w.finishAppliedWrite(e, r)

@@ -9,25 +9,25 @@ import (
 type Counts struct {
 	Seeds, Events                                                       int
 	Operations, Reads, Writes, Done, Absent, Refused, NoEffect, Unknown int
-	// Faultless counts the writes in runs without faults. FaultlessOpen counts how many of these writes had an unknown
+	// FaultlessWrites counts the writes in runs without faults. FaultlessUnknown counts how many of these writes had an unknown
 	// outcome.
-	Faultless, FaultlessOpen int
+	FaultlessWrites, FaultlessUnknown int
 	// FinalReads counts the reads made after fault injection has ended, and FinalRetries counts their retries.
 	FinalReads, FinalRetries int
-	// Lost counts the writes whose outcome no coordinator can determine any more.
-	Lost                                               int
-	Late, Disconnected, NoNode                         int
-	Assignments, Takeovers, Overdue, Optimistic        int
-	Conflicts, Settles, Stale, Raises, Fetches, Staged int
-	Moves                                              int
-	Proofs, Purges, Mends                              int
+	// Undeterminable counts the writes whose outcome no coordinator can determine any more.
+	Undeterminable                                            int
+	Late, Disconnected, NoNode                                int
+	Assignments, Takeovers, Overdue, Optimistic               int
+	Conflicts, Settles, Stale, CeilingRaises, Fetches, Staged int
+	Moves                                                     int
+	Proofs, Purges, Mends                                     int
 	// MajorityDamaged counts the injected corruptions that left a key without a majority of intact copies. Overwrites
 	// counts proposals to replace an unreadable state. Rewrites counts the unreadable keys that were rewritten after
 	// fault injection ended.
-	MajorityDamaged, Overwrites, Rewrites               int
-	Scrubs, Slices, Listings, Cleared, RefusedClearings int
-	Repairs, Updates, DamageMet, Checkpoints, DiskCalls int
-	faults                                              [faultCount]int
+	MajorityDamaged, Overwrites, Rewrites                  int
+	Scrubs, Slices, Listings, Cleared, RefusedClearings    int
+	Repairs, Updates, DamagedReads, Checkpoints, DiskCalls int
+	faults                                                 [faultCount]int
 }
 
 func (c *Counts) addFault(f fault) { c.faults[f]++ }
@@ -54,8 +54,8 @@ func (c *Counts) finalize(w *world) {
 		} else {
 			c.Writes++
 			if w.profile.name == "calm" {
-				c.Faultless++
-				c.FaultlessOpen += boolToInt(op.result == unknownOutcome)
+				c.FaultlessWrites++
+				c.FaultlessUnknown += boolToInt(op.result == unknownOutcome)
 			}
 		}
 		switch op.result {
@@ -93,9 +93,9 @@ func (c *Counts) Add(o *Counts) {
 
 func (c *Counts) fields() []*int {
 	return []*int{
-		&c.Seeds, &c.Events, &c.Operations, &c.Reads, &c.Writes, &c.Done, &c.Absent, &c.Refused, &c.NoEffect, &c.Unknown, &c.Faultless,
-		&c.FaultlessOpen, &c.FinalReads, &c.FinalRetries, &c.Lost, &c.Late, &c.Disconnected, &c.NoNode, &c.Assignments, &c.Takeovers, &c.Overdue, &c.Optimistic, &c.Conflicts,
-		&c.Settles, &c.Stale, &c.Raises, &c.Fetches, &c.Staged, &c.Repairs, &c.Updates, &c.DamageMet, &c.Checkpoints, &c.DiskCalls,
+		&c.Seeds, &c.Events, &c.Operations, &c.Reads, &c.Writes, &c.Done, &c.Absent, &c.Refused, &c.NoEffect, &c.Unknown, &c.FaultlessWrites,
+		&c.FaultlessUnknown, &c.FinalReads, &c.FinalRetries, &c.Undeterminable, &c.Late, &c.Disconnected, &c.NoNode, &c.Assignments, &c.Takeovers, &c.Overdue, &c.Optimistic, &c.Conflicts,
+		&c.Settles, &c.Stale, &c.CeilingRaises, &c.Fetches, &c.Staged, &c.Repairs, &c.Updates, &c.DamagedReads, &c.Checkpoints, &c.DiskCalls,
 		&c.Proofs, &c.Purges, &c.Mends, &c.Scrubs, &c.Slices, &c.Listings, &c.Cleared, &c.RefusedClearings, &c.MajorityDamaged, &c.Overwrites, &c.Rewrites, &c.Moves,
 	}
 }
@@ -112,11 +112,11 @@ func (c *Counts) String() string {
 	fmt.Fprintf(&b, "%d seeds, %d operations: %d reads, %d writes\n", c.Seeds, c.Operations, c.Reads, c.Writes)
 	fmt.Fprintf(&b, "answers: %d done, %d nothing to delete, %d refused, %d without effect, %d unknown\n", c.Done, c.Absent, c.Refused, c.NoEffect, c.Unknown)
 	fmt.Fprintf(&b, "writes with unknown outcome: %s in runs with faults, %s in runs without; %d are unknown because the key's history no longer mentions them\n",
-		percent(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), percent(c.FaultlessOpen, c.Faultless), c.Lost)
+		percent(c.Unknown-c.FaultlessUnknown, c.Writes-c.FaultlessWrites), percent(c.FaultlessUnknown, c.FaultlessWrites), c.Undeterminable)
 	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d retries\n", c.FinalReads, c.FinalRetries)
 	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settle rounds, %d epoch mismatches\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
 	fmt.Fprintf(&b, "replicas: %d ceilings raised, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
-		c.Raises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamageMet, c.Checkpoints, c.DiskCalls)
+		c.CeilingRaises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamagedReads, c.Checkpoints, c.DiskCalls)
 	fmt.Fprintf(&b, "ring: %d tables in which partitions moved\n", c.Moves)
 	fmt.Fprintf(&b, "deleted: %d proofs of tombstones accepted, %d tombstones purged; %d damaged copies mended\n", c.Proofs, c.Purges, c.Mends)
 	fmt.Fprintf(&b, "majority damage: %d corruptions left a key without a majority of intact copies, %d blind writes proposed, %d keys rewritten after the faults\n", c.MajorityDamaged, c.Overwrites, c.Rewrites)

@@ -154,7 +154,7 @@ func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory
 		w.counts.Listings++
 		e.Floor = n.acceptor.Floor()
 		for _, leaf := range l.Leaves {
-			e.Doubted = e.Doubted || n.store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
+			e.Suspect = e.Suspect || n.store.IsSuspect(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 		}
 		for _, x := range entries {
 			if l.InSlice(w.checkerOf(string(x.Key)).hash) {
@@ -162,7 +162,7 @@ func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory
 			}
 		}
 		if len(e.List) > entriesMax {
-			e.List, e.Cut = nil, true
+			e.List, e.TooLarge = nil, true
 		}
 		onDone(e)
 	}))
@@ -266,7 +266,7 @@ func (w *world) noteClearedBeforeCrash(n *node) {
 
 // checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect could be too late. The store runs the callbacks of one journal batch in any order, so another callback may read the leaf first.
 func (w *world) checkCleared(n *node, suspect inventory.Suspect) {
-	if n.clearing[suspect] && !n.store.Doubted(suspect) {
+	if n.clearing[suspect] && !n.store.IsSuspect(suspect) {
 		n.clearing[suspect] = false
 		w.noteCleared(n, suspect)
 	}

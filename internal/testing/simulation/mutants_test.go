@@ -62,7 +62,7 @@ const (
 //   - To settle a state is to propose it again, so that it is known to be chosen.
 //   - A tombstone is proven once every replica is known to hold it.
 //   - The entry node is the node that received the client's request. If it delegates a write, it sets a ballot
-//     limit (Entry.Last), the highest ballot that the coordinator may use.
+//     limit (Entry.MaxBallot), the highest ballot that the coordinator may use.
 //   - A survey asks all replicas for their record of a key, so that repair can compare the records.
 //   - The lineage is a coordinator's memory of chosen states that have dropped out of a record's history.
 //   - A blind write replaces a state that cannot be read because too many copies are damaged.
@@ -84,11 +84,11 @@ var mutants = []mutant{
 	{name: "historyNoOp", desc: "a write does not search the record's history for its own earlier attempt", changes: oneChange(writeFile, "if history[i].Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 50},
 	{name: "firstAnswer", desc: "the entry node treats a replaced coordinator's rejection as final", changes: oneChange(delegationFile, "case r.isDefinite() && (current || r.Changed):", "case r.isDefinite():"), profile: "takeover", seeds: 200},
 	{name: "lastNotPassed", desc: "the entry node reassigns a write before its clock has passed the previous coordinator's ballot limit", changes: oneChange(delegationFile, "	d.minClock = max(d.minClock, d.lastBallot.Time)\n", ""), profile: "takeover", seeds: 200},
-	{name: "noLast", desc: "a coordinator exceeds its ballot limit", changes: oneChange(operationFile, "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", "case false:"), profile: "takeover", seeds: 50},
+	{name: "noLast", desc: "a coordinator exceeds its ballot limit", changes: oneChange(operationFile, "case !o.entry.MaxBallot.IsZero() && o.entry.MaxBallot.Less(ballot):", "case false:"), profile: "takeover", seeds: 50},
 	{name: "noLastStrict", desc: "like noLast, with two extra precautions: the entry node ignores a replaced coordinator's success, and remote coordinators must always rule out an earlier attempt", changes: []mutation.Change{
-		{File: operationFile, Old: "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", New: "case false:"},
+		{File: operationFile, Old: "case !o.entry.MaxBallot.IsZero() && o.entry.MaxBallot.Less(ballot):", New: "case false:"},
 		{File: delegationFile, Old: "(current || r.Changed)", New: "current"},
-		{File: writeFile, Old: "case !tried && !o.entry.SentBefore:", New: "case !tried && !o.entry.SentBefore && o.entry.Last.IsZero():"},
+		{File: writeFile, Old: "case !tried && !o.entry.SentBefore:", New: "case !tried && !o.entry.SentBefore && o.entry.MaxBallot.IsZero():"},
 	}, profile: "takeover", seeds: 2000},
 	{name: "handTwice", desc: "a restarted coordinator runs a forwarded write again when it receives a duplicate message", changes: oneChange("testing/simulation/delegation.go", "if id.life != n.life || n.begunHandOvers[id] {", "if n.begunHandOvers[id] {"), profile: "duplicate hand-overs", seeds: 400},
 	{name: "lineageNoOp", desc: "a write does not search the lineage for its own earlier attempt", changes: oneChange(writeFile, "if prev.Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 2000},
@@ -133,7 +133,7 @@ var mutants = []mutant{
 	{name: "noneEqTomb", desc: "an unproven tombstone is treated as 'no record'", changes: oneChange(tallyFile, "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Proven {", "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Record.Kind == Tombstone {"), profile: "purge", seeds: 400},
 	{name: "damagedNone", desc: "a replica with a damaged copy answers 'no record'", changes: oneChange(requestFile, "	if !proceed {", "	if !proceed {\n		q.Loaded(Record{})\n		return true\n	}\n	if false {"), profile: "mend", seeds: 400},
 	{name: "damagedPromisesAll", desc: "a replica with a damaged copy promises ballots lower than those it may have accepted", changes: oneChange(acceptorFile, "ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, a.maxStored)", "ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
-	{name: "damagedLostNothing", desc: "a replica reports that its damaged record was older than all other copies", changes: oneChange(requestFile, "q.answer.Rests = ks.lostBound", "if q.answer.Damaged {\n		q.answer.Rests = Stamp{Time: 1}\n	}"), profile: "majority damage", seeds: 400},
+	{name: "damagedLostNothing", desc: "a replica reports that its damaged record was older than all other copies", changes: oneChange(requestFile, "q.answer.Bound = ks.lostBound", "if q.answer.Damaged {\n		q.answer.Bound = Stamp{Time: 1}\n	}"), profile: "majority damage", seeds: 400},
 	{name: "damagedTopForgotten", desc: "the upper bound on a damaged record's ballot ignores records stored since the node started", changes: oneChange(requestFile, "q.acceptor.maxStored = highest(q.acceptor.maxStored, ks.writing)", "q.acceptor.maxStored = highest(q.acceptor.maxStored, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
 	{name: "damagedOldBound", desc: "when a copy is damaged a second time, the replica reuses the old upper bound on the lost ballot", changes: []mutation.Change{
 		{File: requestFile, Old: "ks.accepted, ks.acceptedKnown, ks.lostBound = q.answer.Record.Ballot, true, Stamp{}", New: "ks.accepted, ks.acceptedKnown = q.answer.Record.Ballot, true"},
@@ -166,7 +166,7 @@ var mutants = []mutant{
 	{name: "clearedAtOnce", desc: "leaf repair lists the keys as soon as the leaf is suspect, without waiting for writes in flight", changes: oneChange(suspectsFile, "const suspectRepairDelay = 6 * time.Second", "const suspectRepairDelay = 0 * time.Second"), profile: "first writes", seeds: 2000},
 	{name: "clearedByOne", desc: "a leaf is cleared although only one other replica has listed its keys", changes: oneChange(keyUnionFile, "votes: others.Votes()", "votes: ring.Set{Current: others.Current[:min(1, len(others.Current))]}.Votes()"), profile: "scrub", seeds: 2000},
 	{name: "clearedUnmended", desc: "leaf repair skips keys that are missing from the local key listing", changes: oneChange(keyUnionFile, "	for _, entry := range e.List {", "	for _, entry := range e.List {\n		if from != u.self {\n			continue\n		}"), profile: "scrub", seeds: 400},
-	{name: "clearedByDoubted", desc: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: oneChange(keyUnionFile, "	case !e.Doubted:", "	default:"), profile: "scrub", seeds: 4000},
+	{name: "clearedByDoubted", desc: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: oneChange(keyUnionFile, "	case !e.Suspect:", "	default:"), profile: "scrub", seeds: 4000},
 	{name: "clearedNotAll", desc: "a leaf is cleared although some of its keys could not be repaired", changes: oneChange(leafFile, "if failed > 0 {", "if false {"), profile: "scrub", seeds: 4000},
 	{name: "clearedHalf", desc: "when a long key listing is split, only the keys in the first half are repaired", changes: oneChange(leafFile, "l.pushPieces(halves[:]...)", "l.pushPieces(halves[0])"), profile: "scrub", seeds: 4000},
 	{name: "clearedNoFloor", desc: "a leaf is cleared although other replicas purged keys above this node's floor", changes: oneChange(leafFile, "l.floor = max(l.floor, l.union.Floor())", "l.floor = 0"), pkg: "repair", test: "TestLeafRepairRaisesFloorToThatOfOtherReplicas"},

@@ -283,7 +283,7 @@ func (w *world) raise(n *node, t register.Time, onDone func(error)) {
 		n.ceilingWaiters = nil
 		if err == nil {
 			n.acceptor.CeilingRaised(ceiling)
-			w.counts.Raises++
+			w.counts.CeilingRaises++
 		}
 		for _, r := range waiting {
 			if err != nil {

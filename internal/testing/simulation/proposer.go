@@ -179,8 +179,8 @@ func (p *proposer) deliver(m register.Message, a register.Answer, err error) {
 	}
 	if err == nil && a.Reply == register.Refused {
 		p.counts.Conflicts++
-		// The next ballot must exceed a.Rests, so advance the clock to that time. If the time is too far ahead, Merge fails, and the refusal is treated as an error.
-		err = p.n.clock.Merge(a.Rests.Time, p.wallClock(p.n))
+		// The next ballot must exceed a.Bound, so advance the clock to that time. If the time is too far ahead, Merge fails, and the refusal is treated as an error.
+		err = p.n.clock.Merge(a.Bound.Time, p.wallClock(p.n))
 	}
 	if a.Reply == register.Stale && a.Epoch > p.replicaSet().Epoch {
 		p.fetchTable(p.n)

@@ -149,7 +149,7 @@ func (w *world) loadRecord(n *node, c *checker, req *register.Request, reply fun
 		return
 	}
 	if damage, ok := errors.AsType[*register.DamageError](err); ok {
-		w.counts.DamageMet++
+		w.counts.DamagedReads++
 		w.checkDamage(n, c, damage)
 		w.scheduleBackground(n)
 		if !req.Unreadable() {

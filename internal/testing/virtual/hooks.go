@@ -62,7 +62,7 @@ func (l *life) replicaEvents() replica.Events {
 				l.counts.inc("fetched from others")
 			}
 		},
-		Raised: func(register.Time, time.Duration, bool, error) { l.counts.inc("ceilings") },
+		CeilingRaised: func(register.Time, time.Duration, bool, error) { l.counts.inc("ceilings") },
 	}
 }
 

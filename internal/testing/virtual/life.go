@@ -136,7 +136,7 @@ func (l *life) build(restart bool) (err error) {
 	}
 	l.replica = replica.New(replica.Config{
 		Node: l.id, Store: checkedStore{l.store, l.machine}, Epoch: func(key.Key) uint64 { return epoch }, Fetch: l.fetch,
-		Wall: func() time.Time { return time.Now().Add(time.Duration(l.skew.Load())) }, Events: l.replicaEvents(),
+		WallClock: func() time.Time { return time.Now().Add(time.Duration(l.skew.Load())) }, Events: l.replicaEvents(),
 	})
 	table := func() *ring.Table { return l.table }
 	l.coord = coordinator.New(coordinator.Config{
@@ -147,13 +147,13 @@ func (l *life) build(restart bool) (err error) {
 			}
 			return l.linkTo(to)
 		},
-		Missed: func(node ring.NodeID, k key.Key) { l.repair.Missed(node, k) },
-		Jitter: l.rng.duration, Events: l.coordinatorEvents(),
+		OnMissedWrite: func(node ring.NodeID, k key.Key) { l.repair.Missed(node, k) },
+		Jitter:        l.rng.duration, Events: l.coordinatorEvents(),
 	})
 	l.repair = repair.New(repair.Config{
 		Node: l.id, Store: l.store, Replica: l.replica, Coordinator: l.coord, Clock: clock{l.replica, l}, Table: table, Hash: hash,
 		Peer: func(to ring.NodeID) repair.Peer { return l.linkTo(to) }, Busy: func() bool { return l.coord.Status().Operations > 0 }, P99: l.coord.P99,
-		Jitter: l.rng.duration, Tombstones: l.profile.tombstoneAge, Events: l.repairEvents(),
+		Jitter: l.rng.duration, TombstoneAge: l.profile.tombstoneAge, Events: l.repairEvents(),
 	})
 	return nil
 }

@@ -114,7 +114,7 @@ type response[T any] struct {
 }
 
 func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	m.Now = false
+	m.NoWait = false
 	got, sent, err := exchange(ctx, l, true, func(ctx context.Context, s *session) response[register.Answer] {
 		a, err := s.to.handleAsk(ctx, k, m)
 		return response[register.Answer]{stripForWire(a), err}
@@ -128,11 +128,11 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 	return register.Answer{}, err
 }
 
-// handleAsk is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.Now).
+// handleAsk is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.NoWait).
 func (l *life) handleAsk(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	if m.Phase <= register.Prepare && l.replica.CanAnswerNow(k, m, false) {
 		nonBlocking := m
-		nonBlocking.Now = true
+		nonBlocking.NoWait = true
 		if a, err := l.replica.Ask(ctx, k, nonBlocking); err != nil || a.Reply != 0 {
 			return a, err
 		}

@@ -25,7 +25,7 @@ func (b *bench) measureAllocs(ctx context.Context) error {
 	fmt.Println("| allocations per request | bare | estorajed |")
 	fmt.Println("| --- | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		l := load{Method: method, Conns: allocConns, Length: b.duration, Keys: sharedKeys, Value: b.valueSize}
+		l := load{Method: method, Conns: allocConns, Duration: b.duration, Keys: sharedKeys, ValueSize: b.valueSize}
 		bareAllocs, err := b.allocsPerRequest(ctx, l, bare.port, bare.metricsURL)
 		if err != nil {
 			return err

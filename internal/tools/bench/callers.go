@@ -45,7 +45,7 @@ func (l load) runCallers(ctx context.Context, newSender func(i int) func(ctx con
 
 // sendLoop sends one request after the other until the load is over.
 func (c *caller) sendLoop(ctx context.Context, start time.Time) error {
-	for began := time.Now(); c.Length == 0 || began.Sub(start) < c.Length; {
+	for began := time.Now(); c.Duration == 0 || began.Sub(start) < c.Duration; {
 		sent := int(c.sent.Add(1))
 		if c.Count > 0 && sent > c.Count {
 			return nil

@@ -63,7 +63,7 @@ func (b *bench) measureCluster(ctx context.Context) error {
 		return err
 	}
 	etcdApart := *etcd
-	etcdApart.name, etcdApart.targetSettings.Apart = "etcd, callers apart", true
+	etcdApart.name, etcdApart.targetSettings.SeparateConns = "etcd, callers apart", true
 	if err := b.compareSides(ctx, []*side{bareSide, etcd, &etcdApart, estorajed}); err != nil {
 		return err
 	}
@@ -161,10 +161,10 @@ func (s sideResult) costPerRequest(kind int) float64 { return s.costs[kind] / fl
 // measureOperation measures one operation over several rounds. In each round, it puts the sides under load one after
 // the other.
 func (b *bench) measureOperation(ctx context.Context, op operation, conns int, sides []*side) ([]sideResult, error) {
-	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration}
+	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration}
 	for _, s := range sides {
 		warmup := s.withTarget(l)
-		warmup.Length = warmupDuration
+		warmup.Duration = warmupDuration
 		if _, err := b.runLoad(ctx, warmup); err != nil {
 			return nil, fmt.Errorf("%s: %w", s.name, err)
 		}

@@ -39,7 +39,7 @@ func (b *bench) compare(ctx context.Context, method string) error {
 	fmt.Println("| connections | bare req/s | estorajed req/s | ratio | bare p50 | p50 | bare p99 | p99 | syncs per write | generator busy |")
 	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, conns := range b.conns {
-		row, err := b.compareWithBare(ctx, load{Method: method, Conns: conns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration}, bare, d)
+		row, err := b.compareWithBare(ctx, load{Method: method, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration}, bare, d)
 		if err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func (b *bench) compareWithBare(ctx context.Context, l load, bare *bareServer, d
 	bareLoad, daemonLoad := l, l
 	bareLoad.Port, daemonLoad.Port = bare.port, d.Ports.API
 	for _, l := range []load{bareLoad, daemonLoad} {
-		l.Length = warmupDuration
+		l.Duration = warmupDuration
 		if _, err := b.runLoad(ctx, l); err != nil {
 			return "", err
 		}

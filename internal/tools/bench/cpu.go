@@ -24,7 +24,7 @@ type cpuComparison struct {
 //
 // A side also uses some CPU time while it merely waits for its next load. That time is subtracted, because it would add the same amount to every side and so pull all ratios towards 1. The parameter idle gives it in milliseconds per second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
-	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration / 2}
+	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
 	requests := 0
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round
@@ -34,7 +34,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idl
 		}
 		requests = max(requests, int(r.rate()*loadDuration.Seconds()), l.Conns)
 	}
-	l.Count, l.Length = requests, 0
+	l.Count, l.Duration = requests, 0
 
 	order := make([]int, len(sides))
 	for i := range order {

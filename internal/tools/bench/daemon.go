@@ -48,7 +48,7 @@ func (b *bench) startDaemon(ctx context.Context, name string, keys int) (*harnes
 	if _, err := timedStart(ctx, d); err != nil {
 		return nil, err
 	}
-	if _, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.valueSize}); err != nil {
+	if _, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: fillConns, Count: keys, ValueSize: b.valueSize}); err != nil {
 		d.Kill()
 		return nil, fmt.Errorf("write the initial keys: %w", err)
 	}
@@ -79,8 +79,8 @@ func timedStop(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
 // runLoad runs l in a load generator process that is pinned to generatorCore.
 func (b *bench) runLoad(ctx context.Context, l load) (result, error) {
 	timeout := loadTimeout
-	if l.Length > 0 {
-		timeout = l.Length + loadSlack
+	if l.Duration > 0 {
+		timeout = l.Duration + loadSlack
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

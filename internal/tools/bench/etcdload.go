@@ -10,18 +10,18 @@ import (
 )
 
 // runEtcd runs the load with etcd's own client. By default, all goroutines that call the same etcd member share one
-// client, as they would within one program. If l.Apart is set, each goroutine has its own client, as separate programs
+// client, as they would within one program. If l.SeparateConns is set, each goroutine has its own client, as separate programs
 // would.
 func (l load) runEtcd() (result, error) {
 	ctx := context.Background()
-	if l.Length > 0 {
+	if l.Duration > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, l.Length+responseTimeout)
+		ctx, cancel = context.WithTimeout(ctx, l.Duration+responseTimeout)
 		defer cancel()
 	}
 	members := max(l.Hosts, 1)
 	clients := make([]*clientv3.Client, members)
-	if l.Apart {
+	if l.SeparateConns {
 		clients = make([]*clientv3.Client, l.Conns)
 	}
 	for i := range clients {
@@ -35,7 +35,7 @@ func (l load) runEtcd() (result, error) {
 		}
 		clients[i] = client
 	}
-	value := strings.Repeat("v", l.Value)
+	value := strings.Repeat("v", l.ValueSize)
 	return l.runCallers(ctx, func(i int) func(context.Context, string) error {
 		client := clients[i%len(clients)]
 		return func(ctx context.Context, key string) error { return l.sendEtcdRequest(ctx, client, key, value) }
@@ -56,8 +56,8 @@ func (l load) sendEtcdRequest(ctx context.Context, client *clientv3.Client, key,
 	if err != nil {
 		return err
 	}
-	if len(r.Kvs) != 1 || len(r.Kvs[0].Value) != l.Value {
-		return fmt.Errorf("key %s is missing, or its value is not %d bytes long", key, l.Value)
+	if len(r.Kvs) != 1 || len(r.Kvs[0].Value) != l.ValueSize {
+		return fmt.Errorf("key %s is missing, or its value is not %d bytes long", key, l.ValueSize)
 	}
 	return nil
 }

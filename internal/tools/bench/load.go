@@ -20,22 +20,22 @@ import (
 // A load describes one run of the load generator. Each connection sends a request, waits for the whole response, and
 // sends the next request, until Length has elapsed or Count requests have been sent.
 type load struct {
-	Port     int
-	Hosts    int    // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
-	Etcd     bool   // the servers are etcd members; the method POST stands for etcd's Put
-	Apart    bool   // give each concurrent caller its own connection to etcd
-	Plain    bool   // use Go's HTTP client, without TLS
-	CA       string // path of a CA certificate; if set, use Go's HTTP client with TLS
-	Method   string // GET or POST
-	Eventual bool   // GETs are eventually consistent
-	Conns    int
-	Keys     int           // if set, key numbers are drawn at random from [0, Keys)
-	First    int           // if Keys is 0, the key numbers are First, First+1, ...
-	Count    int           // number of requests; 0 means as many as fit into Length
-	Length   time.Duration // duration of the load; 0 means until Count is reached
-	Value    int           // value size in bytes, sent by a POST and expected by a GET
-	List     bool          // return every latency in result.All
-	Shed     bool          // tolerate refusals due to overload, and send the next request at once
+	Port          int
+	Hosts         int    // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
+	Etcd          bool   // the servers are etcd members; the method POST stands for etcd's Put
+	SeparateConns bool   // give each concurrent caller its own connection to etcd
+	Plain         bool   // use Go's HTTP client, without TLS
+	CA            string // path of a CA certificate; if set, use Go's HTTP client with TLS
+	Method        string // GET or POST
+	Eventual      bool   // GETs are eventually consistent
+	Conns         int
+	Keys          int           // if set, key numbers are drawn at random from [0, Keys)
+	First         int           // if Keys is 0, the key numbers are First, First+1, ...
+	Count         int           // number of requests; 0 means as many as fit into Length
+	Duration      time.Duration // duration of the load; 0 means until Count is reached
+	ValueSize     int           // value size in bytes, sent by a POST and expected by a GET
+	AllLatencies  bool          // return every latency in result.All
+	Shed          bool          // tolerate refusals due to overload, and send the next request at once
 }
 
 // A result is what the generator measured. If any response has an unexpected status, the generator returns an error
@@ -45,7 +45,7 @@ type result struct {
 	Shed     int // requests that were refused for overload; not counted in Requests
 	Elapsed  time.Duration
 	P50, P99 time.Duration
-	All      []time.Duration `json:",omitempty"` // all latencies, sorted; set only with load.List
+	All      []time.Duration `json:",omitempty"` // all latencies, sorted; set only with load.AllLatencies
 	Busy     float64         // the generator's CPU utilization; near 1, the generator is the bottleneck
 }
 
@@ -55,9 +55,9 @@ func (r result) rate() float64 { return float64(r.Requests) / r.Elapsed.Seconds(
 // args returns l as the command line of 'bench load'.
 func (l load) args() []string {
 	return []string{
-		"load", "-port", strconv.Itoa(l.Port), "-hosts", strconv.Itoa(l.Hosts), fmt.Sprintf("-etcd=%v", l.Etcd), fmt.Sprintf("-apart=%v", l.Apart),
+		"load", "-port", strconv.Itoa(l.Port), "-hosts", strconv.Itoa(l.Hosts), fmt.Sprintf("-etcd=%v", l.Etcd), fmt.Sprintf("-apart=%v", l.SeparateConns),
 		"-method", l.Method, fmt.Sprintf("-eventual=%v", l.Eventual), "-conns", strconv.Itoa(l.Conns), "-keys", strconv.Itoa(l.Keys),
-		"-first", strconv.Itoa(l.First), "-count", strconv.Itoa(l.Count), "-length", l.Length.String(), "-value", strconv.Itoa(l.Value), fmt.Sprintf("-shed=%v", l.Shed), fmt.Sprintf("-list=%v", l.List), fmt.Sprintf("-plain=%v", l.Plain), "-ca=" + l.CA,
+		"-first", strconv.Itoa(l.First), "-count", strconv.Itoa(l.Count), "-length", l.Duration.String(), "-value", strconv.Itoa(l.ValueSize), fmt.Sprintf("-shed=%v", l.Shed), fmt.Sprintf("-list=%v", l.AllLatencies), fmt.Sprintf("-plain=%v", l.Plain), "-ca=" + l.CA,
 	}
 }
 
@@ -68,17 +68,17 @@ func runGenerator(args []string) error {
 	flags.IntVar(&l.Port, "port", 0, "")
 	flags.IntVar(&l.Hosts, "hosts", 0, "")
 	flags.BoolVar(&l.Etcd, "etcd", false, "")
-	flags.BoolVar(&l.Apart, "apart", false, "")
+	flags.BoolVar(&l.SeparateConns, "apart", false, "")
 	flags.StringVar(&l.Method, "method", "GET", "")
 	flags.BoolVar(&l.Eventual, "eventual", false, "")
 	flags.IntVar(&l.Conns, "conns", 1, "")
 	flags.IntVar(&l.Keys, "keys", 1, "")
 	flags.IntVar(&l.First, "first", 0, "")
 	flags.IntVar(&l.Count, "count", 0, "")
-	flags.DurationVar(&l.Length, "length", 0, "")
-	flags.IntVar(&l.Value, "value", 0, "")
+	flags.DurationVar(&l.Duration, "length", 0, "")
+	flags.IntVar(&l.ValueSize, "value", 0, "")
 	flags.BoolVar(&l.Shed, "shed", false, "")
-	flags.BoolVar(&l.List, "list", false, "")
+	flags.BoolVar(&l.AllLatencies, "list", false, "")
 	flags.BoolVar(&l.Plain, "plain", false, "")
 	flags.StringVar(&l.CA, "ca", "", "")
 	if err := flags.Parse(args); err != nil {
@@ -146,7 +146,7 @@ func (l load) run() (result, error) {
 	}
 	r := summarize(g.latencies, time.Since(g.start), processCPUTime()-cpuBefore)
 	r.Shed = g.shed
-	if g.List {
+	if g.AllLatencies {
 		r.All = g.latencies
 	}
 	return r, nil
@@ -180,11 +180,11 @@ func (g *generator) buildRequest() {
 	}
 	b.WriteString(" HTTP/1.1\r\nHost: bench\r\n")
 	if g.Method == "POST" {
-		fmt.Fprintf(&b, "Content-Type: application/octet-stream\r\nContent-Length: %d\r\n", g.Value)
+		fmt.Fprintf(&b, "Content-Type: application/octet-stream\r\nContent-Length: %d\r\n", g.ValueSize)
 	}
 	b.WriteString("\r\n")
 	if g.Method == "POST" {
-		b.Write(bytes.Repeat([]byte{'v'}, g.Value))
+		b.Write(bytes.Repeat([]byte{'v'}, g.ValueSize))
 	}
 	g.request = b.Bytes()
 }
@@ -195,7 +195,7 @@ func (g *generator) connect() (err error) {
 	}
 	size := maxResponseBytes
 	if g.Shed {
-		size = g.Value + responseHeaderBytes // there are many connections, so each gets a small buffer
+		size = g.ValueSize + responseHeaderBytes // there are many connections, so each gets a small buffer
 	}
 	for i := range g.Conns {
 		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM, 0)
@@ -252,7 +252,7 @@ func (g *generator) eventLoop() error {
 
 // done reports whether the load has reached its request count or its duration.
 func (g *generator) done(now time.Time) bool {
-	return g.Count > 0 && g.sent >= g.Count || g.Length > 0 && now.Sub(g.start) >= g.Length
+	return g.Count > 0 && g.sent >= g.Count || g.Duration > 0 && now.Sub(g.start) >= g.Duration
 }
 
 // send writes the next request.
@@ -289,7 +289,7 @@ func (g *generator) receive(c *connection) error {
 	if shed {
 		method = anyMethod
 	}
-	isComplete, err := responseComplete(c.buf[:c.received], method, g.Value)
+	isComplete, err := responseComplete(c.buf[:c.received], method, g.ValueSize)
 	if err != nil || !isComplete {
 		return err
 	}

@@ -49,7 +49,7 @@ func (b *bench) measureManyKeys(ctx context.Context) error {
 	if err := printMemoryRow(d, fmt.Sprintf("resident set with %d keys, after the start", b.manyKeysCount), true); err != nil {
 		return err
 	}
-	if _, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodGet, Conns: manyKeysConns, Keys: b.manyKeysCount, Value: b.manyKeysValueSize, Length: randomReadDuration}); err != nil {
+	if _, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodGet, Conns: manyKeysConns, Keys: b.manyKeysCount, ValueSize: b.manyKeysValueSize, Duration: randomReadDuration}); err != nil {
 		return err
 	}
 	if err := printMemoryRow(d, fmt.Sprintf("resident set with %d keys, after %v of random reads", b.manyKeysCount, randomReadDuration), true); err != nil {
@@ -60,7 +60,7 @@ func (b *bench) measureManyKeys(ctx context.Context) error {
 
 // writeManyKeys writes b.manyKeysCount keys, and prints the write rate and the daemon's memory use.
 func (b *bench) writeManyKeys(ctx context.Context, d *harness.Daemon) error {
-	r, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: manyKeysConns, Count: b.manyKeysCount, Value: b.manyKeysValueSize})
+	r, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: manyKeysConns, Count: b.manyKeysCount, ValueSize: b.manyKeysValueSize})
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (b *bench) measureCrashRestarts(ctx context.Context, d *harness.Daemon) err
 	for range restarts {
 		loadErr := make(chan error, 1)
 		go func() {
-			_, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: manyKeysConns, Keys: b.manyKeysCount, Value: b.manyKeysValueSize, Length: readyTimeout})
+			_, err := b.runLoad(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: manyKeysConns, Keys: b.manyKeysCount, ValueSize: b.manyKeysValueSize, Duration: readyTimeout})
 			loadErr <- err
 		}()
 		select {

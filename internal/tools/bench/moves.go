@@ -137,7 +137,7 @@ func (m mover) measureEvent(ctx context.Context, e event, minDuration time.Durat
 	}
 	for busy := true; busy || time.Since(began) < minDuration; busy = busy && e.checkDone(m) != nil {
 		for method := range strings.FieldsSeq(moveMethods) {
-			r, err := m.runLoad(ctx, m.withTarget(load{Method: method, Conns: lightConns, Keys: hotKeys, Value: m.valueSize, Length: m.duration, List: true}))
+			r, err := m.runLoad(ctx, m.withTarget(load{Method: method, Conns: lightConns, Keys: hotKeys, ValueSize: m.valueSize, Duration: m.duration, AllLatencies: true}))
 			if err != nil {
 				return nil, 0, fmt.Errorf("%s: %w", e.title, err)
 			}

@@ -43,10 +43,10 @@ func (b *bench) measureOverloads(ctx context.Context) error {
 // measureOverload measures one row of the table. Each round runs the optimal load, then the overload, and then the
 // optimal load again.
 func (b *bench) measureOverload(ctx context.Context, s *side, method string, conns int) error {
-	optimalLoad := s.withTarget(load{Method: method, Conns: optimalConns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration})
+	optimalLoad := s.withTarget(load{Method: method, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration})
 	heavyLoad, recoveryLoad := optimalLoad, optimalLoad
-	heavyLoad.Conns, heavyLoad.Shed, heavyLoad.Length = conns, true, max(b.duration, minOverloadDuration)
-	recoveryLoad.Length = recoveryDuration
+	heavyLoad.Conns, heavyLoad.Shed, heavyLoad.Duration = conns, true, max(b.duration, minOverloadDuration)
+	recoveryLoad.Duration = recoveryDuration
 	var peakRates, overloadRates, overloadRatios, shedRates, p99s, recoveryRatios []float64
 	for range b.rounds {
 		baseline, err := b.runLoad(ctx, optimalLoad)

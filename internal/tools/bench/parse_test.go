@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-func TestComplete(t *testing.T) {
+func TestResponseComplete(t *testing.T) {
 	const head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 3\r\n\r\n"
 	for _, tc := range []struct {
 		name, method, in string
@@ -28,7 +28,7 @@ func TestComplete(t *testing.T) {
 	}
 }
 
-func TestTurnedAway(t *testing.T) {
+func TestIsOverloadResponse(t *testing.T) {
 	for in, want := range map[string]bool{
 		"HTTP/1.1 ": false,
 		"HTTP/1.1 429 Too Many Requests\r\nRetry-Af":                                      true, // Retry-After may still come
@@ -44,14 +44,14 @@ func TestTurnedAway(t *testing.T) {
 	}
 }
 
-func TestCompleteAllocatesNothing(t *testing.T) {
+func TestResponseCompleteAllocatesNothing(t *testing.T) {
 	in := []byte("HTTP/1.1 201 Created\r\nEtag: \"1-1\"\r\nContent-Length: 0\r\n\r\n")
 	if n := testing.AllocsPerRun(100, func() { _, _ = responseComplete(in, "POST", 0) }); n > 0 {
 		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
-func TestTotal(t *testing.T) {
+func TestSumSeries(t *testing.T) {
 	const text = `# HELP bytes_total Bytes.
 # TYPE bytes_total counter
 bytes_total{direction="sent",to="2"} 100

@@ -30,9 +30,9 @@ func (b *bench) recordProfile(ctx context.Context) error {
 	}
 	for _, op := range operations() {
 		for _, conns := range []int{optimalConns / 4, optimalConns} {
-			l := s.withTarget(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.valueSize, Length: profileLoadDuration})
+			l := s.withTarget(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: profileLoadDuration})
 			if op.method == http.MethodPost {
-				l.Length *= 2 // writes need more time: there are fewer per second, and they run more code
+				l.Duration *= 2 // writes need more time: there are fewer per second, and they run more code
 			}
 			if _, err := b.runLoad(ctx, l); err != nil {
 				return err

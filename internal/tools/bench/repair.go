@@ -26,7 +26,7 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 		return err
 	}
 	defer stop()
-	fill := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: catchUpKeys, Value: b.valueSize})
+	fill := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: catchUpKeys, ValueSize: b.valueSize})
 	if _, err := b.runLoad(ctx, fill); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 // restarts twice: once without missing any writes, and once after missing missedWrites writes.
 func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error {
 	var baselineP99s, restartP99s, repairP99s, ratiosToBaseline, ratiosToRestart, took []float64
-	lightLoad := s.withTarget(load{Method: method, Conns: lightConns, Keys: sharedKeys, Value: b.valueSize, Length: 2 * b.duration})
+	lightLoad := s.withTarget(load{Method: method, Conns: lightConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: 2 * b.duration})
 	for range b.rounds {
 		if err := s.awaitConverged(ctx); err != nil {
 			return err
@@ -67,7 +67,7 @@ func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error
 			return err
 		}
 		s.servers[numNodes-1].stop()
-		missed := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: missedWrites, Value: b.valueSize})
+		missed := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: missedWrites, ValueSize: b.valueSize})
 		missed.Hosts = numNodes - 1
 		if _, err := b.runLoad(ctx, missed); err != nil {
 			return err

@@ -104,7 +104,7 @@ func (b *bench) launch(ctx context.Context, s *side, readyPath string, keys int,
 			return err
 		}
 	}
-	if _, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.valueSize})); err != nil {
+	if _, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, ValueSize: b.valueSize})); err != nil {
 		return fmt.Errorf("write the initial keys to %s: %w", s.name, err)
 	}
 	return nil
@@ -119,7 +119,7 @@ func (s *side) stop() {
 
 // withTarget returns l with this side's servers as its target.
 func (s *side) withTarget(l load) load {
-	l.Port, l.Hosts, l.Etcd, l.Apart = s.targetSettings.Port, s.targetSettings.Hosts, s.targetSettings.Etcd, s.targetSettings.Apart
+	l.Port, l.Hosts, l.Etcd, l.SeparateConns = s.targetSettings.Port, s.targetSettings.Hosts, s.targetSettings.Etcd, s.targetSettings.SeparateConns
 	l.Plain, l.CA = s.targetSettings.Plain, s.targetSettings.CA
 	return l
 }

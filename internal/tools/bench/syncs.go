@@ -38,7 +38,7 @@ func (b *bench) measureSyncs(ctx context.Context) error {
 	}
 	fmt.Println(plainRow)
 	inject := fmt.Sprintf("inject=fdatasync,fsync,syncfs:delay_exit=%d", syncDelay.Microseconds())
-	delayedRow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Length: 2 * b.duration}, "-e", inject)
+	delayedRow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Duration: 2 * b.duration}, "-e", inject)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (b *bench) countSyncs(ctx context.Context, label string, l load, straceArgs
 	if err != nil {
 		return "", err
 	}
-	l.Port, l.Method, l.Conns, l.Value = d.Ports.API, http.MethodPost, syncWriters, b.valueSize
+	l.Port, l.Method, l.Conns, l.ValueSize = d.Ports.API, http.MethodPost, syncWriters, b.valueSize
 	r, err := b.runLoad(ctx, l)
 	if err != nil {
 		return "", err

@@ -143,7 +143,7 @@ func (b *bench) measureScrapes(ctx context.Context, s *side) error {
 			if loaded {
 				name = "under load"
 				go func() {
-					_, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: optimalConns, Keys: sharedKeys, Value: b.valueSize, Length: b.duration}))
+					_, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration}))
 					done <- err
 				}()
 			} else {

@@ -90,7 +90,7 @@ func (l load) runHTTP() (result, error) {
 	if l.Eventual {
 		query = "?consistency=eventual"
 	}
-	value := strings.Repeat("v", l.Value)
+	value := strings.Repeat("v", l.ValueSize)
 	return l.runCallers(context.Background(), func(i int) func(context.Context, string) error {
 		client := http.Client{Transport: &http.Transport{TLSClientConfig: tlsConfig.Clone()}, Timeout: responseTimeout}
 		baseURL := strings.Replace(nodeURL(i%max(l.Hosts, 1), l.Port), "http", scheme, 1)
@@ -108,7 +108,7 @@ func (l load) runHTTP() (result, error) {
 				return err
 			}
 			n, err := io.Copy(io.Discard, resp.Body)
-			if resp.StatusCode >= http.StatusBadRequest || l.Method == http.MethodGet && n != int64(l.Value) {
+			if resp.StatusCode >= http.StatusBadRequest || l.Method == http.MethodGet && n != int64(l.ValueSize) {
 				err = errors.Join(err, fmt.Errorf("%s %s: %s, %d bytes", l.Method, r.URL, resp.Status, n))
 			}
 			return errors.Join(err, resp.Body.Close())

@@ -236,7 +236,7 @@ func (c *campaign) dumpRequests(n int, requests []clientRequest) string {
 	var b strings.Builder
 	for _, req := range requests {
 		fmt.Fprintf(&b, "%s %9.4f %9.4f %-16s %-9s %s %s\n",
-			req.Key, req.Began.Sub(c.began).Seconds(), req.Ended.Sub(c.began).Seconds(), req.Server, req.Result, req.What, req.Cause)
+			req.Key, req.Began.Sub(c.began).Seconds(), req.Ended.Sub(c.began).Seconds(), req.Server, req.Result, req.Description, req.Cause)
 	}
 	name := filepath.Join(c.dir, fmt.Sprintf("step-%d.txt", n))
 	if err := os.WriteFile(name, []byte(b.String()), 0o600); err != nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-func TestCuts(t *testing.T) {
+func TestLinksToCut(t *testing.T) {
 	for _, tc := range []struct {
 		kind  faultKind
 		nodes []int

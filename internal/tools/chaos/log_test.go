@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestSuspicious(t *testing.T) {
+func TestUnexpectedLines(t *testing.T) {
 	const (
 		infoLine      = `{"@level":"info","@message":"serving"}`
 		errorLine     = `{"@level":"error","@message":"sync failed"}`

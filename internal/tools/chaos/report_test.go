@@ -15,7 +15,7 @@ func timeAt(seconds float64) time.Time {
 	return baseTime.Add(time.Duration(seconds * float64(time.Second)))
 }
 
-func TestLongestPause(t *testing.T) {
+func TestLongestOutage(t *testing.T) {
 	type seen struct {
 		ended      float64
 		key        string

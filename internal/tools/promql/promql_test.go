@@ -49,7 +49,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-func TestPlain(t *testing.T) {
+func TestExpandVariables(t *testing.T) {
 	got := promql.ExpandVariables(`rate(x{instance=~"$instance",job=~"${job:regex}"}[$__rate_interval])`, "30s")
 	if want := `rate(x{instance=~".+",job=~".+"}[30s])`; got != want {
 		t.Errorf("%s, want %s", got, want)

@@ -14,7 +14,7 @@ var (
 	busyLimits = rateLimits{keys: keysPerSecondBusy, bytes: bytesPerSecondBusy}
 )
 
-func TestPaceLimitsKeysAndBytes(t *testing.T) {
+func TestRateLimiterLimitsKeysAndBytes(t *testing.T) {
 	for _, tc := range []struct {
 		name        string
 		keys, bytes float64 // amounts consumed in each step
@@ -42,7 +42,7 @@ func TestPaceLimitsKeysAndBytes(t *testing.T) {
 	}
 }
 
-func TestPaceAllowsOnlyAShortBurstAfterAPause(t *testing.T) {
+func TestRateLimiterAllowsOnlyAShortBurstAfterAPause(t *testing.T) {
 	var p rateLimiter
 	now := time.Unix(1, 0)
 	p.take(now, 1, 0, idleLimits)

@@ -27,7 +27,7 @@ func (oneKeyPeer) List(_ context.Context, l inventory.Listing) (inventory.Entrie
 // oneKeyStore is a store that lists one key.
 type oneKeyStore struct{ Store }
 
-func (oneKeyStore) Doubted(inventory.Suspect) bool { return true }
+func (oneKeyStore) IsSuspect(inventory.Suspect) bool { return true }
 
 func (oneKeyStore) List(_ context.Context, _ int, _ func(int) bool, yield func(inventory.Entry) error) error {
 	return yield(inventory.Entry{Key: "own"})
@@ -95,7 +95,7 @@ type suspectStore struct {
 	floorAtClear register.Time
 }
 
-func (*suspectStore) Doubted(inventory.Suspect) bool { return true }
+func (*suspectStore) IsSuspect(inventory.Suspect) bool { return true }
 
 func (*suspectStore) List(context.Context, int, func(int) bool, func(inventory.Entry) error) error {
 	return nil
@@ -124,7 +124,7 @@ func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 
 // A listing from a node whose own leaf is suspect must not count towards the majority. Suppose that two of five nodes
 // have lost the same key. Each needs listings from three other nodes. If suspect listings counted, these could be the other node that lost the key and the two nodes that never held it. Then no listing would name the key.
-func TestKeyUnionIgnoresReplicasThatDoubtTheLeafToo(t *testing.T) {
+func TestKeyUnionIgnoresReplicasWhoseLeafIsSuspectToo(t *testing.T) {
 	set := ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}
 	for _, tc := range []struct {
 		name    string
@@ -141,7 +141,7 @@ func TestKeyUnionIgnoresReplicasThatDoubtTheLeafToo(t *testing.T) {
 			u := NewKeyUnion(set, 1)
 			list := func(suspect bool, nodes ...ring.NodeID) {
 				for _, n := range nodes {
-					e := inventory.Entries{Epoch: 1, Doubted: suspect}
+					e := inventory.Entries{Epoch: 1, Suspect: suspect}
 					if suspect && n != 1 {
 						e.List = []inventory.Entry{{Key: "what is left"}}
 					}
