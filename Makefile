@@ -1,4 +1,4 @@
-# CI runs these same targets. They need Go, git, make and a module proxy, unless a line says otherwise.
+# CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
 .PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger nfpm cluster test test-rules test-system test-observability test-install race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
 
@@ -18,7 +18,8 @@ DATA      ?= data-cluster
 TREE      ?= bin/.debian
 # Released versions, by commit. make test-upgrade checks that each works in a cluster with the current code.
 RELEASED  := acff133
-# Module versions of programs that are built for tests: 0.316 is Prometheus 3.16, 1.76 holds Jaeger 2.13.
+# Go module versions of the third-party programs that are built below. They can differ from the release numbers: module
+# v0.316 is Prometheus 3.16, and module v1.76 contains Jaeger 2.13.
 CADDY     := v2.11.9
 JAEGER    := v1.76.0
 PROMETHEUS         := v0.316.0
@@ -29,12 +30,12 @@ IMAGE     ?= estorajed
 VERSION    = $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
 TOOL      := go tool -modfile=.ci/tools.mod
-# Packages whose tests need no daemon of their own. The excluded ones build a daemon and depend on its timing.
+# The packages that 'make race' tests. The excluded packages build and run a daemon, and depend on its timing.
 PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e /internal/tools/bench -e /internal/tools/devcluster)
 
-# Binaries for releases and benchmarks are compiled with the profile in cmd/estorajed/default.pgo. These targets do
-# without it, so that they share their compiled packages. The tests of the image, the Debian package and the dashboards
-# run the shipped build.
+# Binaries for releases and benchmarks are optimised with the profile in cmd/estorajed/default.pgo. Using a profile
+# recompiles every package, so the targets on the next line turn it off and share the same cached packages. The tests of
+# the image, the Debian package and the dashboards keep the profile, because they run the build that is shipped.
 released test test-system test-upgrade test-install race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## print this list
@@ -47,10 +48,10 @@ run: build ## build and start one node, its data in ./data; ARGS='-port 8080' fo
 	@test ! -d data/cluster || go run ./internal/tools/devcluster -former data/cluster -move-only
 	exec $(BINARY) $(ARGS)
 
-# Programs that the cluster and its tests run beside the daemon. Each is built within the module cache, by its own
-# go.mod and go.sum:
-# 'go install' refuses some of them, and stamps none with a version. Newer versions may need a newer Go.
-# They need not be fast, so they are compiled without inlining and debug information, which saves a third of the time.
+# The 'program' macro builds a third-party program, such as Caddy, into bin/. It runs 'go build' inside the module
+# cache, with the program's own go.mod and go.sum. 'go install' would refuse some of the programs, and would not stamp
+# their versions. The programs need not be fast, so inlining and debug information are turned off. That saves a third of
+# the build time. A newer version of a program may need a newer Go.
 # $(call program,NAME,MODULE,VERSION OF THE MODULE,PACKAGE,LDFLAGS,TAGS)
 define program
 	@test -x bin/$1 && test "$$(cat bin/.$1 2>/dev/null)" = '$3' || { \

@@ -1,21 +1,21 @@
 # Three nodes behind Caddy, with Prometheus, Grafana and Jaeger watching. 'make start' builds the nodes' image, starts
 # all services and prints their URLs. After that, use 'docker compose' or 'docker-compose' as usual.
 #
-#   docker compose kill node2                   # two nodes go on; 'docker compose start node2' brings it back
+#   docker compose kill node2                   # two nodes keep serving; 'docker compose start node2' restarts node2
 #   docker compose --profile load up -d         # add traffic, so that the dashboards show activity
 #   docker compose --profile fourth up -d       # a fourth node joins the others, and gets its share of the keys
-#   docker compose up -d alone                  # after 'stop': one node instead of three, on the same port, with its own data
+#   docker compose up -d alone                  # after 'make stop': a single node on the same port, with its own data
 #
 # If a port is taken, set STORE_PORT=8001, and likewise GRAFANA_PORT, PROMETHEUS_PORT and JAEGER_PORT. These variables
 # can also be set in a .env file.
-# To use another node image, run 'make start IMAGE=name:tag'. Compose by itself takes it from the environment:
+# To use another node image, run 'make start IMAGE=name:tag'. Without make, set the variable in the environment:
 # IMAGE=name:tag docker compose up -d.
 x-service: &service
   restart: unless-stopped
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  logging: {driver: local} # bounded, unlike the default
+  logging: {driver: local} # unlike the default driver, this one limits the size of the logs
 
 # Docker passes its own proxy settings to containers. Clear them: these services reach each other directly.
 x-direct: &direct
@@ -32,7 +32,8 @@ x-node: &node
     ESTORAJED_OTLP_ENDPOINT: http://jaeger:4318 # Caddy decides which requests are traced
 
 services:
-  # A node is named after its host name. That must match the service name, by which Prometheus labels the node.
+  # A node uses its host name as its name. The host name must match the service name, because Prometheus labels the
+  # node's metrics with the service name.
   node1: {<<: *node, hostname: node1, volumes: ["node1:/data"]}
   node2: {<<: *node, hostname: node2, volumes: ["node2:/data"]}
   node3: {<<: *node, hostname: node3, volumes: ["node3:/data"]}
@@ -55,7 +56,7 @@ services:
     cap_add: [NET_BIND_SERVICE] # the binary does not start without this capability
     ports: ["127.0.0.1:${STORE_PORT:-8000}:8000"]
     networks: {default: {aliases: [store]}}
-    dns_search: . # a spare node's name must not resolve to an outside host
+    dns_search: . # no search domains: the name of an absent node, such as node5, must not resolve to an outside host
     stop_grace_period: 35s
     environment:
       <<: *direct
@@ -94,7 +95,7 @@ services:
     image: jaegertracing/jaeger:2.23.0
     ports: ["127.0.0.1:${JAEGER_PORT:-16686}:16686"]
     environment: *direct
-    # Traces are kept in memory: some 200 MB of them.
+    # Traces are kept in memory. At this limit they take about 200 MB.
     command: ["--set=extensions.jaeger_storage.backends.some_storage.memory.max_traces=20000"]
     tmpfs: [/tmp]
     healthcheck: {test: [CMD, wget, -q, --spider, "http://127.0.0.1:13133/status"], interval: 5s, timeout: 3s, retries: 5}
@@ -106,7 +107,7 @@ services:
     environment:
       <<: *direct
       GF_SERVER_ROOT_URL: http://localhost:${GRAFANA_PORT:-3000}/
-      # Whoever reaches the port may look and explore; there is no account to log in to.
+      # Anyone who can reach the port may view dashboards and run queries. There are no accounts.
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_ANONYMOUS_ORG_ROLE: Editor
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
@@ -128,7 +129,7 @@ services:
     depends_on: [prometheus, jaeger]
     healthcheck: {test: [CMD, wget, -q, --spider, "http://127.0.0.1:3000/api/health"], interval: 5s, timeout: 3s, retries: 20}
 
-  # Reads, writes and deletes keys below load/. The host 'store' is Caddy or the standalone node.
+  # Reads, writes and deletes keys with the prefix load/. The host 'store' is Caddy or the standalone node.
   load:
     <<: *service
     image: ${IMAGE:-estorajed}

@@ -1,4 +1,4 @@
-# The daemon and nothing else. 'make image' builds the binary first and gives its folder as the context.
+# The image contains only the daemon. 'make image' builds the binary first, and passes its folder as the build context.
 #
 #   docker run -d --restart unless-stopped --stop-timeout 30 -p 127.0.0.1:8000:8000 -v estorajed:/data estorajed
 #

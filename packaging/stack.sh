@@ -25,7 +25,7 @@ fail() {
 # address SERVICE PORT prints a service's published address, or nothing if the service is not running.
 address() { every port "$1" "$2" 2>/dev/null || true; }
 
-# store prints the URL of the store: Caddy's, or that of the node that runs alone.
+# store prints the URL for clients: Caddy's URL, or the single node's URL in the profile 'alone'.
 store() {
 	at=$(address caddy 8000)
 	at=${at:-$(address alone 8000)}
@@ -121,7 +121,7 @@ status() {
 	fail "No node answers: 'docker ps -a' shows their state."
 }
 
-# samples N writes N values under random keys, all with one curl.
+# samples N writes N values under random keys, using a single curl process.
 samples() {
 	case $1 in
 	"" | *[!0-9]* | 0) fail "number=$1 is not a number above 0: make add-samples number=100" ;;

@@ -1,10 +1,11 @@
 # The Prometheus configuration for docker-compose.yml. To use it elsewhere, list your nodes in the job 'estorajed' and
-# keep the rest: dashboards and alerts rely on the names of the jobs, and on 'instance' being the node's name, which
-# other nodes report in the label 'peer'.
+# keep the rest. Dashboards and alerts rely on the job names. They also need the label 'instance' to be the node's name,
+# so that it matches the label 'peer' in the metrics of other nodes.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
-  # Native histograms replace the buckets of a metric that has both, and dashboards use the buckets.
+  # The dashboards use classic buckets. Without the second setting, Prometheus would drop those buckets from any metric
+  # that also has a native histogram.
   scrape_native_histograms: true
   always_scrape_classic_histograms: true
 

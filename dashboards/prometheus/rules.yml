@@ -1,15 +1,17 @@
-# The service level, and one alert for each state in which an operator must act.
+# Recording rules for the service level objectives, and one alert for each state in which an operator must act.
 #
 # Severities: 'page' means act now, as clients get errors or data may be lost; 'ticket' means act today.
 # Every alert has a section in ../RUNBOOK.md and a panel in Grafana.
 #
-# One cause can fire several alerts: a node that is down also leaves keys a copy short. The expressions leave out what
-# another alert says about the same node. Alertmanager hides the rest: its inhibit_rules are in the runbook.
+# One cause can fire several alerts. For example, when a node is down, its keys also lack a copy. Each expression
+# excludes cases that another alert reports for the same node. Alertmanager suppresses the remaining duplicates, using
+# the inhibit_rules in the runbook.
 #
-# The scrape configuration calls the nodes' job 'estorajed' and the balancer's 'caddy', and has the node's name as the
-# label 'instance'.
+# These rules expect the scrape jobs 'estorajed' for the nodes and 'caddy' for the balancer. The label 'instance' must
+# be the node's name.
 groups:
-  # Availability: 99.9 % of the requests on keys get no 5xx, over 30 days. 501 is a request that no server could serve.
+  # Availability: over 30 days, 99.9 % of the requests on keys get no 5xx. Status 501 does not count as an error,
+  # because it answers a request that no server could serve.
   # Latency: within 250 ms, 99 % of the reads return their first byte, and 99 % of the writes are on disk at a majority.
   # That leaves room for two round trips and the sync of a slow disk. Time spent waiting for slow clients is not
   # counted.
@@ -74,18 +76,18 @@ groups:
   # Series that several alerts and dashboards use.
   - name: estorajed-derived
     rules:
-      # 1 while some other node reaches the node.
+      # The value is 1 while at least one other node can reach this node.
       - record: estorajed:node_up:max
         expr: max by (job, instance) (label_replace(max by (job, peer) (estorajed_peer_up), "instance", "$1", "peer", "(.+)"))
-      # Partitions whose copies differ from those of nodes that are up.
+      # The number of partitions in which a node's copies differ from a peer's, summed over the peers that are up.
       - record: estorajed:differing_partitions:sum
         expr: sum by (job, instance) (estorajed_repair_differing_partitions and on (job, instance, peer) estorajed_peer_up == 1)
-      # What is left of the disk before writes are refused.
+      # The fraction of the disk that can still be filled before the node refuses writes.
       - record: estorajed:disk_free:ratio
         expr: clamp_min(estorajed_disk_free_bytes - estorajed_disk_reserve_bytes, 0) / estorajed_disk_size_bytes
       - record: estorajed:disk_free_inodes:ratio
         expr: clamp_min(estorajed_disk_free_inodes - estorajed_disk_reserve_inodes, 0) / (estorajed_disk_inodes > 0)
-      # The ratio is 1 if the node holds exactly the share that its weight and zone call for.
+      # The ratio is 1 if the node holds exactly the share of partitions that its weight and zone call for.
       - record: estorajed:ring_share:ratio
         expr: sum by (job, instance) (estorajed_ring_partitions) / (sum by (job, instance) (estorajed_ring_expected_partitions) > 0)
 
@@ -166,7 +168,8 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedoverloaded
           dashboard: /d/estorajed-latency?viewPanel=6
 
-  # A node counts as down if the other nodes report it so, because its own scrape target may have disappeared.
+  # A node counts as down if the other nodes report it as down. Prometheus's own 'up' metric is not enough, because a
+  # stopped node's scrape target may disappear.
   - name: estorajed-alerts-nodes
     rules:
       - alert: EstorajedKeysUnavailable
@@ -179,7 +182,7 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedkeysunavailable
           dashboard: /d/estorajed-ring?viewPanel=22
 
-      # A cluster that is just being formed has no epoch yet.
+      # The epoch check keeps the alert silent while a new cluster is forming, because its ring epoch is still 0.
       - alert: EstorajedNoNodeReady
         expr: sum by (job) (estorajed_ready) == 0 and on (job) max by (job) (estorajed_ring_epoch) > 0
         for: 2m
@@ -392,7 +395,8 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedsyncfailed
           dashboard: /d/estorajed-store?viewPanel=4
 
-      # No request fails because of one full disk. But nodes hold equal shares, so the next one is full soon.
+      # One full disk makes no request fail. This alert still pages: nodes hold equal shares of the data, so other disks
+      # will soon be full too.
       - alert: EstorajedDiskFull
         expr: estorajed_disk_free_bytes and on (job, instance) estorajed_disk_full == 1
         for: 1m
@@ -403,7 +407,7 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajeddiskfull
           dashboard: /d/estorajed-store?viewPanel=4
 
-      # A few minutes of samples are too little for a prediction, so the rule requires a sample from an hour ago.
+      # A few minutes of samples are too few for a prediction, so the rule requires a sample from an hour ago.
       - alert: EstorajedDiskLow
         expr: |
           (
@@ -511,8 +515,9 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclusternotfollowed
           dashboard: /d/estorajed-cluster?viewPanel=5
 
-      # While partitions move, the epoch grows every few seconds, and nodes are not scraped at the same moment. So a
-      # node is behind if it lacks what others had a minute ago.
+      # While partitions move, the ring epoch grows every few seconds. Nodes are scraped at different moments, so even
+      # healthy nodes show different epochs. A node therefore counts as behind only if its epoch is lower than another
+      # node's was a minute ago.
       - alert: EstorajedEpochsDiffer
         expr: |
           max by (job) (estorajed_ring_epoch offset 1m) - on (job) group_right () (estorajed_ring_epoch > 0) > 0

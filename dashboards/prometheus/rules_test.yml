@@ -943,7 +943,7 @@ tests:
         eval_time: 50m
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedBalancerErrors",alertstate="firing",job="caddy",severity="page"}', value: 1}
-          # The nodes' own errors are over, but still weigh on the service level.
+          # The nodes have stopped failing, but their earlier errors still count in this alert's long windows.
           - {labels: 'ALERTS{alertname="EstorajedErrorsAboveTarget",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
 
   - name: "The balancer leaves a node out while that one starts, and later for good."

@@ -21,12 +21,12 @@ estorajed ($version) stable; urgency=medium
  -- estorajed developers <estorajed@users.noreply.github.com>  $(commit_time 'format-local:%a, %d %b %Y %H:%M:%S +0000')
 END
 
-# Most licenses must be distributed with the program.
+# Collect the licenses of Go and of all dependencies. Most of them must be distributed with the program.
 modules=$(GOOS=linux GOARCH=$1 go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/estorajed | sort -u)
 echo "Go $(go env GOVERSION GOROOT | xargs)
 $modules" | while read -r module release folder; do
 	printf '==== %s %s\n\n' "$module" "$release"
-	cat "$folder"/LICEN[CS]E* "$folder"/NOTICE* 2>/dev/null || true # not all have a notice
+	cat "$folder"/LICEN[CS]E* "$folder"/NOTICE* 2>/dev/null || true # some modules have no NOTICE file
 	echo
 done | gzip -9n >bin/deb/modules.gz
 

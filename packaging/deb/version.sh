@@ -1,5 +1,6 @@
 #!/bin/sh
-# version.sh VERSION TIME turns what 'git describe' says, and the time of the commit, into a version that Debian sorts by age:
+# version.sh VERSION TIME prints a Debian package version. VERSION is the output of 'git describe', and TIME is the
+# commit time. Debian sorts the resulting versions from oldest to newest. Examples:
 #
 #   v1.2.0-rc1          1.2.0~rc1-1
 #   v1.2.0              1.2.0-1
