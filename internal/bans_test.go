@@ -19,8 +19,8 @@ type ban struct {
 	check     func(n ast.Node, imports map[string]string) string
 }
 
-// bans returns the rules that the import lists in house_test.go cannot express. The pure packages (key, ring and register) must not
-// use I/O, the clock, global randomness or goroutines.
+// bans returns the rules that the import lists in house_test.go cannot express. The pure packages (key, ring and
+// register) must not use I/O, the clock, global randomness or goroutines.
 func bans() []ban {
 	pure := func(file string) bool {
 		dir := path.Dir(file)
@@ -49,8 +49,8 @@ func isExecutable(file string) bool {
 	return strings.HasPrefix(file, "cmd/") || strings.HasPrefix(file, "internal/tools/bench/") || strings.HasPrefix(file, "internal/tools/devcluster/") || strings.HasPrefix(file, "internal/tools/chaos/")
 }
 
-// findImports returns a check that finds imports of the given paths or of any package below them. The check ignores this
-// module's packages, because TestImportsPointDownwards covers them. It also allows xxhash, which the pure packages
+// findImports returns a check that finds imports of the given paths or of any package below them. The check ignores
+// this module's packages, because TestImportsPointDownwards covers them. It also allows xxhash, which the pure packages
 // need.
 func findImports(paths ...string) func(ast.Node, map[string]string) string {
 	return func(n ast.Node, _ map[string]string) string {

@@ -14,9 +14,9 @@ const module = "github.com/estorajed/estorajed"
 const anyPackage = "*"
 
 // layers maps each package under internal/ to the internal packages that it may import. Imports point downwards. The
-// bottom layer has the pure packages, which import only each other. Above them are the mechanisms (such as store and peer) and the services (such as coordinator and repair).
-// These two groups import pure packages, but neither group imports the other. The top layer, called the edge, wires
-// the two groups together.
+// bottom layer has the pure packages, which import only each other. Above them are the mechanisms (such as store and
+// peer) and the services (such as coordinator and repair). These two groups import pure packages, but neither group
+// imports the other. The top layer, called the edge, wires the two groups together.
 func layers() map[string][]string {
 	return map[string][]string{
 		// pure: no network or disk access
@@ -79,8 +79,8 @@ func testPackages() []string {
 	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
 }
 
-// allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may import it. The
-// packages listed by testPackages are exempt.
+// allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may
+// import it. The packages listed by testPackages are exempt.
 func allowedImporters() map[string][]string {
 	telemetry := []string{"telemetry", "observe", "node"}
 	return map[string][]string{

@@ -16,8 +16,8 @@ import (
 // defaultCertsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.
 const defaultCertsFolder = "certs"
 
-// certsCommand is the command 'estorajed certs'. It issues a certificate for each node or client named in its arguments.
-// Without arguments, it issues one for each node of -initialCluster.
+// certsCommand is the command 'estorajed certs'. It issues a certificate for each node or client named in its
+// arguments. Without arguments, it issues one for each node of -initialCluster.
 type certsCommand struct {
 	args       []string // positional arguments: NAME=HOST,HOST... for nodes, NAME for clients
 	forClients bool

@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/admin"
 )
 
-// A changeCommand is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the admin port
-// of a node on this machine. The user selects that node by passing the flags that the node runs with.
+// A changeCommand is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the
+// admin port of a node on this machine. The user selects that node by passing the flags that the node runs with.
 type changeCommand struct{ path string }
 
 // changeArgs lists the arguments of each command.
@@ -29,8 +29,9 @@ func plannableCommands() []string { return []string{"drain", "undrain", "remove"
 
 const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
-// parseChange separates a changeCommand and its arguments from the flags that select the node. It returns those flags with "health" prepended, so that Parse finds the node as it does for 'estorajed health'. For any other command it returns args
-// unchanged and a nil command.
+// parseChange separates a changeCommand and its arguments from the flags that select the node. It returns those flags
+// with "health" prepended, so that Parse finds the node as it does for 'estorajed health'. For any other command it
+// returns args unchanged and a nil command.
 func parseChange(args []string) ([]string, *changeCommand, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {
@@ -99,7 +100,8 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	if code == http.StatusUnauthorized {
 		return "", responseError(c.localAddress(), code, statusBody)
 	}
-	// Name the intended cluster in the request, because the admin port may belong to another cluster's node on this machine.
+	// Name the intended cluster in the request, because the admin port may belong to another cluster's node on this
+	// machine.
 	if code == http.StatusOK && json.Unmarshal(statusBody, &target) == nil && target.Cluster != "" {
 		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(target.Cluster)
 	}

@@ -18,7 +18,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// fromFile reads the YAML file named by path, which is the -config setting. Each line sets one flag, whose name is written without the leading dash.
+// fromFile reads the YAML file named by path, which is the -config setting. Each line sets one flag, whose name is
+// written without the leading dash.
 func fromFile(path Setting, getenv func(string) string, readFile func(string) ([]byte, error)) (settings, error) {
 	b, err := readFile(path.Text)
 	if errors.Is(err, fs.ErrNotExist) { // expand ~ and $NAME only if the literal path does not exist
@@ -85,8 +86,8 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 	return found, nil
 }
 
-// decodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and any
-// line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
+// decodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and
+// any line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
 func decodeText(b []byte) string {
 	littleEndian, bigEndian := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
 	// Detect UTF-16 without a byte-order mark. Settings are ASCII text, so in UTF-16 every second byte is zero.

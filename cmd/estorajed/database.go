@@ -12,7 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-// readDatabaseCommand is an internal subcommand that reads etcd's database to check it for damage. The daemon runs the subcommand in a child process, because reading a single corrupt page may cause a crash.
+// readDatabaseCommand is an internal subcommand that reads etcd's database to check it for damage. The daemon runs the
+// subcommand in a child process, because reading a single corrupt page may cause a crash.
 const readDatabaseCommand = "read-etcd-database"
 
 const readDatabaseTimeout = time.Minute // timeout for reading the database, which is at most 512 MiB

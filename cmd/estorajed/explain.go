@@ -40,7 +40,8 @@ func (v *viewCommand) explain(ctx context.Context, c client, address string, std
 	return nil
 }
 
-// keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It does so only if every replica reports the key as absent. Otherwise it returns "".
+// keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It does so only
+// if every replica reports the key as absent. Otherwise it returns "".
 func (v *viewCommand) keyHint(copies []api.Copy) string {
 	if slices.ContainsFunc(copies, func(c api.Copy) bool { return c.State != "none" }) {
 		return ""

@@ -6,8 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A flag describes one command-line flag. It is one row of the table in flagGroups. The table drives the parsing of the command
-// line, the environment and the configuration file, and the output of -help and check-config. The flag list in
+// A flag describes one command-line flag. It is one row of the table in flagGroups. The table drives the parsing of the
+// command line, the environment and the configuration file, and the output of -help and check-config. The flag list in
 // packaging/README.md is generated from the table. So are the configuration file, manual page and completions in
 // packaging/deb.
 type flag struct {

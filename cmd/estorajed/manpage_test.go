@@ -31,7 +31,8 @@ func (f flag) helpLine() string {
 	return fmt.Sprintf("%s (default: %s)", f.description, cmp.Or(f.defaultHelp, f.defaultValue))
 }
 
-// roffText escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc recommends.
+// roffText escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc
+// recommends.
 func roffText(text string) string {
 	const width = 80
 	var b strings.Builder

@@ -115,8 +115,8 @@ func TestTheExampleConfigurationShowsTheDefaults(t *testing.T) {
 	}
 }
 
-// specialCharFlags returns a flag table whose defaults and help texts are full of characters that are special in roff, YAML and
-// shells.
+// specialCharFlags returns a flag table whose defaults and help texts are full of characters that are special in roff,
+// YAML and shells.
 func specialCharFlags() []flagGroup {
 	rng := rand.New(rand.NewPCG(1, 2))
 	text := func() string {

@@ -140,7 +140,8 @@ func TestLinksAndAnchorsAreParsed(t *testing.T) {
 	}
 }
 
-// markdownFiles returns all Markdown files of the repository. It skips hidden folders and those created by the Makefile.
+// markdownFiles returns all Markdown files of the repository. It skips hidden folders and those created by the
+// Makefile.
 func markdownFiles(t *testing.T) (list []string) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {

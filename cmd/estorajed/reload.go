@@ -32,7 +32,8 @@ func newReloader(startupConfig Config, readConfig func() (Config, error)) *reloa
 	return r
 }
 
-// run handles signals until ctx ends. A SIGHUP normally reloads the configuration. But closing a terminal also sends SIGHUP. So if the node has just lost its terminal, run calls stop instead.
+// run handles signals until ctx ends. A SIGHUP normally reloads the configuration. But closing a terminal also sends
+// SIGHUP. So if the node has just lost its terminal, run calls stop instead.
 func (r *reloader) run(ctx context.Context, stop func()) {
 	const pollInterval = time.Second
 	ticker := time.NewTicker(pollInterval)

@@ -16,8 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// A rescueCommand is the command 'estorajed rescue', the last resort after etcd has permanently lost its majority. It creates
-// a new etcd cluster on a surviving node.
+// A rescueCommand is the command 'estorajed rescue', the last resort after etcd has permanently lost its majority. It
+// creates a new etcd cluster on a surviving node.
 type rescueCommand struct {
 	lost      []string // names of the nodes whose disks are lost
 	confirmed bool     // the user has confirmed with -yes

@@ -17,7 +17,8 @@ func tuneRuntime(getenv func(string) string) {
 }
 
 // The daemon tries to let the heap grow by at least heapHeadroom bytes between garbage collections.
-// By default, Go collects whenever the heap has doubled. The daemon's live heap is small and bounded, so under load that would happen many times a second.
+// By default, Go collects whenever the heap has doubled. The daemon's live heap is small and bounded, so under load
+// that would happen many times a second.
 const heapHeadroom = 64 << 20
 
 // startGCTuner adjusts the GC percentage after each garbage collection, based on the size of the live heap.
@@ -39,5 +40,6 @@ func gcPercent(live uint64) int {
 	return int(max(100, heapHeadroom*100/max(live, heapHeadroom/maxGCFactor)))
 }
 
-// maxGCFactor caps gcPercent at 100*maxGCFactor. A cap is needed because gcPercent divides by the size of the live heap, which is reported as 0 before the first collection.
+// maxGCFactor caps gcPercent at 100*maxGCFactor. A cap is needed because gcPercent divides by the size of the live
+// heap, which is reported as 0 before the first collection.
 const maxGCFactor = 16

@@ -23,8 +23,8 @@ type settings map[string]Setting
 
 const envPrefix = "ESTORAJED_"
 
-// resolveSetting returns the setting from the first source that has it, or else the fallback. Pass the sources in order of
-// precedence.
+// resolveSetting returns the setting from the first source that has it, or else the fallback. Pass the sources in order
+// of precedence.
 func resolveSetting(name, fallback string, sources ...settings) Setting {
 	for _, source := range sources {
 		if s, ok := source[name]; ok {
@@ -162,8 +162,8 @@ func fromEnvironment(environ []string) (settings, error) {
 	return found, nil
 }
 
-// isServiceLink reports whether an environment variable comes from Kubernetes and only looks like a setting. If a service
-// is named "estorajed" or "estorajed-...", Kubernetes gives every container variables such as
+// isServiceLink reports whether an environment variable comes from Kubernetes and only looks like a setting. If a
+// service is named "estorajed" or "estorajed-...", Kubernetes gives every container variables such as
 // ESTORAJED_PORT=tcp://10.0.0.7:8000.
 func isServiceLink(name, text string) bool {
 	isAddress := strings.HasPrefix(text, "tcp://") || strings.HasPrefix(text, "udp://")

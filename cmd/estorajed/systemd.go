@@ -10,14 +10,17 @@ import (
 	"github.com/estorajed/estorajed/internal/node"
 )
 
-// reportInterval is the interval between reports to systemd. The actual interval is capped at half the watchdog timeout.
+// reportInterval is the interval between reports to systemd. The actual interval is capped at half the watchdog
+// timeout.
 const reportInterval = time.Second
 
-// handoverExtension is the extra time to request from systemd while a stopping node hands over its partitions. It is long enough for one partition to move and for the node to shut down afterwards. The value of -drain-delay is added to it.
+// handoverExtension is the extra time to request from systemd while a stopping node hands over its partitions. It is
+// long enough for one partition to move and for the node to shut down afterwards. The value of -drain-delay is added to
+// it.
 const handoverExtension = 3 * time.Minute
 
-// reportToSystemd tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. If the
-// node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node.
+// reportToSystemd tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing.
+// If the node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node.
 //
 // Handing over partitions before a stop can take a long time. During the handover, every report extends systemd's
 // timeout.

@@ -26,8 +26,8 @@ func trimValue(text string) string {
 	return text
 }
 
-// normalizeDashes replaces typographic dashes at the start of an argument by a hyphen. Word processors turn two hyphens into
-// a dash.
+// normalizeDashes replaces typographic dashes at the start of an argument by a hyphen. Word processors turn two hyphens
+// into a dash.
 func normalizeDashes(arg string) string {
 	rest := strings.TrimLeft(arg, "‐‑‒–—―−")
 	if rest == arg {

@@ -155,8 +155,8 @@ func parseDuration(text string) (time.Duration, error) {
 // sizeUnits are the units of sizes, each 1024 times the one before.
 func sizeUnits() []string { return []string{"B", "K", "M", "G", "T"} }
 
-// parseSize parses a size in bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6 or
-// 2^20 bytes.
+// parseSize parses a size in bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6
+// or 2^20 bytes.
 func parseSize(text string) (int64, error) {
 	errInvalid := errors.New("write a size as 64MiB, 64M or 67108864")
 	digits := strings.IndexFunc(text+" ", func(r rune) bool { return r < '0' || '9' < r })
@@ -290,8 +290,8 @@ func parseHostPort(text string) (string, int, error) {
 	return h, n, err
 }
 
-// quoteValue formats a user-supplied value for a message. It quotes the value only where that is necessary, and shortens a
-// long one.
+// quoteValue formats a user-supplied value for a message. It quotes the value only where that is necessary, and
+// shortens a long one.
 func quoteValue(text string) string {
 	const limit = 100 // bytes
 	ellipsis := ""

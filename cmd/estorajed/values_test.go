@@ -108,7 +108,8 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// parseFlagValue parses text as the value of the named flag. It returns the resulting Config field, or "! " followed by the error.
+// parseFlagValue parses text as the value of the named flag. It returns the resulting Config field, or "! " followed by
+// the error.
 func parseFlagValue(t *testing.T, name, text string) string {
 	t.Helper()
 	f, err := lookupFlag(name)

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A viewCommand is one of the read-only commands 'estorajed status' and 'estorajed explain'. The user selects the node to
-// query by passing the flags that the node runs with.
+// A viewCommand is one of the read-only commands 'estorajed status' and 'estorajed explain'. The user selects the node
+// to query by passing the flags that the node runs with.
 type viewCommand struct {
 	key   string // the key to explain; "" for 'estorajed status'
 	json  bool
@@ -26,8 +26,8 @@ const (
 )
 
 // parseView separates the arguments of status or explain from the flags that select the node. It returns those flags
-// with "health" prepended, so that Parse finds the node as it does for 'estorajed health'. For any other command it returns
-// args unchanged and a nil command.
+// with "health" prepended, so that Parse finds the node as it does for 'estorajed health'. For any other command it
+// returns args unchanged and a nil command.
 func parseView(args []string) ([]string, *viewCommand, error) {
 	if len(args) == 0 || args[0] != "status" && args[0] != "explain" {
 		return args, nil, nil
@@ -58,7 +58,8 @@ func takeSwitch(args *[]string, name string) bool {
 	return len(*args) < before
 }
 
-// keyIndex returns the index of the KEY argument of 'estorajed explain'. The key is the first positional argument. If there is none, the key may start with a dash, so the last argument is used.
+// keyIndex returns the index of the KEY argument of 'estorajed explain'. The key is the first positional argument. If
+// there is none, the key may start with a dash, so the last argument is used.
 func keyIndex(args []string) int {
 	if i := positionalIndex(args); i >= 0 {
 		return i

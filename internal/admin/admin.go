@@ -37,7 +37,8 @@ const (
 )
 
 // Address returns the admin address of a node with the given -host and -admin-port. The IP address is normally
-// 127.0.0.1. A node whose -host is a loopback address, such as 127.0.0.2, uses that address instead. Several nodes on one machine can then use the same admin port.
+// 127.0.0.1. A node whose -host is a loopback address, such as 127.0.0.2, uses that address instead. Several nodes on
+// one machine can then use the same admin port.
 func Address(host string, port int) string {
 	if a, err := netip.ParseAddr(host); err != nil || !a.IsLoopback() {
 		host = "127.0.0.1"

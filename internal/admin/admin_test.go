@@ -24,6 +24,7 @@ func (f *fakeCommands) record(format string, args ...any) (string, error) {
 func (f *fakeCommands) Drain(_ context.Context, n string) (string, error) {
 	return f.record("drain %s", n)
 }
+
 func (f *fakeCommands) Plan(_ context.Context, change, n string, weight float64) (string, error) {
 	return f.record("plan %s %s %v", change, n, weight)
 }

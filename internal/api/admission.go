@@ -17,9 +17,9 @@ type semaphore chan struct{}
 // retry immediately would keep the server busy with nothing but refusals.
 //
 // Only a few refusals run at a time. Without that limit, thousands of clients that arrived together would all be
-// refused simultaneously. That burst would occupy the processor and delay heartbeats, until other nodes considered this node dead. Each
-// refused request therefore holds a slot in Server.refusals until its response is written. A request that is waiting
-// for a slot in Server.refusals is still admitted if a slot in sem becomes free first.
+// refused simultaneously. That burst would occupy the processor and delay heartbeats, until other nodes considered this
+// node dead. Each refused request therefore holds a slot in Server.refusals until its response is written. A request
+// that is waiting for a slot in Server.refusals is still admitted if a slot in sem becomes free first.
 func (x *exchange) acquire(sem *semaphore) error {
 	select {
 	case *sem <- struct{}{}:
@@ -59,7 +59,9 @@ func (x *exchange) release() {
 	}
 }
 
-// acquireTransfer moves a request to the transfers semaphore if the value's length is unknown or exceeds register.InlineMax, the size limit for short values. Such requests have a separate limit, because their duration depends on the client's bandwidth.
+// acquireTransfer moves a request to the transfers semaphore if the value's length is unknown or exceeds
+// register.InlineMax, the size limit for short values. Such requests have a separate limit, because their duration
+// depends on the client's bandwidth.
 func (x *exchange) acquireTransfer(length int64) error {
 	if 0 <= length && length <= register.InlineMax || x.slot.Load() == &x.server.transfers {
 		return nil

@@ -13,8 +13,8 @@
 // Every response carries the trace id in the headers Traceresponse and Server-Timing. Error responses have a JSON body,
 // except the 404 for a missing key. The body says what is wrong, what to do about it and whether anything was changed.
 // One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http answers
-// malformed requests before any handler runs. malformed.go replaces net/http's own error text, so that those responses are
-// JSON too.
+// malformed requests before any handler runs. malformed.go replaces net/http's own error text, so that those responses
+// are JSON too.
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
 // which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished
@@ -109,8 +109,8 @@ type Limits struct {
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
 	Connections   int           // maximum open connections; further ones wait in the kernel's queue
 	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
-	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted separately from InFlight, so that they do
-	// not block short requests.
+	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted
+	// separately from InFlight, so that they do not block short requests.
 	Transfers         int
 	Stalled           int           // maximum clients that are making no progress; further ones are disconnected
 	AdmitTimeout      time.Duration // how long a request waits for a slot before it gets 429

@@ -38,9 +38,9 @@ func unauthorized(text string) *refusal {
 	}
 }
 
-// refuseWrongToken delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are delayed
-// at a time, so that attackers cannot occupy all connections. At the limit, refuseWrongToken answers at once and closes the
-// connection.
+// refuseWrongToken delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are
+// delayed at a time, so that attackers cannot occupy all connections. At the limit, refuseWrongToken answers at once
+// and closes the connection.
 func (x *exchange) refuseWrongToken() error {
 	r := unauthorized("this token is not known here; it may have been revoked")
 	select {
@@ -59,7 +59,8 @@ func (x *exchange) refuseWrongToken() error {
 	return r
 }
 
-// checkGrants returns an error unless the token allows the request. Only keys, /metrics and the removal of a node need a specific grant. For all other requests, any valid token will do.
+// checkGrants returns an error unless the token allows the request. Only keys, /metrics and the removal of a node need
+// a specific grant. For all other requests, any valid token will do.
 func (x *exchange) checkGrants(t *security.Token) error {
 	k, method := x.key, x.request.Method
 	switch x.route {
@@ -89,7 +90,8 @@ func (x *exchange) checkGrants(t *security.Token) error {
 	return nil
 }
 
-// checkPrefixes returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or "write".
+// checkPrefixes returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or
+// "write".
 func checkPrefixes(t *security.Token, scope string, prefixes security.Prefixes, k string) error {
 	if prefixes.Match(k) {
 		return nil

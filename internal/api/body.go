@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// body wraps a request body that is streamed to the store. Its Read method returns the final bytes only after verifying the
-// client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops after
-// Content-Length bytes, without reading to io.EOF.
+// body wraps a request body that is streamed to the store. Its Read method returns the final bytes only after verifying
+// the client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops
+// after Content-Length bytes, without reading to io.EOF.
 type body struct {
 	source    io.Reader     // nil if the request has no body
 	conn      *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
@@ -35,8 +35,8 @@ func (b *body) open(w http.ResponseWriter, r *http.Request, maxBytes int64) {
 	b.setDrainDeadline()
 }
 
-// setDrainDeadline sets a deadline for discarding the rest of a body that is no longer needed. net/http drains such a body
-// before it sends the response.
+// setDrainDeadline sets a deadline for discarding the rest of a body that is no longer needed. net/http drains such a
+// body before it sends the response.
 func (b *body) setDrainDeadline() {
 	if b.conn == nil || b.source == nil || b.err == io.EOF {
 		return

@@ -21,7 +21,9 @@ type section struct{ start, length int64 }
 
 // rangeOf reads the Range header. As the RFC allows, it ignores a header that is malformed, lists multiple ranges, or
 // uses a unit other than bytes. The client then gets the whole value with status 200. The header is also ignored if
-// If-Range matches neither the value's strong ETag nor its exact Last-Modified date. Finally, it is ignored for an empty value, which no range can match. Otherwise, clients that send Range with every request would always get 416 for such a value.
+// If-Range matches neither the value's strong ETag nor its exact Last-Modified date. Finally, it is ignored for an
+// empty value, which no range can match. Otherwise, clients that send Range with every request would always get 416 for
+// such a value.
 func rangeOf(h http.Header, record *register.Record) (byteRange, bool) {
 	lines := h["Range"]
 	if len(lines) != 1 || record.Value.Length == 0 || !ifRangeMatches(h, record) {
@@ -67,8 +69,8 @@ func parseRange(text string) (r byteRange, ok bool) {
 	return r, true
 }
 
-// parsePosition parses a byte position, which must consist of digits only. A number that is too large for an int64 becomes
-// the largest int64.
+// parsePosition parses a byte position, which must consist of digits only. A number that is too large for an int64
+// becomes the largest int64.
 func parsePosition(digits string) (int64, bool) {
 	if digits == "" || strings.Trim(digits, "0123456789") != "" {
 		return 0, false
@@ -80,8 +82,8 @@ func parsePosition(digits string) (int64, bool) {
 	return n, true
 }
 
-// resolve applies the range to a value of the given length, and returns the selected part. It returns false if that part
-// is empty.
+// resolve applies the range to a value of the given length, and returns the selected part. It returns false if that
+// part is empty.
 func (r byteRange) resolve(length int64) (section, bool) {
 	if r.suffix {
 		n := min(r.last, length)

@@ -60,9 +60,9 @@ func (c *condition) appliesToWrites() bool {
 	return c.IfMatch.Sent || c.IfNoneMatch.Sent || !c.unmodifiedSince.IsZero()
 }
 
-// checkWrite checks a write's preconditions against the key's current record. It returns the condition that the write itself
-// must check again, atomically. Writes compare only versions, not dates, so checkWrite turns If-Unmodified-Since into an
-// If-Match for the current version.
+// checkWrite checks a write's preconditions against the key's current record. It returns the condition that the write
+// itself must check again, atomically. Writes compare only versions, not dates, so checkWrite turns If-Unmodified-Since
+// into an If-Match for the current version.
 func (c *condition) checkWrite(current *register.Record) (register.Condition, error) {
 	if !c.Holds(current) {
 		return c.Condition, register.ErrPrecondition
@@ -80,9 +80,9 @@ func (c *condition) checkWrite(current *register.Record) (register.Condition, er
 	return pinned, nil
 }
 
-// parseTags parses the named header, whose value is either `*` or a list of entity tags. If allowWeak is true, a weak tag
-// (`W/"..."`) compares like a strong one; otherwise a weak tag matches nothing. Clients may send weak tags because a
-// proxy that compresses responses marks our tags as weak.
+// parseTags parses the named header, whose value is either `*` or a list of entity tags. If allowWeak is true, a weak
+// tag (`W/"..."`) compares like a strong one; otherwise a weak tag matches nothing. Clients may send weak tags because
+// a proxy that compresses responses marks our tags as weak.
 func parseTags(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 	lines := h[name]
 	if len(lines) == 0 {

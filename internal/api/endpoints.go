@@ -122,7 +122,8 @@ func (x *exchange) discoveryPlain() error {
 	return nil
 }
 
-// keyToLocate returns the key in a /_nodes/{key} path. net/url has already decoded the path, but key.FromPath expects an encoded path. The key is therefore escaped again.
+// keyToLocate returns the key in a /_nodes/{key} path. net/url has already decoded the path, but key.FromPath expects
+// an encoded path. The key is therefore escaped again.
 func (x *exchange) keyToLocate() (key.Key, error) {
 	return key.FromPath("/" + url.PathEscape(strings.TrimPrefix(x.request.URL.Path, nodesPrefix)))
 }

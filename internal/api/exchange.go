@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 )
 
-// An endpoint answers a request. If it returns an error, responseFor converts the error to a response. If a response has
-// already started, the connection is cut instead, so that the client notices the truncation.
+// An endpoint answers a request. If it returns an error, responseFor converts the error to a response. If a response
+// has already started, the connection is cut instead, so that the client notices the truncation.
 type endpoint func(x *exchange) error
 
 // An exchange holds the state of one request and its response. It wraps the ResponseWriter to record the status and
@@ -80,8 +80,8 @@ func exclusiveConn(r *http.Request) *conn {
 	return nil
 }
 
-// underlyingConn returns the connection on which r arrived, even for HTTP/2. It returns nil in tests that bring their own
-// ResponseWriter.
+// underlyingConn returns the connection on which r arrived, even for HTTP/2. It returns nil in tests that bring their
+// own ResponseWriter.
 func underlyingConn(r *http.Request) *conn {
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	return c

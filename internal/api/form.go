@@ -13,8 +13,8 @@ import (
 )
 
 // A form reads a multipart/form-data POST, as sent by browsers and curl -F. The value to store is the form's only file.
-// form.Read returns io.EOF only after the whole form was read, and a value is stored only after io.EOF. So nothing is stored if the form is truncated or has
-// extra parts.
+// form.Read returns io.EOF only after the whole form was read, and a value is stored only after io.EOF. So nothing is
+// stored if the form is truncated or has extra parts.
 type form struct {
 	raw       *body
 	parts     *multipart.Reader

@@ -35,8 +35,8 @@ const timingPrefix = `traceparent;desc="`
 // serverTiming formats the trace for Server-Timing. Browsers show this header to scripts and in their network panel.
 func serverTiming(traceparent string) string { return timingPrefix + traceparent + `"` }
 
-// addHopHeaders adds the headers that name the operation's coordinator and the number of hops to it. Neither is known until
-// the response starts.
+// addHopHeaders adds the headers that name the operation's coordinator and the number of hops to it. Neither is known
+// until the response starts.
 func (x *exchange) addHopHeaders() {
 	if x.route != RouteKey || x.server.config.Hop == nil {
 		return
@@ -48,12 +48,12 @@ func (x *exchange) addHopHeaders() {
 }
 
 // Every response has diagnostic headers, such as the trace and the coordinator. For speed, they bypass http.Header:
-// they are kept as raw text in exchange.extraHeaders, and the connection inserts them after the status line. If http.Header
-// held them as well as the value's headers, it would exceed eight entries, the capacity of a small Go map. The map
-// would have to grow twice per response, which costs as much as recording all metrics for the request.
+// they are kept as raw text in exchange.extraHeaders, and the connection inserts them after the status line. If
+// http.Header held them as well as the value's headers, it would exceed eight entries, the capacity of a small Go map.
+// The map would have to grow twice per response, which costs as much as recording all metrics for the request.
 
-// addExtraHeader adds a diagnostic header to the response. If the request has no connection of its own (HTTP/2, and some
-// tests), the header goes into http.Header instead.
+// addExtraHeader adds a diagnostic header to the response. If the request has no connection of its own (HTTP/2, and
+// some tests), the header goes into http.Header instead.
 func (x *exchange) addExtraHeader(name, value string) {
 	if x.conn == nil {
 		x.Header()[name] = []string{value}
@@ -71,7 +71,8 @@ func (x *exchange) addExtraHeader(name, value string) {
 	x.extraHeaders = append(x.extraHeaders, "\r\n"...)
 }
 
-// writeResponse writes net/http's output to the client. The first write of a response begins with the status line, and writeResponse inserts the diagnostic headers after that line. Interim (1xx) responses are left unchanged.
+// writeResponse writes net/http's output to the client. The first write of a response begins with the status line, and
+// writeResponse inserts the diagnostic headers after that line. Interim (1xx) responses are left unchanged.
 func (c *conn) writeResponse(p []byte) (int, error) {
 	x := c.request.Load()
 	statusClassEnd := len("HTTP/1.1 1")
@@ -87,6 +88,6 @@ func (c *conn) writeResponse(p []byte) (int, error) {
 	return min(n, len(p)), err
 }
 
-// responseBufPool is a pool of buffers for conn.writeResponse. Each buffer grows to the size of one write by net/http: the response
-// header plus 4 KiB.
+// responseBufPool is a pool of buffers for conn.writeResponse. Each buffer grows to the size of one write by net/http:
+// the response header plus 4 KiB.
 var responseBufPool = sync.Pool{New: func() any { return new([]byte) }}

@@ -10,7 +10,8 @@ import (
 // progress. Each read and write of an HTTP/2 request is therefore timed separately, using the limits described in
 // stall.go.
 
-// maxHTTP2WriteBytes is the maximum size of one write to an HTTP/2 response. The stall timeout restarts with each write.
+// maxHTTP2WriteBytes is the maximum size of one write to an HTTP/2 response. The stall timeout restarts with each
+// write.
 const maxHTTP2WriteBytes = 16 << 10
 
 // http2Config returns the limits for each HTTP/2 connection.
@@ -20,8 +21,8 @@ func http2Config() *http.HTTP2Config {
 
 func isHTTP2(r *http.Request) bool { return r.ProtoMajor == 2 }
 
-// withStallTimeout runs one read or write that waits for the client. If the client stalls for too long, withStallTimeout interrupts the read
-// or write by setting a deadline in the past.
+// withStallTimeout runs one read or write that waits for the client. If the client stalls for too long,
+// withStallTimeout interrupts the read or write by setting a deadline in the past.
 func (x *exchange) withStallTimeout(setDeadline func(time.Time) error, fn func() (int, error)) (int, error) {
 	done, stallErrs := make(chan struct{}), make(chan *stallError, 1)
 	timer := time.AfterFunc(min(stalledAfter, x.server.limits.StallTimeout), func() {
@@ -43,8 +44,8 @@ func (x *exchange) withStallTimeout(setDeadline func(time.Time) error, fn func()
 	return n, err
 }
 
-// waitStalled is called when a read or write has stopped making progress. It holds a slot in Server.stalled until the done
-// channel is closed. It returns an error if no slot is free, or if the stall timeout expires.
+// waitStalled is called when a read or write has stopped making progress. It holds a slot in Server.stalled until the
+// done channel is closed. It returns an error if no slot is free, or if the stall timeout expires.
 func (x *exchange) waitStalled(done <-chan struct{}) *stallError {
 	select {
 	case x.server.stalled <- struct{}{}:

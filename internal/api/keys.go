@@ -62,9 +62,9 @@ func notAllowed(method, target, allow string) error {
 	}
 }
 
-// wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and it
-// affects only reads. Reads ignore all other parameters. Writes reject unknown parameters, because a client that writes
-// to /a?1 and /a?2 probably means two different keys, but would write the key "a" twice.
+// wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and
+// it affects only reads. Reads ignore all other parameters. Writes reject unknown parameters, because a client that
+// writes to /a?1 and /a?2 probably means two different keys, but would write the key "a" twice.
 func wantsEventual(u *url.URL, isWrite bool) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && isWrite {
@@ -104,8 +104,8 @@ func unknownQueryError(query string) error {
 		"?%.64s is not part of the key, and writes accept no query parameter except consistency: if the key contains a question mark, encode it as %%3F; nothing was done", query)
 }
 
-// invalidKeyError returns the route and the error for a path that names no key. A PUT or POST to a reserved name gets 400,
-// whether or not an endpoint has that name.
+// invalidKeyError returns the route and the error for a path that names no key. A PUT or POST to a reserved name gets
+// 400, whether or not an endpoint has that name.
 func (s *Server) invalidKeyError(r *http.Request, cause error) (route string, err error) {
 	pathErr, ok := errors.AsType[*key.PathError](cause)
 	if !ok || pathErr.Fault != key.Reserved {

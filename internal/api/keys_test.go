@@ -112,7 +112,8 @@ func TestUnknownMethodGetsAllowHeader(t *testing.T) {
 	}
 }
 
-// expectErrorBody checks that r is a JSON error response with the test's trace ID, and that its message contains substr.
+// expectErrorBody checks that r is a JSON error response with the test's trace ID, and that its message contains
+// substr.
 func expectErrorBody(t testing.TB, r response, substr string) {
 	t.Helper()
 	var p errorBody

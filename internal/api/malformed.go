@@ -13,8 +13,9 @@ import (
 	"time"
 )
 
-// replaceCannedResponse returns the response to a request that net/http could not read. It replaces net/http's canned response. The
-// first line of the canned response holds the status, sometimes followed by a colon and a description of the problem.
+// replaceCannedResponse returns the response to a request that net/http could not read. It replaces net/http's canned
+// response. The first line of the canned response holds the status, sometimes followed by a colon and a description of
+// the problem.
 func (s *Server) replaceCannedResponse(client net.Addr, canned []byte) []byte {
 	status, detail, ok := parseCannedStatus(canned)
 	if !ok {
@@ -45,8 +46,8 @@ func (s *Server) refuseMalformed(client net.Addr, status int, text string) []byt
 	return response
 }
 
-// parseCannedStatus parses the status line of net/http's canned response, for example "HTTP/1.1 400 Bad Request: missing
-// required Host header\r\n...".
+// parseCannedStatus parses the status line of net/http's canned response, for example "HTTP/1.1 400 Bad Request:
+// missing required Host header\r\n...".
 func parseCannedStatus(canned []byte) (status int, detail string, ok bool) {
 	line, _, ok := bytes.Cut(canned, []byte("\r\n"))
 	if !ok || !bytes.HasPrefix(line, []byte("HTTP/1.")) {

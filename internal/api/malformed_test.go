@@ -74,7 +74,8 @@ func TestValueThatLooksLikeAnErrorResponseIsServedUnchanged(t *testing.T) {
 	}
 }
 
-// HTTP/1.0 has no chunks, so the end of a body without a length is unknown. net/http treats such a body as empty. The server must refuse the request, rather than store an empty value.
+// HTTP/1.0 has no chunks, so the end of a body without a length is unknown. net/http treats such a body as empty. The
+// server must refuse the request, rather than store an empty value.
 func TestHTTP10BodyNeedsContentLength(t *testing.T) {
 	for _, tc := range []struct {
 		method, header, body string

@@ -65,8 +65,8 @@ func removeValueHeaders(h http.Header) {
 
 const octetStream = "application/octet-stream"
 
-// guessContentType guesses a value's type from its key's file extension, for values that were sent without a type. Browsers
-// need a Content-Type. The guess is made at each read and never stored. Package mime is not used: it reads the
+// guessContentType guesses a value's type from its key's file extension, for values that were sent without a type.
+// Browsers need a Content-Type. The guess is made at each read and never stored. Package mime is not used: it reads the
 // machine's type tables, so two nodes could answer differently.
 func guessContentType(k key.Key) string {
 	ext := path.Ext(string(k))

@@ -148,7 +148,8 @@ func TestDateConditionsAreEvaluated(t *testing.T) {
 	}
 }
 
-// A write with If-Unmodified-Since may replace only the version whose date was checked. It must fail if another write gets in after the check.
+// A write with If-Unmodified-Since may replace only the version whose date was checked. It must fail if another write
+// gets in after the check.
 func TestIfUnmodifiedSinceIsAtomic(t *testing.T) {
 	for _, exists := range []bool{true, false} {
 		keys := &memKeys{}

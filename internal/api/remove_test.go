@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// DELETE /_nodes/delete/{node} changes the cluster. If tokens are not configured, only a client on the node's own machine may send it.
+// DELETE /_nodes/delete/{node} changes the cluster. If tokens are not configured, only a client on the node's own
+// machine may send it.
 func TestRemovalIsForThisMachineOnly(t *testing.T) {
 	gotNode := ""
 	c := testConfig(&memKeys{}, newEventRecorder())

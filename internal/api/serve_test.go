@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// pipeListener is an in-memory listener. Its connections have no buffers, and their deadlines follow the clock of a synctest
-// bubble.
+// pipeListener is an in-memory listener. Its connections have no buffers, and their deadlines follow the clock of a
+// synctest bubble.
 type pipeListener struct {
 	conns   chan net.Conn
 	closed  chan struct{}

@@ -61,8 +61,8 @@ func (c *conn) writePlaintext(p []byte) (int, error) {
 	return c.writeSocket(p)
 }
 
-// writeSocket writes p to the socket. Bytes that the client acknowledges count as progress, even while the kernel's send
-// buffer accepts no new data.
+// writeSocket writes p to the socket. Bytes that the client acknowledges count as progress, even while the kernel's
+// send buffer accepts no new data.
 func (c *conn) writeSocket(p []byte) (sent int, err error) {
 	for idle := time.Duration(0); ; {
 		wait := c.nextWait(idle)
@@ -120,9 +120,12 @@ func (c *conn) endStall() {
 	}
 }
 
-// closeLater closes the connection in the background, once the client has received all data in the kernel's send buffer. The kernel discards a closed socket's unsent data within two minutes. After an immediate close, a client that pauses its download could therefore lose the end of the value.
+// closeLater closes the connection in the background, once the client has received all data in the kernel's send
+// buffer. The kernel discards a closed socket's unsent data within two minutes. After an immediate close, a client that
+// pauses its download could therefore lose the end of the value.
 //
-// closeLater returns false if there is no unsent data, if the server is aborting its requests, or if Server.stalled has no free slot. The caller must then close the connection itself.
+// closeLater returns false if there is no unsent data, if the server is aborting its requests, or if Server.stalled has
+// no free slot. The caller must then close the connection itself.
 func (c *conn) closeLater() bool {
 	if info := c.tcpInfo(); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
 		return false
@@ -167,9 +170,9 @@ func (c *conn) stillSending() bool {
 	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
 }
 
-// ackAdvanced reports whether the client has acknowledged any bytes since the last call. Acknowledgements reveal progress
-// much sooner than a completed Write does. A blocked Write continues only after much of the kernel's send buffer has drained,
-// which can take minutes.
+// ackAdvanced reports whether the client has acknowledged any bytes since the last call. Acknowledgements reveal
+// progress much sooner than a completed Write does. A blocked Write continues only after much of the kernel's send
+// buffer has drained, which can take minutes.
 func (c *conn) ackAdvanced() bool {
 	info := c.tcpInfo()
 	if info == nil {

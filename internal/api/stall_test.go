@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// expectClosedBetween checks that the server closes the connection. The time from startTime to the close must be between atLeast and
-// atMost.
+// expectClosedBetween checks that the server closes the connection. The time from startTime to the close must be
+// between atLeast and atMost.
 func expectClosedBetween(t *testing.T, c net.Conn, startTime time.Time, atLeast, atMost time.Duration) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(time.Hour))

@@ -50,9 +50,10 @@ const (
 	retryLater = 2 * time.Second // default Retry-After for a missing quorum
 )
 
-// responseFor is the only place that maps errors to HTTP responses. The order of the checks matters, because UnknownError
-// and QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap, because the client must learn that its write may have been applied. ErrFull is checked
-// before QuorumError, so a full disk gets its own status even if it caused the missing quorum.
+// responseFor is the only place that maps errors to HTTP responses. The order of the checks matters, because
+// UnknownError and QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap,
+// because the client must learn that its write may have been applied. ErrFull is checked before QuorumError, so a full
+// disk gets its own status even if it caused the missing quorum.
 func responseFor(err error) errorResponse {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return errorResponse(*r)
@@ -101,7 +102,8 @@ func responseFor(err error) errorResponse {
 	return responseForNodeError(err)
 }
 
-// responseForNodeError handles the errors that responseFor did not match, mainly those caused by an unavailable node or partition.
+// responseForNodeError handles the errors that responseFor did not match, mainly those caused by an unavailable node or
+// partition.
 func responseForNodeError(err error) errorResponse {
 	if q, ok := errors.AsType[*register.QuorumError](err); ok {
 		retryAfter := q.RetryAfter
@@ -146,7 +148,8 @@ func responseForNodeError(err error) errorResponse {
 	return errorResponse{status: http.StatusInternalServerError, report: true, text: internalErrorText}
 }
 
-// responseForBodyError maps an error from reading the request body to a response. Nothing is stored after such an error.
+// responseForBodyError maps an error from reading the request body to a response. Nothing is stored after such an
+// error.
 func responseForBodyError(cause error) errorResponse {
 	if maxBytesErr, ok := errors.AsType[*http.MaxBytesError](cause); ok {
 		return errorResponse(*tooLarge(maxBytesErr.Limit))
@@ -169,7 +172,8 @@ func responseForBodyError(cause error) errorResponse {
 	}
 }
 
-// responseForStall returns the response for a client that made no progress. The stall is also reported, so that the operator can raise
+// responseForStall returns the response for a client that made no progress. The stall is also reported, so that the
+// operator can raise
 // -stall-timeout if needed.
 func responseForStall(e *stallError) errorResponse {
 	return errorResponse{

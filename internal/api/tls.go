@@ -28,7 +28,8 @@ func (r recordConn) Write(p []byte) (int, error) {
 	return r.writeSocket(p)
 }
 
-// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert. Setting fixedDeadline keeps the stall timeout from replacing this deadline.
+// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert. Setting fixedDeadline keeps the
+// stall timeout from replacing this deadline.
 func (r recordConn) SetWriteDeadline(t time.Time) error {
 	r.fixedDeadline.Store(true)
 	return r.Conn.SetWriteDeadline(t)
@@ -68,7 +69,8 @@ func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Co
 	return nil
 }
 
-// handshake performs the TLS handshake. It returns c unchanged if the client speaks plain HTTP and Config.PlainText allows that.
+// handshake performs the TLS handshake. It returns c unchanged if the client speaks plain HTTP and Config.PlainText
+// allows that.
 func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Conn.Close() })()
 	_ = c.SetDeadline(time.Now().Add(s.limits.HeaderTimeout))
@@ -99,8 +101,9 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 	return secureConn{c}, nil
 }
 
-// markAuthenticated marks a client as authenticated after its handshake, so that its connection cannot be evicted at the connection limit. If tokens are required, the method does nothing:
-// exchange.authorize marks the client once it has sent a valid token.
+// markAuthenticated marks a client as authenticated after its handshake, so that its connection cannot be evicted at
+// the connection limit. If tokens are required, the method does nothing: exchange.authorize marks the client once it
+// has sent a valid token.
 func (s *Server) markAuthenticated(c *conn) {
 	if s.config.Tokens == nil {
 		c.authenticated.Store(true)

@@ -50,8 +50,8 @@ func clientTLS(protocols ...string) *tls.Config {
 	return &tls.Config{RootCAs: cas, ServerName: "node", NextProtos: protocols}
 }
 
-// newHTTPSClient returns an HTTPS client that uses only HTTP/2 if useHTTP2 is set, and only HTTP/1.1 otherwise. A nil dial
-// function selects the default dialer.
+// newHTTPSClient returns an HTTPS client that uses only HTTP/2 if useHTTP2 is set, and only HTTP/1.1 otherwise. A nil
+// dial function selects the default dialer.
 func newHTTPSClient(t *testing.T, useHTTP2 bool, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
 	transport := &http.Transport{TLSClientConfig: clientTLS(), DialContext: dial, DisableCompression: true, Protocols: new(http.Protocols)}
 	transport.Protocols.SetHTTP1(!useHTTP2)

@@ -87,8 +87,9 @@ func (x *exchange) precheck(change *register.Change) error {
 	return err
 }
 
-// checkLength rejects an HTTP/1.0 write that has no Content-Length. HTTP/1.0 has no chunked encoding, so net/http would treat the body as empty, even though the client may still be sending it. HTTP/1.1 is unambiguous: a request with neither
-// Content-Length nor chunked encoding has no body.
+// checkLength rejects an HTTP/1.0 write that has no Content-Length. HTTP/1.0 has no chunked encoding, so net/http would
+// treat the body as empty, even though the client may still be sending it. HTTP/1.1 is unambiguous: a request with
+// neither Content-Length nor chunked encoding has no body.
 func (x *exchange) checkLength() error {
 	if _, sent := x.request.Header["Content-Length"]; sent || x.request.ProtoAtLeast(1, 1) {
 		return nil

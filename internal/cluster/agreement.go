@@ -36,8 +36,8 @@ const (
 // An agreement is a snapshot of the etcd keys under /estorajed/agreed/.
 type agreement map[string]*mvccpb.KeyValue
 
-// latestRevision returns the highest revision of all keys, and the number of keys. If two calls return the same pair, the
-// snapshot did not change between them.
+// latestRevision returns the highest revision of all keys, and the number of keys. If two calls return the same pair,
+// the snapshot did not change between them.
 func (a agreement) latestRevision() (revision int64, keys int) {
 	for _, kv := range a {
 		revision = max(revision, kv.ModRevision)

@@ -125,7 +125,8 @@ func TestWeightsKeepTheirRatio(t *testing.T) {
 	}
 }
 
-// A rescue rebuilds the cluster from one node's ring table. A node with a newer table may hold writes that the older table does not account for. Such a node must not join the rescued cluster.
+// A rescue rebuilds the cluster from one node's ring table. A node with a newer table may hold writes that the older
+// table does not account for. Such a node must not join the rescued cluster.
 func TestNodeWithNewerRingRefusesTheRescue(t *testing.T) {
 	a := agreement{rescuedKey: {Value: []byte("1040")}, memberPrefix + "a": {Value: []byte(`{"name":"a"}`)}}
 	for epoch, refused := range map[uint64]bool{39: false, 40: false, 41: true, 1039: true, 1040: false, 1041: false} {

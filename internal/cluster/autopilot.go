@@ -63,7 +63,8 @@ type voterChange struct {
 	add     *Member
 }
 
-// next returns the next step, or the zero voterChange if there is nothing to do. etcd accepts a new learner only while all voters are up. So a voter that is down must be removed before its replacement can be added.
+// next returns the next step, or the zero voterChange if there is nothing to do. etcd accepts a new learner only while
+// all voters are up. So a voter that is down must be removed before its replacement can be added.
 func (e *electorate) next() voterChange {
 	var voters, down, leaving []*pb.Member
 	for _, v := range e.etcd {
@@ -135,7 +136,8 @@ func (e *electorate) pickRemoval(list, voters []*pb.Member) *pb.Member {
 	return first
 }
 
-// owner returns the node that runs etcd member v. It returns nil if that node was removed or replaced, or has not registered as a voter yet.
+// owner returns the node that runs etcd member v. It returns nil if that node was removed or replaced, or has not
+// registered as a voter yet.
 func (e *electorate) owner(v *pb.Member) *Member {
 	for i, m := range e.nodes {
 		if m.VoterID == memberID(v.ID) || m.VoterID == "" && m.Name == v.Name {

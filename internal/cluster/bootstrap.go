@@ -91,7 +91,8 @@ func parseAnswer(body []byte) (a voterAnswer, err error) {
 	return a, err
 }
 
-// newVoterClient makes a client for askVoter. The client keeps no connections open, because the other voter may be about to close its bootstrap server and start etcd on the same port.
+// newVoterClient makes a client for askVoter. The client keeps no connections open, because the other voter may be
+// about to close its bootstrap server and start etcd on the same port.
 func (c Config) newVoterClient() *http.Client {
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return c.Network.Dial(ctx, address) }
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
@@ -126,8 +127,9 @@ func (b *bootstrap) close() {
 	b.wg.Wait()
 }
 
-// checkAnswer checks another voter's answer against this node's configuration. waitReason describes any mismatch to the operator. It is empty if both voters may start in the same cluster. checkAnswer returns a
-// *RefusalError if the answer shows that this node's etcd has already run with another data directory.
+// checkAnswer checks another voter's answer against this node's configuration. waitReason describes any mismatch to the
+// operator. It is empty if both voters may start in the same cluster. checkAnswer returns a *RefusalError if the answer
+// shows that this node's etcd has already run with another data directory.
 func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (waitReason string, err error) {
 	if n := a.intro; n != nil {
 		switch {
@@ -158,8 +160,9 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (wai
 	return "", nil
 }
 
-// meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile, this
-// node's bootstrap server answers their requests. Waiting for all voters stops a node that has lost its etcd files from posing as new. Any voter that remembers the node's earlier run reveals the loss (see checkAnswer).
+// meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile,
+// this node's bootstrap server answers their requests. Waiting for all voters stops a node that has lost its etcd files
+// from posing as new. Any voter that remembers the node's earlier run reveals the loss (see checkAnswer).
 func (c *Cluster) meetVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	pending := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })
@@ -183,7 +186,8 @@ func (c *Cluster) meetVoters(ctx context.Context) error {
 	}
 }
 
-// askAll queries the voters in parallel and maps each voter's name to the reason to keep waiting for that voter. The reason is "" if the voter gave an acceptable answer.
+// askAll queries the voters in parallel and maps each voter's name to the reason to keep waiting for that voter. The
+// reason is "" if the voter gave an acceptable answer.
 func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Initial) (map[string]string, error) {
 	var (
 		mu          sync.Mutex

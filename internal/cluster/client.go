@@ -27,9 +27,9 @@ const (
 
 var errNoVoter = errors.New("no voter is known yet")
 
-// etcdClient returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until it times
-// out or gRPC's keepalive fails. So the client uses only the voters that were healthy at the last poll, or all voters
-// if none was healthy.
+// etcdClient returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until it
+// times out or gRPC's keepalive fails. So the client uses only the voters that were healthy at the last poll, or all
+// voters if none was healthy.
 func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()
@@ -51,7 +51,9 @@ func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	return c.client, nil
 }
 
-// newClient returns a client whose endpoints may be changed at any time. gRPC builds its address resolver whenever a connection leaves the idle state, and that step races with SetEndpoints. To keep the connection from ever being idle, newClient connects at once and disables the idle timeout.
+// newClient returns a client whose endpoints may be changed at any time. gRPC builds its address resolver whenever a
+// connection leaves the idle state, and that step races with SetEndpoints. To keep the connection from ever being idle,
+// newClient connects at once and disables the idle timeout.
 func newClient(urls []string, n *security.Network, log *zap.Logger) (*clientv3.Client, error) {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: urls, DialKeepAliveTime: pingPeriod, DialKeepAliveTimeout: pingTimeout,
@@ -72,7 +74,8 @@ func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }
 
-// readAgreement does a linearizable read of all cluster state in etcd. The header holds etcd's cluster id and the revision.
+// readAgreement does a linearizable read of all cluster state in etcd. The header holds etcd's cluster id and the
+// revision.
 func (c *Cluster) readAgreement(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

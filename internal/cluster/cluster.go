@@ -7,8 +7,8 @@
 // membership and the ring cannot change. This has three consequences:
 //
 //   - A restart needs no answer from etcd: Run starts from the cluster state (a View) stored in the data directory.
-//   - If the etcd inside this node fails, the process keeps serving. A supervisor restarts etcd if that is safe. Status.Problem
-//     says what the operator should do.
+//   - If the etcd inside this node fails, the process keeps serving. A supervisor restarts etcd if that is safe.
+//     Status.Problem says what the operator should do.
 //   - The timeouts in this package can be long, because no user request waits for them.
 //
 // A new cluster forms once, in this order:
@@ -63,13 +63,13 @@ type Config struct {
 	Quota   int64             // size limit of etcd's database, in bytes; 0 selects the default
 	Initial []Initial         // all nodes of the new cluster; empty for a single node
 	Join    bool              // on the first start, join the existing cluster of the nodes in Initial
-	// Wanted holds the settings that this node proposes or expects. Wanted.Cluster and Wanted.HashSeed come from the data directory,
-	// and the other fields from the flags.
+	// Wanted holds the settings that this node proposes or expects. Wanted.Cluster and Wanted.HashSeed come from the
+	// data directory, and the other fields from the flags.
 	Wanted     Settings
 	StoredView *View  // the view stored in the data directory; nil on a first start
 	Self       Member // this node's registration; Self.Node is 0 until a number is assigned
-	// CheckDatabase verifies etcd's database file in a separate process before etcd opens it. If Check is nil, the file is not
-	// verified.
+	// CheckDatabase verifies etcd's database file in a separate process before etcd opens it. If Check is nil, the file
+	// is not verified.
 	CheckDatabase func(database string) error
 	OnViewChange  func(View) // called by Run with each new view, one call at a time; may be nil
 	Events        Events
@@ -130,7 +130,9 @@ type View struct {
 	Expelled      []ring.NodeID // numbers of the nodes that were removed or replaced
 }
 
-// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates it. Form makes this node a member on its first start, Run follows the cluster's changes, and Stop closes the connections and stops etcd.
+// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates it. Form makes
+// this node a member on its first start, Run follows the cluster's changes, and Stop closes the connections and stops
+// etcd.
 type Cluster struct {
 	config     Config
 	started    time.Time
@@ -139,8 +141,8 @@ type Cluster struct {
 	supervisor atomic.Pointer[supervisor] // nil: this node does not vote
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
 	monitor    *voterMonitor
-	// predecessorFirstSeen and predecessorLastSeen record when another live node with this node's name was first and last seen. Only Form
-	// uses them.
+	// predecessorFirstSeen and predecessorLastSeen record when another live node with this node's name was first and
+	// last seen. Only Form uses them.
 	predecessorFirstSeen, predecessorLastSeen time.Time
 
 	mu         sync.Mutex
@@ -160,7 +162,8 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		return nil, err
 	}
 	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network)}
-	// The client needs no handler for fatal messages. Only etcd's server logs such messages, and the server has its own logger.
+	// The client needs no handler for fatal messages. Only etcd's server logs such messages, and the server has its own
+	// logger.
 	cl.log = newLogger(cl.forwardLog, func(error) {})
 	if c.StoredView != nil {
 		cl.setView(*c.StoredView)
@@ -191,8 +194,8 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	return cl, nil
 }
 
-// forwardLog forwards the log messages of etcd's client. It drops them while this node's etcd is stopping or down, because
-// errors are expected then.
+// forwardLog forwards the log messages of etcd's client. It drops them while this node's etcd is stopping or down,
+// because errors are expected then.
 func (c *Cluster) forwardLog(level, message string, fields []any) {
 	if c.config.Events.Log != nil && !c.localEtcd().closing() {
 		c.config.Events.Log(level, message, fields)

@@ -23,8 +23,8 @@ func TestDatabaseIsDefragmentedOnlyIfWorthwhile(t *testing.T) {
 	}
 }
 
-// Damage to a page must be detected reliably. On its own, bbolt reports the damage only by a panic in a background goroutine,
-// which may come too late.
+// Damage to a page must be detected reliably. On its own, bbolt reports the damage only by a panic in a background
+// goroutine, which may come too late.
 func TestDamagedDatabaseIsNeverReportedIntact(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "db")
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{NoFreelistSync: true})

@@ -71,7 +71,8 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 }
 
 // TestFailedSyncOfEtcdLogIsFinal simulates a full disk under the write-ahead log of a running etcd. A full disk alone
-// could be temporary. But here, the log also cannot be synced when it is closed, and etcd is never restarted after a failed sync.
+// could be temporary. But here, the log also cannot be synced when it is closed, and etcd is never restarted after a
+// failed sync.
 func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 	t.Parallel()
 	nodes := runCluster(t, 3)

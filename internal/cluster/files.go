@@ -88,7 +88,8 @@ func findLocked(dir string) (string, error) {
 	return name, err
 }
 
-// isLocked reports whether a file is locked. To find out, it tries to lock the file as etcd would, and releases the lock at once.
+// isLocked reports whether a file is locked. To find out, it tries to lock the file as etcd would, and releases the
+// lock at once.
 func isLocked(name string, lock func(fd uintptr) error) (bool, error) {
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -190,7 +191,8 @@ func preallocate(dir string) {
 }
 
 // ReadDatabase reads all pages of a stopped etcd's database, as etcd does when it starts. A damaged page may crash the
-// process, from a goroutine where no recover is possible. So call ReadDatabase in a separate process: see Config.CheckDatabase.
+// process, from a goroutine where no recover is possible. So call ReadDatabase in a separate process: see
+// Config.CheckDatabase.
 func ReadDatabase(name string) error {
 	if err := walkDatabase(name); err != nil {
 		return err

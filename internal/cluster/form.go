@@ -15,10 +15,10 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Form makes this node a member of a new cluster or, if Config.Join is set, of an existing one. It returns once the settings are agreed on, all nodes of Config.Initial have
-// registered, and the first ring table exists. If Form is interrupted at any point, it is safe to call it again after a
-// restart. Cluster.Waiting reports the progress. Errors: ctx.Err(), *RefusalError, and any error that prevents the
-// first start of this node's etcd.
+// Form makes this node a member of a new cluster or, if Config.Join is set, of an existing one. It returns once the
+// settings are agreed on, all nodes of Config.Initial have registered, and the first ring table exists. If Form is
+// interrupted at any point, it is safe to call it again after a restart. Cluster.Waiting reports the progress. Errors:
+// ctx.Err(), *RefusalError, and any error that prevents the first start of this node's etcd.
 func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	if c.bootstrap != nil {
 		if err := c.meetVoters(ctx); err != nil {
@@ -57,7 +57,8 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	}
 }
 
-// findVoters gives c.monitor an initial list of voters to poll. A voter uses its own etcd; any other node asks the nodes in Config.Initial.
+// findVoters gives c.monitor an initial list of voters to poll. A voter uses its own etcd; any other node asks the
+// nodes in Config.Initial.
 func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
 	if c.localEtcd() != nil {
 		c.monitor.setVoters([]Voter{{Name: c.config.Name, URL: c.ownURL()}})
@@ -186,8 +187,8 @@ func (c *Cluster) checkSettings(a agreement) error {
 	return nil
 }
 
-// checkJoinTarget returns a *RefusalError if no member of the contacted cluster is named in -initialCluster. In that case
-// this node has most likely contacted the wrong cluster.
+// checkJoinTarget returns a *RefusalError if no member of the contacted cluster is named in -initialCluster. In that
+// case this node has most likely contacted the wrong cluster.
 func (c *Cluster) checkJoinTarget(a agreement) error {
 	members, err := a.members()
 	if err != nil {

@@ -86,8 +86,8 @@ func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, expiry t
 	}
 }
 
-// renewLease renews the lease with a single request. The etcd client's KeepAlive method is avoided, because it would send all renewals over one stream to
-// one voter. If that voter hung, the lease would expire before gRPC noticed.
+// renewLease renews the lease with a single request. The etcd client's KeepAlive method is avoided, because it would
+// send all renewals over one stream to one voter. If that voter hung, the lease would expire before gRPC noticed.
 func (c *Cluster) renewLease(ctx context.Context, id clientv3.LeaseID) (time.Duration, error) {
 	etcd, err := c.etcdClient()
 	if err != nil {

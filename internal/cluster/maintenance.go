@@ -75,7 +75,9 @@ func (c *Cluster) defragment(ctx context.Context, embedded *embed.Etcd) {
 	}
 }
 
-// watchQuota makes etcd accept changes again after its database reached the quota. Only one node should free the space, so that job falls to the node that runs etcd's leader. The nodes cannot use a lock in etcd instead, because a full etcd accepts no writes.
+// watchQuota makes etcd accept changes again after its database reached the quota. Only one node should free the space,
+// so that job falls to the node that runs etcd's leader. The nodes cannot use a lock in etcd instead, because a full
+// etcd accepts no writes.
 func (c *Cluster) watchQuota(ctx context.Context) error {
 	wasFull := false
 	for {

@@ -91,8 +91,8 @@ func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, 
 	return errWaiting
 }
 
-// dropCopies returns the ring table without the copies held by the given nodes, and the resulting data loss. The copies of
-// unregistered nodes count as lost, too.
+// dropCopies returns the ring table without the copies held by the given nodes, and the resulting data loss. The copies
+// of unregistered nodes count as lost, too.
 func (v *View) dropCopies(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
 	remaining := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return slices.Contains(nodes, m.Node) })
 	gone := func(n ring.NodeID) bool {
@@ -152,7 +152,8 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 	}
 	conditions := append(a.unchanged(tableKey, wishesKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
 	if len(changes) == 0 {
-		// Only Retire passes no changes. A retiring node keeps running until it learns of its removal, so drop the last condition, which requires the node to be down.
+		// Only Retire passes no changes. A retiring node keeps running until it learns of its removal, so drop the last
+		// condition, which requires the node to be down.
 		conditions = conditions[:len(conditions)-1]
 	}
 	return c.commit(ctx, etcd, conditions, append(
@@ -166,7 +167,8 @@ func insertSorted[T cmp.Ordered](list []T, elem T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(list), elem))))
 }
 
-// checkMembership returns a *RefusalError if this node was removed or replaced. It also refuses this node if a rescue (see refound.go) rebuilt etcd from a ring table that is older than this node's.
+// checkMembership returns a *RefusalError if this node was removed or replaced. It also refuses this node if a rescue
+// (see refound.go) rebuilt etcd from a ring table that is older than this node's.
 func (c *Cluster) checkMembership(a agreement) error {
 	if a[rescuedKey] != nil {
 		var rescueEpoch uint64

@@ -62,7 +62,8 @@ func newVoterMonitor(n *security.Network) *voterMonitor {
 	return &voterMonitor{network: n, conns: map[string]*grpc.ClientConn{}}
 }
 
-// dialOptions returns the options for every connection to etcd. With TLS, the dialer does the handshake, and gRPC treats the connection as plain text. So etcd's client URLs always use the scheme http.
+// dialOptions returns the options for every connection to etcd. With TLS, the dialer does the handshake, and gRPC
+// treats the connection as plain text. So etcd's client URLs always use the scheme http.
 func dialOptions(n *security.Network) []grpc.DialOption {
 	if n != nil {
 		return append(dialOptions(nil), grpc.WithContextDialer(n.Dial))
@@ -139,8 +140,8 @@ func (m *voterMonitor) hasClusterID() bool {
 // errOtherCluster means that the etcd that answered belongs to another cluster.
 var errOtherCluster = errors.New("another cluster's etcd answers at the address of a voter")
 
-// checkClusterID returns errOtherCluster if the given cluster id is not the expected one. Until setClusterID is called, it
-// accepts any id.
+// checkClusterID returns errOtherCluster if the given cluster id is not the expected one. Until setClusterID is called,
+// it accepts any id.
 func (m *voterMonitor) checkClusterID(clusterID uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -241,7 +242,8 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns the members that are not learners. Each voter's health is copied from the previously known voter with the same URL.
+// votersAmong returns the members that are not learners. Each voter's health is copied from the previously known voter
+// with the same URL.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {

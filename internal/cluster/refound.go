@@ -54,7 +54,8 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 
 // Quorate reports whether the surviving voters still form a majority, in which case a rescue must be refused. As an
 // exception, it returns false if this node (selfName) is the only surviving voter. A rescue is safe in that case,
-// because it replaces the only remaining member of the old etcd. The old and the new etcd can then never run side by side.
+// because it replaces the only remaining member of the old etcd. The old and the new etcd can then never run side by
+// side.
 func (v *View) Quorate(lost []string, selfName string) bool {
 	survivors, others, total := 0, 0, 0
 	for _, voter := range v.voters() {

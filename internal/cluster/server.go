@@ -151,7 +151,8 @@ func (s *server) onStart(etcd *embed.Etcd) {
 	}()
 }
 
-// closeLeakedListeners closes the listeners of an etcd that failed during its start. No reference to the listeners is left. So it forces a garbage collection, which makes the Go runtime close unreachable sockets.
+// closeLeakedListeners closes the listeners of an etcd that failed during its start. No reference to the listeners is
+// left. So it forces a garbage collection, which makes the Go runtime close unreachable sockets.
 func (s *server) closeLeakedListeners() {
 	if s.currentState().etcd == nil {
 		runtime.GC()
@@ -159,7 +160,8 @@ func (s *server) closeLeakedListeners() {
 }
 
 // onFatal is called when etcd would otherwise exit the process or panic. If etcd has already failed and is being
-// closed, a further error may mean that its files are not durable. onFatal records such an error, so that the supervisor does not restart etcd.
+// closed, a further error may mean that its files are not durable. onFatal records such an error, so that the
+// supervisor does not restart etcd.
 func (s *server) onFatal(err error) {
 	s.mu.Lock()
 	if s.state.err != nil && s.state.closeErr == nil && !retryable(err) {

@@ -46,7 +46,8 @@ func TestFullEtcdCompactsItself(t *testing.T) {
 	t.Run("with a voter down", func(t *testing.T) { t.Parallel(); testQuotaRecovery(t, 2) })
 }
 
-// testQuotaRecovery fills the etcd of a three-node cluster and checks that it recovers. Only the first numRunning nodes stay up.
+// testQuotaRecovery fills the etcd of a three-node cluster and checks that it recovers. Only the first numRunning nodes
+// stay up.
 func testQuotaRecovery(t *testing.T, numRunning int) {
 	nodes := newNodes(t, 3)
 	for _, n := range nodes {

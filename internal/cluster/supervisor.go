@@ -20,7 +20,8 @@ const (
 
 // A supervisor runs this node's etcd, and restarts it after a retryable failure.
 //
-// etcd trusts its files, and cannot retract what it told the other voters. So a restart is safe only if the files hold the previous run's whole state, and that run has fully ended. These rules ensure both:
+// etcd trusts its files, and cannot retract what it told the other voters. So a restart is safe only if the files hold
+// the previous run's whole state, and that run has fully ended. These rules ensure both:
 //
 //   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
 //     cache, marked clean. A new etcd would read data that no disk holds, treat it as durable, and acknowledge it to
@@ -62,8 +63,8 @@ type failure struct {
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
 	s := &supervisor{cluster: c, reserved: &p, done: make(chan struct{})}
-	// It is safe to ignore the error, which leaves s.files empty. If precheck later finds WAL files, it assumes that they
-	// were replaced and refuses to start etcd.
+	// It is safe to ignore the error, which leaves s.files empty. If precheck later finds WAL files, it assumes that
+	// they were replaced and refuses to start etcd.
 	s.files, _ = walFiles(c.config.Dir)
 	s.runEtcd = s.runServer
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -63,8 +63,8 @@ type eventLog struct {
 	c          *Cluster
 }
 
-// newEventLog returns an event log whose supervisor calls the given functions instead of running etcd. Each start of etcd
-// calls the next function, and the last function is repeated.
+// newEventLog returns an event log whose supervisor calls the given functions instead of running etcd. Each start of
+// etcd calls the next function, and the last function is repeated.
 func newEventLog(t *testing.T, fakeRuns ...func(ctx context.Context, onStarted func()) failure) *eventLog {
 	t.Helper()
 	events := &eventLog{}

@@ -14,8 +14,9 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// With TLS between nodes, etcd listens on two unix sockets in its directory. A tlsProxy forwards connections from etcd's TCP ports to these sockets. The proxy checks certificates in the same way as the node's own peer port does. It can also accept
-// both TLS and plain text, which etcd's own listeners cannot.
+// With TLS between nodes, etcd listens on two unix sockets in its directory. A tlsProxy forwards connections from
+// etcd's TCP ports to these sockets. The proxy checks certificates in the same way as the node's own peer port does. It
+// can also accept both TLS and plain text, which etcd's own listeners cannot.
 
 // writeTimeout is how long a write may block. etcd has the same limit for its own TCP connections.
 const writeTimeout = 5 * time.Second
@@ -28,7 +29,8 @@ type tlsProxy struct {
 	ports        ports
 }
 
-// openTLSProxy listens on etcd's TCP ports, and changes the configuration e so that etcd listens on unix sockets instead.
+// openTLSProxy listens on etcd's TCP ports, and changes the configuration e so that etcd listens on unix sockets
+// instead.
 func openTLSProxy(c Config, e *embed.Config) (*tlsProxy, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err

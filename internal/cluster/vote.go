@@ -53,8 +53,8 @@ func (c *Cluster) self() (Member, bool) {
 	return members[i], true
 }
 
-// followAutopilot starts this node's etcd when the autopilot (autopilot.go) chooses the node as a voter. It removes etcd's
-// files after the node has been removed from the voters.
+// followAutopilot starts this node's etcd when the autopilot (autopilot.go) chooses the node as a voter. It removes
+// etcd's files after the node has been removed from the voters.
 func (c *Cluster) followAutopilot(ctx context.Context) error {
 	for sleep(ctx, autopilotInterval) == nil {
 		etcd, err := c.etcdClient()

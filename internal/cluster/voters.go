@@ -19,8 +19,9 @@ type Initial struct {
 // String returns the node's name and address, for messages.
 func (i Initial) String() string { return fmt.Sprintf("%s (%s)", i.Name, i.address()) }
 
-// chooseVoters returns the voters of a new cluster: the first nodes in order of name, up to maxVoters. The number of voters
-// is odd, except in a cluster of two, where both nodes vote. The result does not depend on the order of the input.
+// chooseVoters returns the voters of a new cluster: the first nodes in order of name, up to maxVoters. The number of
+// voters is odd, except in a cluster of two, where both nodes vote. The result does not depend on the order of the
+// input.
 func chooseVoters(nodes []Initial, maxVoters int) []Initial {
 	sorted := slices.SortedFunc(slices.Values(nodes), func(a, b Initial) int { return cmp.Compare(a.Name, b.Name) })
 	if len(sorted) == 2 && maxVoters >= 2 {
@@ -38,8 +39,10 @@ func oddAtMost(n int) int {
 	return n
 }
 
-// voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters from c.Initial. Later, Member.VoterID says who votes. Nodes that run estorajed's first release do not set that field. Such
-// a node counts as a voter if chooseVoters picks it from the cluster's founding members. An address in c.Initial overrides the address that the node has registered.
+// voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters
+// from c.Initial. Later, Member.VoterID says who votes. Nodes that run estorajed's first release do not set that field.
+// Such a node counts as a voter if chooseVoters picks it from the cluster's founding members. An address in c.Initial
+// overrides the address that the node has registered.
 func (c Config) voters() []Initial {
 	if c.isJoining() { // a joining node does not know the voters yet, so it tries all other nodes
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })
@@ -122,8 +125,8 @@ func (c Config) addresses() []string {
 	return list
 }
 
-// describeDiff describes the entries that the second list lacks or adds, compared with the first. It returns "" if there
-// are none.
+// describeDiff describes the entries that the second list lacks or adds, compared with the first. It returns "" if
+// there are none.
 func describeDiff(base, list []string) string {
 	var parts []string
 	if diff := subtract(base, list); len(diff) > 0 {

@@ -83,15 +83,16 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	wg.Wait()
 }
 
-// trustOwnEtcd takes the expected cluster id from this node's etcd, if it runs. That id comes from the local files, whereas an answer from the network might come from another cluster.
+// trustOwnEtcd takes the expected cluster id from this node's etcd, if it runs. That id comes from the local files,
+// whereas an answer from the network might come from another cluster.
 func (c *Cluster) trustOwnEtcd() {
 	if embedded := c.localEtcd().running(); embedded != nil {
 		c.monitor.setClusterID(uint64(embedded.Server.Cluster().ID()))
 	}
 }
 
-// watchLoop reports every change of the cluster state. It reads the whole state, watches from that revision on, and starts
-// over when the watch ends. Errors: *RefusalError.
+// watchLoop reports every change of the cluster state. It reads the whole state, watches from that revision on, and
+// starts over when the watch ends. Errors: *RefusalError.
 func (c *Cluster) watchLoop(ctx context.Context) error {
 	wait := retryDelay
 	for {
@@ -203,8 +204,8 @@ func voterWithoutTLS(members []Member) string {
 	return ""
 }
 
-// publish adopts a new view and passes it to Config.OnViewChange. The ring table never goes back to an earlier epoch, even
-// if etcd has lost the newest table.
+// publish adopts a new view and passes it to Config.OnViewChange. The ring table never goes back to an earlier epoch,
+// even if etcd has lost the newest table.
 func (c *Cluster) publish(a agreement) error {
 	v, err := a.view()
 	if err != nil {

@@ -30,7 +30,8 @@ const (
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// A nonzero Start makes the drain end when the node restarts. The field holds the node's start number (Member.Start) at the time of the request. If it is 0, the drain persists across restarts.
+	// A nonzero Start makes the drain end when the node restarts. The field holds the node's start number
+	// (Member.Start) at the time of the request. If it is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag
@@ -84,8 +85,8 @@ func (a agreement) viewAndWishes() (v View, w Wishes, err error) {
 
 const maxWishAttempts = 10 // maximum number of attempts when other nodes change the wishes at the same time
 
-// UpdateWishes updates the wishes in etcd. It passes the current wishes and all members to the callback, which edits the
-// wishes. If the callback returns an error, nothing is updated.
+// UpdateWishes updates the wishes in etcd. It passes the current wishes and all members to the callback, which edits
+// the wishes. If the callback returns an error, nothing is updated.
 func (c *Cluster) UpdateWishes(ctx context.Context, change func(w *Wishes, members []Member) error) error {
 	etcd, err := c.etcdClient()
 	if err != nil {

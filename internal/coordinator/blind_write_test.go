@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 )
 
-// Consistent reads and conditional writes fail unless a majority of the copies is intact and reachable. Eventual reads need only one such copy. An unconditional (blind) write makes the key usable again.
+// Consistent reads and conditional writes fail unless a majority of the copies is intact and reachable. Eventual reads
+// need only one such copy. An unconditional (blind) write makes the key usable again.
 func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 	for _, tc := range []struct {
 		nodes, damaged, down int

@@ -53,7 +53,8 @@ func (r *bodyReader) finish(value register.Value, err error) (unwanted bool) {
 	return unwanted
 }
 
-// staged reports whether the replica has staged the value. After a failed upload, the caller must unstage the value at each such replica.
+// staged reports whether the replica has staged the value. After a failed upload, the caller must unstage the value at
+// each such replica.
 func (r *bodyReader) staged() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

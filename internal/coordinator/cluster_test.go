@@ -62,7 +62,8 @@ type rng struct {
 	*rand.Rand
 }
 
-// shouldFail reports whether to inject a fault, which happens with the given probability in percent. It returns false if r is nil or r.disabled is set.
+// shouldFail reports whether to inject a fault, which happens with the given probability in percent. It returns false
+// if r is nil or r.disabled is set.
 func (r *rng) shouldFail(percent int) bool {
 	if r == nil || r.disabled.Load() {
 		return false
@@ -167,8 +168,8 @@ func (r remote) simulateDelay() {
 
 func (r remote) Why() string { return "down for 40s" }
 
-// checkReachable decides whether a message arrives. If the sender is dead, the call waits until ctx ends. If the receiver is dead or
-// down, the call fails at once.
+// checkReachable decides whether a message arrives. If the sender is dead, the call waits until ctx ends. If the
+// receiver is dead or down, the call fails at once.
 func (r remote) checkReachable(ctx context.Context) error {
 	switch {
 	case r.from.isDead():
@@ -207,7 +208,8 @@ func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (registe
 	return r.Replica.Ask(ctx, k, m)
 }
 
-// CanAnswerNow reports whether m will probably be answered at once. It returns false on a node that may die, because a dead node's call to its own replica blocks. predictsNoWait overrides this.
+// CanAnswerNow reports whether m will probably be answered at once. It returns false on a node that may die, because a
+// dead node's call to its own replica blocks. predictsNoWait overrides this.
 func (r remote) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
 	return r.from.predictsNoWait && m.Phase <= register.Prepare || r.from.dieOn == nil && !r.from.isDead() && r.Replica.CanAnswerNow(k, m, withValue)
 }

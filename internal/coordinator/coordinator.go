@@ -24,18 +24,19 @@
 //
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
 // competing with their ballots. If the key does not seem contended, whichever replica receives a write coordinates it.
-// But contention may begin at any moment, so only the first replica retries. Any other replica tries just one round (the optimistic round). If that round fails, the first replica takes the write over. The first replica remembers the key's recent
-// states (Lineage), so it can tell whether the optimistic round's proposal was applied, even if many writes have
-// followed.
+// But contention may begin at any moment, so only the first replica retries. Any other replica tries just one round
+// (the optimistic round). If that round fails, the first replica takes the write over. The first replica remembers the
+// key's recent states (Lineage), so it can tell whether the optimistic round's proposal was applied, even if many
+// writes have followed.
 //
 // # Takeover
 //
 // The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node sets
-// the highest ballot that the coordinator may use (register.Entry.MaxBallot), and waits for a report. If no report comes in
-// time, or the connection is lost, the entry node moves its clock past that ballot. Then it delegates the write to the
-// next coordinator, which is usually the entry node itself. The new coordinator first finds out what the earlier one
-// may have done. So a coordinator's crash delays the write, but does not make its outcome unknown. The entry node
-// accepts a late report of success, even from a replaced coordinator.
+// the highest ballot that the coordinator may use (register.Entry.MaxBallot), and waits for a report. If no report
+// comes in time, or the connection is lost, the entry node moves its clock past that ballot. Then it delegates the
+// write to the next coordinator, which is usually the entry node itself. The new coordinator first finds out what the
+// earlier one may have done. So a coordinator's crash delays the write, but does not make its outcome unknown. The
+// entry node accepts a late report of success, even from a replaced coordinator.
 //
 // # The nearest majority
 //
@@ -75,8 +76,8 @@ const (
 	contentionWindow  = 50 * time.Millisecond // a key counts as contended for this long after a write
 	assignmentTimeout = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
 	coordinatorsMax   = 4                     // maximum number of coordinators that may try one write
-	// writeTimeReserve is the time that a remote coordinator reserves for the write itself. The coordinator stops waiting for
-	// the key's turn when only this much time is left.
+	// writeTimeReserve is the time that a remote coordinator reserves for the write itself. The coordinator stops
+	// waiting for the key's turn when only this much time is left.
 	writeTimeReserve  = 250 * time.Millisecond
 	remoteReadTimeout = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
@@ -101,8 +102,8 @@ type Config struct {
 	// disk. In that case this node forwards requests, provided that another node can coordinate them. Outdated must be
 	// quick, and may be nil.
 	Outdated func() bool
-	// OnMissedWrite is called when a replica may lack a write: it did not answer the accept, or it is in another epoch. The callback must be
-	// quick, and may be nil.
+	// OnMissedWrite is called when a replica may lack a write: it did not answer the accept, or it is in another epoch.
+	// The callback must be quick, and may be nil.
 	OnMissedWrite func(node ring.NodeID, k key.Key)
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
 	Jitter        func(limit time.Duration) time.Duration
@@ -200,7 +201,8 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
-// for the key's turn. The operation id (o.Entry.Operation) is zero if no other node can take the write over. In that case c.propose generates the id after the turn is acquired.
+// for the key's turn. The operation id (o.Entry.Operation) is zero if no other node can take the write over. In that
+// case c.propose generates the id after the turn is acquired.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
 	urgent := o.Entry.SentBefore // the write may be applied already, so refusing it would leave its outcome unknown
 	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
@@ -291,5 +293,6 @@ func (c *Coordinator) Status() Status {
 	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
 }
 
-// Wait waits for messages that are still in flight after their operation has ended. Each message times out within Config.Timeout.
+// Wait waits for messages that are still in flight after their operation has ended. Each message times out within
+// Config.Timeout.
 func (c *Coordinator) Wait() { c.stragglers.Wait() }

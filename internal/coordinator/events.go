@@ -18,7 +18,8 @@ type Events struct {
 	Waited func(ctx context.Context, took time.Duration)
 	// Forwarded: another node coordinates the operation. reason is ReasonNoCopy or ReasonPreferred.
 	Forwarded func(ctx context.Context, to ring.NodeID, reason string)
-	// TakenOver: a coordinator did not finish the operation, so the next node takes over. The next node may be this one.
+	// TakenOver: a coordinator did not finish the operation, so the next node takes over. The next node may be this
+	// one.
 	TakenOver func(ctx context.Context, from, to ring.NodeID, cause error)
 	// Hedged: an additional replica is asked, because the majority that was asked first is slow or does not agree.
 	Hedged func(ctx context.Context, to ring.NodeID)

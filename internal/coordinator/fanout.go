@@ -120,8 +120,8 @@ func (p *proposer) track(ex exchange) {
 	p.fanout.exchanges = append(p.fanout.exchanges, ex)
 }
 
-// recordReply updates the replica's exchange with a reply. If the reply carries this node's opened copy, the copy is kept in
-// fanout.localCopy.
+// recordReply updates the replica's exchange with a reply. If the reply carries this node's opened copy, the copy is
+// kept in fanout.localCopy.
 func (p *proposer) recordReply(resp *reply) {
 	f := p.fanout
 	if f == nil {

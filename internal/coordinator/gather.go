@@ -58,7 +58,9 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 	return nil
 }
 
-// handleReply delivers an answer to the operation. If the round is still undecided, handleReply may also send the hedges, which are the messages that p.dispatch held back. It does so if a replica has failed, refused or reported damage, or if no answer is outstanding.
+// handleReply delivers an answer to the operation. If the round is still undecided, handleReply may also send the
+// hedges, which are the messages that p.dispatch held back. It does so if a replica has failed, refused or reported
+// damage, or if no answer is outstanding.
 func (p *proposer) handleReply(ctx context.Context, round uint32, resp reply) {
 	f, prevRefusal := p.fanout, p.op.HighestRefusal()
 	p.deliver(ctx, resp)
@@ -124,8 +126,9 @@ func (p *proposer) dispatch(ctx context.Context, out []register.Message, now tim
 	return localMsg, askInline
 }
 
-// failUnreachable tells the operation that the messages at the given indexes cannot be delivered, because their replicas are down.
-// It copies these messages first, because the operation may overwrite its outbox as it handles each failure.
+// failUnreachable tells the operation that the messages at the given indexes cannot be delivered, because their
+// replicas are down. It copies these messages first, because the operation may overwrite its outbox as it handles each
+// failure.
 func (p *proposer) failUnreachable(ctx context.Context, out []register.Message, down []uint8) {
 	undeliverable := make([]register.Message, len(down))
 	for j, i := range down {

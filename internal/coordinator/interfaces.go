@@ -30,11 +30,11 @@ type Local interface {
 	// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas.
 	// It calls runRound only if the copy is damaged.
 	Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error
-	// CanAnswerNow reports whether m will most likely be answered without a wait for the disk or for another request. The
-	// caller sets withValue if it will pass m to Open instead of Ask.
+	// CanAnswerNow reports whether m will most likely be answered without a wait for the disk or for another request.
+	// The caller sets withValue if it will pass m to Open instead of Ask.
 	CanAnswerNow(k key.Key, m register.Message, withValue bool) bool
-	// RecentlyWritten reports whether k is being written here, or was written within the given duration. It consults only what is
-	// in memory.
+	// RecentlyWritten reports whether k is being written here, or was written within the given duration. It consults
+	// only what is in memory.
 	RecentlyWritten(k key.Key, window time.Duration) bool
 }
 
@@ -42,8 +42,9 @@ type Local interface {
 // which explains why the node does not answer.
 type Peer interface {
 	Replica
-	// Execute delegates a write to that node and returns the node's report. If the report's Err is register.ErrUnreachable and Sent is false, the write was certainly not started there. An error from Execute itself means that no
-	// report came: the write may have been started.
+	// Execute delegates a write to that node and returns the node's report. If the report's Err is
+	// register.ErrUnreachable and Sent is false, the write was certainly not started there. An error from Execute
+	// itself means that no report came: the write may have been started.
 	Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error)
 	// Get asks that node to coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body,
 	// and must not cancel ctx until then.
@@ -53,7 +54,8 @@ type Peer interface {
 	// Ready reports whether the node is up and willing to coordinate operations. A draining node still acts as a
 	// replica, but coordinates no new operations.
 	Ready() bool
-	// KeepsLineage reports whether the node remembers the earlier states of hot keys in a Lineage. Nodes that run estorajed's first release do not.
+	// KeepsLineage reports whether the node remembers the earlier states of hot keys in a Lineage. Nodes that run
+	// estorajed's first release do not.
 	KeepsLineage() bool
 }
 

@@ -24,7 +24,8 @@ type Lineage struct {
 	young, old map[register.HistoryEntry]register.HistoryEntry
 }
 
-// Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least HistoryDepth/2 times within DefaultTimeout before the record's ballot.
+// Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least
+// HistoryDepth/2 times within DefaultTimeout before the record's ballot.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

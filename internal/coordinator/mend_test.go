@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// newDamagedCluster makes n nodes and writes the values to "k" in order; an empty value deletes the key. It then damages the
-// first node's copy.
+// newDamagedCluster makes n nodes and writes the values to "k" in order; an empty value deletes the key. It then
+// damages the first node's copy.
 func newDamagedCluster(t *testing.T, n int, values ...string) *cluster {
 	c := newCluster(t, n, nil)
 	for _, v := range values {

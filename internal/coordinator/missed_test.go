@@ -15,7 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// missedWrites records the calls of Config.OnMissedWrite. Each call names a replica and a key whose write the replica missed.
+// missedWrites records the calls of Config.OnMissedWrite. Each call names a replica and a key whose write the replica
+// missed.
 type missedWrites struct {
 	mu   sync.Mutex // guards list
 	list []string

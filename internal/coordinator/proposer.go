@@ -56,8 +56,8 @@ func (p *proposer) runRound(ctx context.Context) error {
 
 var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another node must coordinate")
 
-// beginRound starts a round if one is due. It pauses before every round except the first. It gives up with errOutdated if
-// the previous round may have failed because of an outdated table.
+// beginRound starts a round if one is due. It pauses before every round except the first. It gives up with errOutdated
+// if the previous round may have failed because of an outdated table.
 func (p *proposer) beginRound(ctx context.Context) error {
 	if !p.op.Idle() {
 		return nil

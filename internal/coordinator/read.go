@@ -37,7 +37,9 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 	return c.forwardRead(ctx, k, set)
 }
 
-// readSoleCopy reads a key whose only replica is this node. It returns isSoleCopy == false for any other key. It also returns false if the key's replica set changed during the read. The local record is then no longer known to be chosen, because the new replicas may never accept it.
+// readSoleCopy reads a key whose only replica is this node. It returns isSoleCopy == false for any other key. It also
+// returns false if the key's replica set changed during the read. The local record is then no longer known to be
+// chosen, because the new replicas may never accept it.
 func (c *Coordinator) readSoleCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isSoleCopy bool, err error) {
 	_, set := c.locate(k)
 	if !c.isSoleReplica(set) {
@@ -53,8 +55,8 @@ func (c *Coordinator) readSoleCopy(ctx context.Context, k key.Key) (rec register
 	return register.Record{}, nil, false, nil
 }
 
-// forwardRead asks a replica to coordinate the read. It tries the live replicas in preference order, and finally this node
-// itself.
+// forwardRead asks a replica to coordinate the read. It tries the live replicas in preference order, and finally this
+// node itself.
 func (c *Coordinator) forwardRead(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
 	prev, deadline := ring.NodeID(0), time.Now().Add(c.timeout)
 	var cause error
@@ -95,7 +97,8 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 // record is durable, it was read after the round began, and the replica's floor was read after the record. Second, the
 // bytes belong to the same record that counts towards the quorum.
 //
-// If a majority shows the same ballot as the local copy, read returns the local bytes. If the local copy differs or is damaged, the bytes come from a replica that showed the chosen version.
+// If a majority shows the same ballot as the local copy, read returns the local bytes. If the local copy differs or is
+// damaged, the bytes come from a replica that showed the chosen version.
 func (c *Coordinator) read(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
 	deadline := time.Now().Add(c.timeout)
 	var cause error
@@ -224,8 +227,8 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, re
 	if !timer.Stop() && err == nil {
 		err = context.DeadlineExceeded // the answer came at the last moment, and the timeout has cancelled its body
 	}
-	// Advance the clock, so that the client's next write gets a higher version than rec. Merge fails if the ballot's time is too far ahead,
-	// but the read goes on.
+	// Advance the clock, so that the client's next write gets a higher version than rec. Merge fails if the ballot's
+	// time is too far ahead, but the read goes on.
 	_ = c.clock.Merge(rec.Ballot.Time)
 	if err != nil || body == nil {
 		if body != nil {

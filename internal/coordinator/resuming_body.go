@@ -27,8 +27,8 @@ type resumingBody struct {
 	pos   int64             // offset of the next byte to return
 }
 
-// wrapResumable wraps a body that comes from the given node, so that other replicas can continue the stream. A short local
-// value needs no wrapper: it is in memory, and its checksum was verified. A nil body stays nil.
+// wrapResumable wraps a body that comes from the given node, so that other replicas can continue the stream. A short
+// local value needs no wrapper: it is in memory, and its checksum was verified. A nil body stays nil.
 func (c *Coordinator) wrapResumable(ctx context.Context, k key.Key, set ring.Set, node ring.NodeID, rec *register.Record, body io.ReadSeekCloser) io.ReadSeekCloser {
 	if body == nil || node == c.node && rec.Value.Length <= register.InlineMax {
 		return body

@@ -21,8 +21,8 @@ const (
 	chunkSize            = 64 << 10        // bytes read at once
 	windowChunks         = 4               // chunks by which the slowest replica may lag
 	minorityStallTimeout = 2 * time.Second // how long a minority of the replicas may lag by a full window
-	// majorityStallTimeout is how long to wait for replicas that are needed for a majority. It limits both the wait for a replica
-	// that lags by a full window, and the wait for the sync at the end of the body.
+	// majorityStallTimeout is how long to wait for replicas that are needed for a majority. It limits both the wait for
+	// a replica that lags by a full window, and the wait for the sync at the end of the body.
 	majorityStallTimeout = 30 * time.Second
 	stragglerGrace       = 250 * time.Millisecond // extra time for the other replicas once a majority has staged the value
 )
@@ -137,8 +137,8 @@ func signal(c chan struct{}) {
 
 var errNoMajority = errors.New("too few replicas have staged the value")
 
-// awaitWindow waits until the window can advance. Readers that hold it back for too long are dropped, if the others still
-// make up a majority.
+// awaitWindow waits until the window can advance. Readers that hold it back for too long are dropped, if the others
+// still make up a majority.
 func (s *spread) awaitWindow(ctx context.Context) error {
 	var stall *time.Timer // made only if there is a wait, which is rare
 	timeout := minorityStallTimeout
@@ -180,8 +180,8 @@ func (s *spread) checkReaders() (quorumLost, stalled bool) {
 	return s.votes.Verdict() == ring.Lost, stalled
 }
 
-// dropLagging detaches the readers that hold the window back, if the others can still make up a majority. It reports whether
-// it did so.
+// dropLagging detaches the readers that hold the window back, if the others can still make up a majority. It reports
+// whether it did so.
 func (s *spread) dropLagging() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

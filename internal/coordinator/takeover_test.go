@@ -19,7 +19,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A coordinator dies before or while it sends its accepts. The entry node, which received the client's request, has another coordinator finish the write. The write is applied only once.
+// A coordinator dies before or while it sends its accepts. The entry node, which received the client's request, has
+// another coordinator finish the write. The write is applied only once.
 func TestWriteOfDyingCoordinatorIsTakenOver(t *testing.T) {
 	matchPhase := func(p register.Phase, to ring.NodeID) func(register.Message) bool {
 		return func(m register.Message) bool { return m.Phase == p && (to == 0 || m.To == to) }

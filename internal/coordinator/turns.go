@@ -22,7 +22,8 @@ type turns struct {
 	waiting int
 }
 
-// acquire waits for k's turn, but no longer than maxWait. If the error is nil, the caller has the turn and must call t.release. An urgent write goes to the front of the queue. Errors: register.ErrOverload; context errors.
+// acquire waits for k's turn, but no longer than maxWait. If the error is nil, the caller has the turn and must call
+// t.release. An urgent write goes to the front of the queue. Errors: register.ErrOverload; context errors.
 func (t *turns) acquire(ctx context.Context, k key.Key, maxWait time.Duration, urgent bool) (waited bool, err error) {
 	granted, err := t.enqueue(k, urgent)
 	if granted == nil {
@@ -53,8 +54,8 @@ func (t *turns) tryAcquire(k key.Key) bool {
 	return !taken
 }
 
-// enqueue takes the turn if it is free, and then returns (nil, nil). Otherwise it joins the queue and returns a channel,
-// which is closed when the turn comes.
+// enqueue takes the turn if it is free, and then returns (nil, nil). Otherwise it joins the queue and returns a
+// channel, which is closed when the turn comes.
 func (t *turns) enqueue(k key.Key, urgent bool) (chan struct{}, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

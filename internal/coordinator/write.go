@@ -126,9 +126,10 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return d.Report()
 }
 
-// tryOptimisticRound runs a single round locally, to save the hop to the first live replica. It does so only if this node holds a copy and nobody else seems to be writing the key. If the round fails, the first live replica takes over. To find out whether the round was applied, that
-// replica must remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs
-// a release without Lineage.
+// tryOptimisticRound runs a single round locally, to save the hop to the first live replica. It does so only if this
+// node holds a copy and nobody else seems to be writing the key. If the round fails, the first live replica takes over.
+// To find out whether the round was applied, that replica must remember the key's recent states (see Lineage). So
+// tryOptimisticRound does nothing if that replica runs a release without Lineage.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := d.nextCoordinator(ctx)
 	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {
@@ -150,9 +151,9 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	}
 }
 
-// nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the first live replica in
-// preference order. After that, this node is preferred if it holds a copy, because a local report cannot be lost. Then
-// come the other live replicas. If this node has no copy, it comes last.
+// nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the first live replica
+// in preference order. After that, this node is preferred if it holds a copy, because a local report cannot be lost.
+// Then come the other live replicas. If this node has no copy, it comes last.
 func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
 	if len(d.assignees) >= coordinatorsMax || d.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
 		return 0, false

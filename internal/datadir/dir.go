@@ -1,7 +1,8 @@
 // Package datadir opens a node's data directory, and keeps the node's own small files there.
 //
-// The identity file records which node and cluster own the directory (identity.go). A second file holds the last known cluster state. A third records how up to date the other nodes' data was (smallfile.go). The store and etcd have their own
-// files in the same directory.
+// The identity file records which node and cluster own the directory (identity.go). A second file holds the last known
+// cluster state. A third records how up to date the other nodes' data was (smallfile.go). The store and etcd have their
+// own files in the same directory.
 package datadir
 
 import (

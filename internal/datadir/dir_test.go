@@ -23,8 +23,8 @@ func mustOpen(t *testing.T, path string) *Dir {
 	return d
 }
 
-// openWithStarts opens a data directory and records the given number of node starts in it. Each start is marked as served, which
-// means that the node took part in the cluster.
+// openWithStarts opens a data directory and records the given number of node starts in it. Each start is marked as
+// served, which means that the node took part in the cluster.
 func openWithStarts(t *testing.T, path string, starts int) *Dir {
 	t.Helper()
 	d := mustOpen(t, path)

@@ -137,7 +137,8 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 	if id.Cluster == cluster && id.HashSeed == hashSeed && id.Node == node {
 		return nil
 	}
-	// These values cannot change once set: the hash seed determines each key's partition, and the node has made its Paxos promises under its node number.
+	// These values cannot change once set: the hash seed determines each key's partition, and the node has made its
+	// Paxos promises under its node number.
 	if id.Node != 0 {
 		return d.Errorf(
 			"belongs to node %d of cluster %s, but etcd identifies this node as node %d of cluster %s: restore etcd's files, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,

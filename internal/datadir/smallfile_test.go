@@ -18,8 +18,8 @@ import (
 // A view is a View with simple type arguments. Real nodes use the types of package cluster instead.
 type view = View[map[string]string, string]
 
-// newJoinedDir creates and closes the data directory of a node that has joined a cluster. It returns the path and the saved
-// view.
+// newJoinedDir creates and closes the data directory of a node that has joined a cluster. It returns the path and the
+// saved view.
 func newJoinedDir(t *testing.T) (dir string, _ view) {
 	t.Helper()
 	d := openWithStarts(t, t.TempDir(), 1)

@@ -30,8 +30,9 @@ func PortHolder(bind string, port int) string {
 	return ""
 }
 
-// matchListener reads a line of /proc/net/tcp (proc_pid_net(5)). It reports whether the line's socket listens on the port,
-// at an address that overlaps the wanted address. Two addresses overlap if they are equal, or if either stands for all interfaces. On a match, matchListener also returns the socket's inode.
+// matchListener reads a line of /proc/net/tcp (proc_pid_net(5)). It reports whether the line's socket listens on the
+// port, at an address that overlaps the wanted address. Two addresses overlap if they are equal, or if either stands
+// for all interfaces. On a match, matchListener also returns the socket's inode.
 func matchListener(line string, wanted netip.Addr, port int) (inode string, listens bool) {
 	const stateListen = "0A"
 	fields := strings.Fields(line)
@@ -87,8 +88,8 @@ func lockHolder(f *os.File) string {
 	return ""
 }
 
-// describeProcess returns the name and ID of a process, for an error message. It returns "" if /proc does not show the process,
-// for example because it runs in another container.
+// describeProcess returns the name and ID of a process, for an error message. It returns "" if /proc does not show the
+// process, for example because it runs in another container.
 func describeProcess(pid string) string {
 	name, err := os.ReadFile("/proc/" + pid + "/comm")
 	if err != nil {

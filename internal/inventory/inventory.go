@@ -31,8 +31,8 @@ type Suspect struct {
 //
 //   - 0: each place is a partition. The answer has one digest per partition.
 //   - 1: each place is a partition. The answer has one digest per group of leaves in that partition.
-//   - 2: each place is a group of leaves; group g of partition p has the number p*Fanout+g. The answer has one digest per
-//     leaf.
+//   - 2: each place is a group of leaves; group g of partition p has the number p*Fanout+g. The answer has one digest
+//     per leaf.
 //
 // If Places is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if the
 // partitions' replica sets have not changed since Epoch.
@@ -50,8 +50,8 @@ type Digests struct {
 	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if it rejects the Inquiry's epoch
 	Values []uint64 // the digests, in the order of Inquiry.Places
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
-	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if the
-	// responder is not catching up.
+	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if
+	// the responder is not catching up.
 	CatchingUpFor time.Duration
 	// Floor is the time up to which the responder may have purged tombstones. The responder reads its floor after
 	// computing the digests. Nodes of the first release do not set it.
@@ -105,7 +105,8 @@ func (l Listing) Halves() [2]Listing {
 }
 
 // SliceShift is the position of the lowest hash bit that selects a key's slice. The position lies above the bits that
-// choose the leaf, and below those that choose the partition. The keys of one leaf all share those bits, so those bits could not split the leaf.
+// choose the leaf, and below those that choose the partition. The keys of one leaf all share those bits, so those bits
+// could not split the leaf.
 const SliceShift = 16
 
 // InSlice reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's

@@ -51,7 +51,8 @@ func (n *Node) initObserver() {
 	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Impaired: n.impaired, CertExpiry: n.certificateExpires, TokensRefused: n.config.Tokens.Refused})
 }
 
-// newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still nil.
+// newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still
+// nil.
 func (n *Node) newAPIServer() (*api.Server, error) {
 	o := n.observer
 	var tlsConfig *tls.Config
@@ -153,8 +154,8 @@ func (n *Node) nameOf(id ring.NodeID) string {
 // connectionsMax is how many connections may be open at the same time, if there are enough file descriptors.
 const connectionsMax = 4096
 
-// connectionLimit returns the API's connection limit. Connections may use at most half of the process's file descriptors,
-// so that the rest remain available for files.
+// connectionLimit returns the API's connection limit. Connections may use at most half of the process's file
+// descriptors, so that the rest remain available for files.
 func connectionLimit() int {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {

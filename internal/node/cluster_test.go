@@ -62,8 +62,8 @@ func (s *testNode) eventually(path string, status int, want string) {
 	}
 }
 
-// waitForDiscovery waits until the node lists exactly the given nodes as serving the API. The list can lag, because nodes announce
-// their state in heartbeats.
+// waitForDiscovery waits until the node lists exactly the given nodes as serving the API. The list can lag, because
+// nodes announce their state in heartbeats.
 func (s *testNode) waitForDiscovery(nodes ...*testNode) {
 	s.t.Helper()
 	var want []string

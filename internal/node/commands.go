@@ -28,7 +28,8 @@ func (n *Node) progressHint() string {
 	return "; 'estorajed status' shows the progress"
 }
 
-// listenAdmin opens the admin port. The node starts even if the port is taken, since another node on the same machine may be using it.
+// listenAdmin opens the admin port. The node starts even if the port is taken, since another node on the same machine
+// may be using it.
 func (n *Node) listenAdmin(ctx context.Context) {
 	if n.config.AdminPort == 0 {
 		return
@@ -95,7 +96,8 @@ func checkMoveSupport(members []cluster.Member) error {
 	return fmt.Errorf("the release running on %s cannot move partitions: upgrade all nodes first; nothing was changed", memberNames(old))
 }
 
-// checkEnoughHolders returns an error if a change leaves too few nodes to keep the current number of copies of each key.
+// checkEnoughHolders returns an error if a change leaves too few nodes to keep the current number of copies of each
+// key.
 func checkEnoughHolders(before, after []ring.Member, replicas int) error {
 	if remaining := countHolders(after); remaining < min(replicas, countHolders(before)) {
 		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left to hold those copies; nothing was changed", min(replicas, countHolders(before)), remaining)
@@ -130,8 +132,8 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	return msg + c.progressHint(), nil
 }
 
-// requestRemoval adds the node's removal to w. It returns the new number of copies per key, or 0 if that number does not
-// drop.
+// requestRemoval adds the node's removal to w. It returns the new number of copies per key, or 0 if that number does
+// not drop.
 func requestRemoval(w *cluster.Wishes, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
 	before := countHolders(w.RingMembers(members))
 	wish, _, err := wishFor(w, members, node)

@@ -73,7 +73,8 @@ func (n *Node) ready() error {
 // waitReason says why the node does not serve yet.
 func (n *Node) waitReason() string { return cmp.Or(n.externalWaitReason(), "the node is starting") }
 
-// externalWaitReason says what the node needs from outside before it can serve, such as answers from its peers. It returns "" if there is nothing to wait for.
+// externalWaitReason says what the node needs from outside before it can serve, such as answers from its peers. It
+// returns "" if there is nothing to wait for.
 func (n *Node) externalWaitReason() string {
 	if reason := n.refusal.Load(); reason != nil {
 		return *reason

@@ -12,9 +12,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A node "joins" a partition when the partition starts moving to that node. If the node held the partition in the past, it may
-// still have stale copies of the keys. Those copies could resurrect a deleted value whose tombstone was purged. So the
-// node discards these copies before it uses the new ring table. Until then it refuses replica requests for the
+// A node "joins" a partition when the partition starts moving to that node. If the node held the partition in the past,
+// it may still have stale copies of the keys. Those copies could resurrect a deleted value whose tombstone was purged.
+// So the node discards these copies before it uses the new ring table. Until then it refuses replica requests for the
 // partition. A node that leaves a partition discards its copies once all live nodes use the new table.
 
 const (
@@ -85,7 +85,8 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()
 		var err error
-		// If a newer cluster view is waiting to be saved, leave the discards to Node.updateView, which runs them before it saves the view.
+		// If a newer cluster view is waiting to be saved, leave the discards to Node.updateView, which runs them before
+		// it saves the view.
 		if latest := n.tables.latest; latest == nil || latest == n.view.Load() {
 			if err = n.discardStale(n.table()); err == nil {
 				n.clearJoining()
@@ -104,8 +105,8 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 	}
 }
 
-// discardMovedLoop discards the copies of partitions that this node has left, once all live nodes use the new table. Until
-// then a node with the old table may still read values from this node.
+// discardMovedLoop discards the copies of partitions that this node has left, once all live nodes use the new table.
+// Until then a node with the old table may still read values from this node.
 func (n *Node) discardMovedLoop(ctx context.Context) error {
 	tick := time.NewTicker(discardInterval)
 	defer tick.Stop()

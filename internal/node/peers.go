@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// localHandler implements peer.Local. It serves requests from peers using this node's replica, coordinator and ring table.
+// localHandler implements peer.Local. It serves requests from peers using this node's replica, coordinator and ring
+// table.
 type localHandler struct {
 	*replica.Replica
 	coord *coordinator.Coordinator
@@ -61,8 +62,9 @@ func (l localHandler) List(ctx context.Context, req inventory.Listing) (inventor
 	return l.node.parts.Load().repair.List(ctx, req)
 }
 
-// onPeerState handles a peer's reported state: it merges the peer's hybrid logical clock into this node's, and checks whether the peer
-// has a newer ring table. A clock that is too far ahead is ignored; messages with such a clock are refused, too.
+// onPeerState handles a peer's reported state: it merges the peer's hybrid logical clock into this node's, and checks
+// whether the peer has a newer ring table. A clock that is too far ahead is ignored; messages with such a clock are
+// refused, too.
 func (n *Node) onPeerState(s peer.State) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)

@@ -16,8 +16,8 @@ func (n *Node) newRebalancer() *rebalance.Rebalancer {
 	return rebalance.New(rebalance.Config{Node: n.identity.Node, ReplaceAfter: n.config.ReplaceAfter, Name: n.nameOf, View: n.rebalancerView, AskMoves: n.askMoves, Publish: n.publishTable})
 }
 
-// rebalancerView returns the Rebalancer's view of the cluster. The boolean is false while etcd is unreachable, because this
-// node cannot publish a table then.
+// rebalancerView returns the Rebalancer's view of the cluster. The boolean is false while etcd is unreachable, because
+// this node cannot publish a table then.
 func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 	view, wishes := n.view.Load(), n.cluster.Wishes()
 	up := map[ring.NodeID]bool{n.identity.Node: n.ready() == nil}
@@ -30,7 +30,8 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 	}
 	for i, m := range wishes.RingMembers(view.Members) {
 		member := view.Members[i]
-		// A member whose release cannot move partitions normally blocks all moves. Make an exception for a dead node that is being removed, because it cannot be upgraded.
+		// A member whose release cannot move partitions normally blocks all moves. Make an exception for a dead node
+		// that is being removed, because it cannot be upgraded.
 		lost := wishes.Nodes[member.Name].Remove && n.isLost(m.ID)
 		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], SupportsMoves: member.SupportsMoves || lost})
 	}

@@ -19,7 +19,8 @@ import (
 // never goes back to an older table.
 //
 // A node that cannot write the table goes on with the old one. It still answers for partitions that have not changed.
-// But as soon as other nodes use a newer table, this node must not coordinate requests, because replicas would refuse many of its messages as outdated. So this node lets other nodes coordinate; see outdatedTable.
+// But as soon as other nodes use a newer table, this node must not coordinate requests, because replicas would refuse
+// many of its messages as outdated. So this node lets other nodes coordinate; see outdatedTable.
 
 // tableState holds the state for fetching and storing new ring tables.
 type tableState struct {
@@ -58,7 +59,8 @@ func (n *Node) onViewChange(v cluster.View) {
 	})
 }
 
-// updateView applies the given change to the latest view and saves the result. The node uses the new view once it is on disk. If the write fails, updateView logs the error, and the next change builds on the unsaved view.
+// updateView applies the given change to the latest view and saves the result. The node uses the new view once it is on
+// disk. If the write fails, updateView logs the error, and the next change builds on the unsaved view.
 func (n *Node) updateView(change func(*cluster.View) *cluster.View) error {
 	t := &n.tables
 	t.mu.Lock()
@@ -104,7 +106,8 @@ func (n *Node) updateView(change func(*cluster.View) *cluster.View) error {
 	return nil
 }
 
-// removalGracePeriod is how long the other nodes still answer a removed node, so that it can finish its clients' requests.
+// removalGracePeriod is how long the other nodes still answer a removed node, so that it can finish its clients'
+// requests.
 const removalGracePeriod = time.Minute
 
 // recordDepartures records the time of departure for each member that is missing from the new view.

@@ -23,16 +23,17 @@ import (
 // writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
 // known progress of every other node (peer.KnownProgress). Progress includes the start number, the log sequence number
 // and the ring epoch. A starting node first asks its peers what progress they have recorded for it. It waits for
-// answers from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node refuses to start.
-// The wait costs little, since the node could not serve without a majority anyway.
+// answers from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node
+// refuses to start. The wait costs little, since the node could not serve without a majority anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
 // example. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
-// are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see Node.onRollbackReported).
+// are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
+// Node.onRollbackReported).
 //
-// A node reports its progress with each answer and each heartbeat (peer.HeartbeatInterval). It may acknowledge a write that it
-// coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
+// A node reports its progress with each answer and each heartbeat (peer.HeartbeatInterval). It may acknowledge a write
+// that it coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
 // undetected.
 
 // Timing of the rollback check, and of storing the peers' progress.
@@ -137,8 +138,8 @@ type viewResult struct {
 	err  error // non-nil if this node is no longer a member
 }
 
-// checkMembersChanged reads the members from etcd. It sends a result only if the members to ask (see Node.witnesses) have changed,
-// or if the cluster refuses this node.
+// checkMembersChanged reads the members from etcd. It sends a result only if the members to ask (see Node.witnesses)
+// have changed, or if the cluster refuses this node.
 func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
@@ -185,7 +186,8 @@ func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*p
 }
 
 // witnesses returns the members that may know this node's progress. It leaves out members that joined after the cluster
-// was formed and hold no partition. Such members have seen no write. They may also never start again, so waiting for them could block this node forever.
+// was formed and hold no partition. Such members have seen no write. They may also never start again, so waiting for
+// them could block this node forever.
 func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
 		return m.Joined && m.Node != n.identity.Node && !view.Table.HasNode(m.Node)
@@ -243,8 +245,9 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 	}
 }
 
-// candidateAddresses returns the peer addresses at which to look for m, whose address may have changed. The hosts come from the stored view and
-// from -initialCluster. Each host is combined with m's stored port and with this node's peer port.
+// candidateAddresses returns the peer addresses at which to look for m, whose address may have changed. The hosts come
+// from the stored view and from -initialCluster. Each host is combined with m's stored port and with this node's peer
+// port.
 func (n *Node) candidateAddresses(m cluster.Member) (list []string) {
 	hosts := []string{m.Host}
 	for _, i := range n.config.InitialCluster {
@@ -304,8 +307,8 @@ func expelledError(reporter string) error {
 // the peer was unreachable during the check at startup.
 func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
 	if errors.Is(cause, peer.ErrExpelled) {
-		// The peer claims that this node was removed. Only log the claim, because it may stem from a mistaken 'estorajed rescue' on that peer. This node stops
-		// only when etcd confirms its removal.
+		// The peer claims that this node was removed. Only log the claim, because it may stem from a mistaken
+		// 'estorajed rescue' on that peer. This node stops only when etcd confirms its removal.
 		if n.removalReported.Swap(true) {
 			return
 		}
@@ -321,9 +324,9 @@ func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
 
 const foreignClaimTimeout = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
 
-// awaitForeignClaim delays the first start of a single-node cluster. This node may in fact be part of an existing cluster,
-// and look new only because it lost its disk. The delay gives that cluster's nodes time to connect and reveal the
-// mistake (see Node.onForeignClaim). A node on a loopback address without -initialCluster does not wait.
+// awaitForeignClaim delays the first start of a single-node cluster. This node may in fact be part of an existing
+// cluster, and look new only because it lost its disk. The delay gives that cluster's nodes time to connect and reveal
+// the mistake (see Node.onForeignClaim). A node on a loopback address without -initialCluster does not wait.
 func (n *Node) awaitForeignClaim(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
 	localOnly := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0

@@ -47,9 +47,9 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	p := n.parts.Load()
 
-	// In checkAndActivate, a node asks its peers whether its data directory was rolled back (rollback.go). The peer server must
-	// already be running, or nodes that start together would wait for each other forever. The server stops as soon as
-	// the node learns that its directory was rolled back.
+	// In checkAndActivate, a node asks its peers whether its data directory was rolled back (rollback.go). The peer
+	// server must already be running, or nodes that start together would wait for each other forever. The server stops
+	// as soon as the node learns that its directory was rolled back.
 	t.peers = t.launch(n.haltCtx, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
 	if err := n.checkAndActivate(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())
@@ -82,7 +82,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	return nil
 }
 
-// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it, so it must stop completely before they do.
+// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it,
+// so it must stop completely before they do.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
 	stopTask := func(t *task) { errs = append(errs, t.stop()) }
@@ -177,7 +178,8 @@ const (
 	peerPollInterval = 10 * time.Millisecond
 )
 
-// awaitPeers waits up to peerWaitTimeout for connections to all members, so that the first requests can reach every replica.
+// awaitPeers waits up to peerWaitTimeout for connections to all members, so that the first requests can reach every
+// replica.
 func (n *Node) awaitPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, peerWaitTimeout)
 	defer cancel()

@@ -287,7 +287,8 @@ func minReplicaCount(t *ring.Table) int {
 	return minCount
 }
 
-// countPartitions counts the partitions that each node holds, and those where the node is first in the preference order.
+// countPartitions counts the partitions that each node holds, and those where the node is first in the preference
+// order.
 func countPartitions(t *ring.Table) (held, primary map[ring.NodeID]int) {
 	held, primary = map[ring.NodeID]int{}, map[ring.NodeID]int{}
 	for _, s := range t.Sets {

@@ -21,12 +21,15 @@ import (
 // Only the benchmark uses this build. The message below warns anybody who runs it by accident.
 var _, _ = fmt.Fprintln(os.Stderr, "THIS BUILD OBSERVES NOTHING: requests produce no metrics, traces or log lines; use this build only for benchmarks")
 
-func (instrumentation) Keys(next api.Keys) api.Keys                           { return next }
-func (instrumentation) Requests() api.Events                                  { return api.Events{} }
-func (instrumentation) Store(next replica.Store) replica.Store                { return next }
-func (instrumentation) StoreEvents() store.Events                             { return store.Events{} }
-func (instrumentation) ReplicaEvents() replica.Events                         { return replica.Events{} }
-func (instrumentation) CoordinatorEvents(ring.NodeID) coordinator.Events      { return coordinator.Events{} }
+func (instrumentation) Keys(next api.Keys) api.Keys            { return next }
+func (instrumentation) Requests() api.Events                   { return api.Events{} }
+func (instrumentation) Store(next replica.Store) replica.Store { return next }
+func (instrumentation) StoreEvents() store.Events { return store.Events{} }
+
+func (instrumentation) ReplicaEvents() replica.Events { return replica.Events{} }
+
+func (instrumentation) CoordinatorEvents(ring.NodeID) coordinator.Events { return coordinator.Events{} }
+
 func (instrumentation) RepairEvents() repair.Events                           { return repair.Events{} }
 func (instrumentation) Peer(next observe.Peer) coordinator.Peer               { return next }
 func (instrumentation) Local(next peer.Local) peer.Local                      { return next }

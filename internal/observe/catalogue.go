@@ -250,8 +250,10 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 	return bounds
 }
 
-// foldRequest merges label combinations to keep the number of request series small. labels[0] is the index of the route, and labels[1] is the index of the method, which is rewritten in place. On endpoints such as /_health, GET and HEAD are recorded as GET, and all other methods as
-// _OTHER. For reserved paths that are not endpoints, and for malformed requests, every method is recorded as _OTHER.
+// foldRequest merges label combinations to keep the number of request series small. labels[0] is the index of the
+// route, and labels[1] is the index of the method, which is rewritten in place. On endpoints such as /_health, GET and
+// HEAD are recorded as GET, and all other methods as _OTHER. For reserved paths that are not endpoints, and for
+// malformed requests, every method is recorded as _OTHER.
 func foldRequest(labels []int) {
 	switch {
 	case labels[0] == RouteKey:
@@ -288,8 +290,8 @@ func foldDuration(labels []int) {
 	}
 }
 
-// hideUnusedDuration reports whether a series is hidden until its first observation. The series for successful key requests
-// exist from the start, because service levels are computed from them.
+// hideUnusedDuration reports whether a series is hidden until its first observation. The series for successful key
+// requests exist from the start, because service levels are computed from them.
 func hideUnusedDuration(labels []int) bool {
 	return labels[0] != RouteKey || labels[1] == MethodHead || labels[1] == MethodOther || labels[2] != Class2xx
 }
@@ -309,12 +311,12 @@ func foldStore(labels []int) {
 	}
 }
 
-// foldCoordinatorPhase maps the phases "learn" and "purge" to "accept". A coordinator's operations never include "learn" or
-// "purge", so these two need no series.
+// foldCoordinatorPhase maps the phases "learn" and "purge" to "accept". A coordinator's operations never include
+// "learn" or "purge", so these two need no series.
 func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept) }
 
-// foldRepairResult maps impossible combinations of a repair's cause and result to the result "error". The results "mended"
-// and "blocked" apply to damaged copies. The other results apply to copies that merely differ.
+// foldRepairResult maps impossible combinations of a repair's cause and result to the result "error". The results
+// "mended" and "blocked" apply to damaged copies. The other results apply to copies that merely differ.
 func foldRepairResult(labels []int) {
 	damageCause := labels[0] >= RepairDamage
 	if damageResult := labels[1] == RepairMended || labels[1] == RepairBlocked; damageResult != damageCause {

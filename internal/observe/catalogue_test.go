@@ -289,7 +289,8 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// newTestMetrics returns the metrics of a node that has just started. It registers a scrape function that reports an initial value for each ScrapedCounter and ScrapedGauge.
+// newTestMetrics returns the metrics of a node that has just started. It registers a scrape function that reports an
+// initial value for each ScrapedCounter and ScrapedGauge.
 func newTestMetrics() *observe.Metrics {
 	m := observe.NewMetrics(observe.Build{Version: "1.2.3", Revision: "abc"})
 	v := reflect.ValueOf(m).Elem()
@@ -384,7 +385,8 @@ func seriesValue(t *testing.T, m *observe.Metrics, name, labels string) string {
 	return ""
 }
 
-// An exemplar costs much more than an observation. So shortly after a series has stored an exemplar, it stores another only for a slower request.
+// An exemplar costs much more than an observation. So shortly after a series has stored an exemplar, it stores another
+// only for a slower request.
 func TestExemplarsOfQuickRequestsAreFew(t *testing.T) {
 	m := newTestMetrics()
 	trace := func(n byte) telemetry.Trace {

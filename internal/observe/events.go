@@ -209,7 +209,8 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 	}
 }
 
-// takeoverIndex classifies the error that made another coordinator take over. It returns an index into Takeovers.Values.
+// takeoverIndex classifies the error that made another coordinator take over. It returns an index into
+// Takeovers.Values.
 func takeoverIndex(cause error) int {
 	switch {
 	case errors.Is(cause, coordinator.ErrLate):

@@ -51,8 +51,8 @@ type testNode struct {
 	quick   time.Duration // as in observe.Config
 }
 
-// newTestNode starts a node that exports the given fraction of its traces to endpoint. An empty endpoint turns the export
-// off.
+// newTestNode starts a node that exports the given fraction of its traces to endpoint. An empty endpoint turns the
+// export off.
 func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNode {
 	t.Helper()
 	s := &testNode{
@@ -178,7 +178,8 @@ func (s *testNode) do(t *testing.T, method, path, body string, header ...string)
 	return response{resp.StatusCode, resp.Header, string(b)}
 }
 
-// metricValue adds up the series of a metric that have the given labels. The labels are pairs of name and value. A histogram contributes its number of observations.
+// metricValue adds up the series of a metric that have the given labels. The labels are pairs of name and value. A
+// histogram contributes its number of observations.
 func metricValue(t *testing.T, m *observe.Metrics, name string, labels ...string) float64 {
 	t.Helper()
 	families, err := m.Gather()
@@ -301,8 +302,8 @@ func (s *sink) spansNamed(name string) []*otlp.Span {
 	return found
 }
 
-// spanPaths returns the path of each span, such as "root > child", in sorted order. A path begins with "?" if a parent is
-// missing.
+// spanPaths returns the path of each span, such as "root > child", in sorted order. A path begins with "?" if a parent
+// is missing.
 func spanPaths(spans []*otlp.Span) []string {
 	byID := make(map[string]*otlp.Span)
 	for _, span := range spans {

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// syncedCallback returns a callback that updates the metrics for each journal batch. If the batch contains sampled writes, the
-// callback also creates spans for it; see traceCommit.
+// syncedCallback returns a callback that updates the metrics for each journal batch. If the batch contains sampled
+// writes, the callback also creates spans for it; see traceCommit.
 func (o *Observer) syncedCallback() func(store.Synced) {
 	m := o.metrics
 	syncs := [...]interface{ Inc() }{m.JournalSyncs.At(Done), m.JournalSyncs.At(Failed)}
@@ -30,9 +30,10 @@ func (o *Observer) syncedCallback() func(store.Synced) {
 	}
 }
 
-// traceCommit creates the spans for a journal batch that has already finished. A batch is a group of writes that share one sync. It gets the span `journal commit`,
-// which links to each sampled write. Each sampled write gets a child `journal sync`, which links to the commit.
-// traceCommit returns the commit's trace, or the zero Trace if no write is sampled.
+// traceCommit creates the spans for a journal batch that has already finished. A batch is a group of writes that share
+// one sync. It gets the span `journal commit`, which links to each sampled write. Each sampled write gets a child
+// `journal sync`, which links to the commit. traceCommit returns the commit's trace, or the zero Trace if no write is
+// sampled.
 func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {

@@ -169,7 +169,8 @@ const (
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// A stopwatch times a call. It is cheaper than time.Now, because it reads only the monotonic clock and skips the wall clock.
+// A stopwatch times a call. It is cheaper than time.Now, because it reads only the monotonic clock and skips the wall
+// clock.
 type stopwatch time.Duration
 
 var processStart = time.Now()

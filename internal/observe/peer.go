@@ -81,8 +81,8 @@ func directionIndex(out bool) int {
 	return DirectionIn
 }
 
-// lastPeerErrors remembers why each peer cannot be reached. A reason is logged only when it changes, not on every failed
-// attempt.
+// lastPeerErrors remembers why each peer cannot be reached. A reason is logged only when it changes, not on every
+// failed attempt.
 type lastPeerErrors struct {
 	mu     sync.Mutex
 	byNode map[ring.NodeID]string // at most one entry per node

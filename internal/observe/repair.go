@@ -77,11 +77,12 @@ func (o *Observer) RepairEvents() repair.Events {
 	}
 }
 
-// blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. It applies to each cause
-// separately. Such keys are retried repeatedly, and would otherwise flood the log.
+// blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. It applies to each
+// cause separately. Such keys are retried repeatedly, and would otherwise flood the log.
 const blockedLogInterval = time.Minute
 
-// blockedLogger returns a function that logs a key whose repair is blocked. The log line includes advice for the operator.
+// blockedLogger returns a function that logs a key whose repair is blocked. The log line includes advice for the
+// operator.
 func (o *Observer) blockedLogger() func(ctx context.Context, k key.Key, err error) {
 	hints := map[repair.Obstacle]string{
 		repair.ObstacleDamaged: "another copy is also damaged, so neither can be repaired; reads and conditional writes of the key fail with 503 " +
@@ -97,7 +98,8 @@ func (o *Observer) blockedLogger() func(ctx context.Context, k key.Key, err erro
 	}
 }
 
-// roundCallback returns a callback that counts repair rounds. A round is one comparison of copies with a peer. The callback also logs each round that tried to repair a key.
+// roundCallback returns a callback that counts repair rounds. A round is one comparison of copies with a peer. The
+// callback also logs each round that tried to repair a key.
 func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 	m := o.metrics
 	return func(_ context.Context, r repair.Round) {

@@ -79,7 +79,9 @@ func endSpan(span telemetry.Span, result int, err error, attributes ...attribute
 	span.End()
 }
 
-// backdateSpan creates a span, with a start time in the past, for a step that has already finished. A step gets such a span only if it failed or took longer than Config.Quick. For other steps, and for unsampled traces, backdateSpan returns the zero Span.
+// backdateSpan creates a span, with a start time in the past, for a step that has already finished. A step gets such a
+// span only if it failed or took longer than Config.Quick. For other steps, and for unsampled traces, backdateSpan
+// returns the zero Span.
 func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
 	if took <= o.quickThreshold && !isNodeFault(result) || !o.tracer.IsSampled(ctx) {
 		return telemetry.Span{}

@@ -90,8 +90,8 @@ func TestSpansOfRequestFormOneTree(t *testing.T) {
 	}
 }
 
-// checkSpansEnded returns an error until all expected spans have ended. The journal's spans are created just after the response
-// is sent.
+// checkSpansEnded returns an error until all expected spans have ended. The journal's spans are created just after the
+// response is sent.
 func checkSpansEnded(s *testNode, want []string) error {
 	spans := 0.0
 	if slices.ContainsFunc(want, func(path string) bool { return strings.HasSuffix(path, "journal sync") }) {
@@ -103,8 +103,8 @@ func checkSpansEnded(s *testNode, want []string) error {
 	return nil
 }
 
-// checkSpans checks the rules that hold for the spans of every request. The root is a server span that continues the caller's span. No span
-// contains the key, and none begins before its parent.
+// checkSpans checks the rules that hold for the spans of every request. The root is a server span that continues the
+// caller's span. No span contains the key, and none begins before its parent.
 func checkSpans(t *testing.T, spans []*otlp.Span) {
 	t.Helper()
 	for _, span := range spans {

@@ -21,7 +21,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// A fakePart stands in for a component that the Observer wraps. It returns what the test has set, and records its arguments.
+// A fakePart stands in for a component that the Observer wraps. It returns what the test has set, and records its
+// arguments.
 type fakePart struct {
 	record  register.Record
 	value   register.Value

@@ -32,7 +32,8 @@ func (s *session) deliver(e *wire.Envelope) {
 	c.done <- callResult{answer: e}
 }
 
-// do sends an operation and waits for its answer. The result "sent" is true if the other node may have started the operation. It is always true on success.
+// do sends an operation and waits for its answer. The result "sent" is true if the other node may have started the
+// operation. It is always true on success.
 func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	c := &call{outboxItem: outboxItem{envelope: e}, done: make(chan callResult, 1)}
 	c.deadline, _ = ctx.Deadline()
@@ -64,7 +65,8 @@ func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelo
 
 func isUnsent(err error) bool { return errors.Is(err, register.ErrUnreachable) }
 
-// registerCall gives the call an id and registers it. It fails if the session has ended or if too many calls are pending.
+// registerCall gives the call an id and registers it. It fails if the session has ended or if too many calls are
+// pending.
 func (s *session) registerCall(c *call) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,8 +90,8 @@ func (s *session) nextID() uint64 {
 	return s.lastID
 }
 
-// unregisterCall removes c from s.calls. It returns false if another goroutine removed c first. In that case, c.done has a result
-// or will soon get one.
+// unregisterCall removes c from s.calls. It returns false if another goroutine removed c first. In that case, c.done
+// has a result or will soon get one.
 func (s *session) unregisterCall(c *call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -51,8 +51,8 @@ func TestWaitingRequestsShareFrames(t *testing.T) {
 	}
 }
 
-// blockAsks makes every Ask at the server block until its context ends, except for the key "free". Each request's context
-// is sent on the first channel when the request starts, and on the second when it ends.
+// blockAsks makes every Ask at the server block until its context ends, except for the key "free". Each request's
+// context is sent on the first channel when the request starts, and on the second when it ends.
 func blockAsks(server *node) (began, ended chan context.Context) {
 	began, ended = make(chan context.Context, 2*handlersMax), make(chan context.Context, 2*handlersMax)
 	server.local.ask = func(ctx context.Context, k key.Key, _ register.Message) (register.Answer, error) {

@@ -29,7 +29,8 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 }
 
 // Ask sends m to the peer's replica of k and returns the answer. It may instead fail with a *DownError,
-// register.ErrOverload, a context error, or an error from that replica. A failed Paxos accept may still take effect. If the peer will certainly never write the record, the error is wrapped in a *register.NotWrittenError.
+// register.ErrOverload, a context error, or an error from that replica. A failed Paxos accept may still take effect. If
+// the peer will certainly never write the record, the error is wrapped in a *register.NotWrittenError.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
 	if err != nil {
@@ -76,7 +77,8 @@ func (p *Peer) readRecord(ctx context.Context, k key.Key, kind wire.Kind) (regis
 	return p.decodeInlineCopy(answer.GetCopy())
 }
 
-// decodeInlineCopy decodes the answer to a read that needs no separate fetch: the value, if any, arrived with the record.
+// decodeInlineCopy decodes the answer to a read that needs no separate fetch: the value, if any, arrived with the
+// record.
 func (p *Peer) decodeInlineCopy(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
 	rec, err := decodeRecord(c.GetRecord())
 	if err == nil && rec.Present() && rec.Value.Inline == nil {

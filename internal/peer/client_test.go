@@ -84,8 +84,8 @@ func TestOperationsRoundTrip(t *testing.T) {
 	}
 }
 
-// The server answers a request on the goroutine that reads the stream if CanAnswerNow predicts that the request will not block. A request that blocks must not delay
-// later requests.
+// The server answers a request on the goroutine that reads the stream if CanAnswerNow predicts that the request will
+// not block. A request that blocks must not delay later requests.
 func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 	server, peer := startPair(t, nil)
 	release := make(chan struct{})

@@ -16,7 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// connect opens a session: it dials the peer and completes the handshake. It fails if that takes longer than the timeout.
+// connect opens a session: it dials the peer and completes the handshake. It fails if that takes longer than the
+// timeout.
 func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, err error) {
 	address, known := p.peers.config.Address(p.node)
 	if !known {

@@ -30,8 +30,8 @@ func (k Kind) String() string {
 	return [...]string{"ask", "read", "carry", "get", "unstage", "table", "cancel", "digests", "list", "stage", "fetch"}[k]
 }
 
-// isKnownKind reports whether this release can handle envelopes of kind k. A later release may send other kinds; this node
-// answers them with an error.
+// isKnownKind reports whether this release can handle envelopes of kind k. A later release may send other kinds; this
+// node answers them with an error.
 func isKnownKind(k wire.Kind) bool { return k > wire.Kind_NONE && k <= wire.Kind_LIST }
 
 // Reasons for which a peer went down.

@@ -14,8 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// fetch returns the peer's own copy of k. If the "coordinated" argument is true, fetch returns the result of a linearizable read instead.
-// The value is streamed as the caller reads it, and later writes to the key do not affect it. The context limits only this call: the stream lasts until the returned reader is closed.
+// fetch returns the peer's own copy of k. If the "coordinated" argument is true, fetch returns the result of a
+// linearizable read instead. The value is streamed as the caller reads it, and later writes to the key do not affect
+// it. The context limits only this call: the stream lasts until the returned reader is closed.
 func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register.Record, io.ReadSeekCloser, error) {
 	s, err := p.beginTransfer()
 	if err != nil {
@@ -45,8 +46,8 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	return *rec, f, nil
 }
 
-// A fetchReader streams a value from a peer on demand, in chunks called pieces. The peer sends nothing before the first Read. After a
-// Seek, it sends from the new offset on.
+// A fetchReader streams a value from a peer on demand, in chunks called pieces. The peer sends nothing before the first
+// Read. After a Seek, it sends from the new offset on.
 type fetchReader struct {
 	session    *session
 	ctx        context.Context

@@ -131,8 +131,8 @@ func (p *Peers) admit(h *wire.Hello) error {
 	return nil
 }
 
-// checkRecipient checks that a caller's Hello names this node. If the Hello asks for a start number, that number must equal
-// Config.Start.
+// checkRecipient checks that a caller's Hello names this node. If the Hello asks for a start number, that number must
+// equal Config.Start.
 func (p *Peers) checkRecipient(h *wire.Hello) error {
 	if to := ring.NodeID(h.GetTo()); to != p.config.Node {
 		return &refusal{ReasonAddressee, fmt.Sprintf("the caller has the wrong address for %v: it reached %v instead", to, p.config.Node)}

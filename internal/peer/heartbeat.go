@@ -16,13 +16,15 @@ import (
 // heartbeat's number modulo the buffer's length.
 type sentTimes [32]atomic.Int64
 
-// heartbeatLoop sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too long.
+// heartbeatLoop sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too
+// long.
 //
 // Each tick adds the elapsed time, capped at 1.5*silenceCheckInterval, to the measured silence. Without this cap, a
 // suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
 //
 // Under load, heartbeats are slower. A heartbeat passes through several goroutines
-// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that this loop measures on this node, and with the round-trip time of earlier heartbeats.
+// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that this
+// loop measures on this node, and with the round-trip time of earlier heartbeats.
 func (s *session) heartbeatLoop() {
 	ticker := time.NewTicker(silenceCheckInterval)
 	defer ticker.Stop()

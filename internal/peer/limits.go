@@ -23,8 +23,8 @@ const (
 	connectBackoffMax = 200 * time.Millisecond
 	handshakeTimeout  = 5 * time.Second // timeout for a new client's HTTP/2 handshake
 	drainTimeout      = 5 * time.Second // how long a stopping server waits for running operations
-	// keepaliveInterval is both the interval and the timeout of the server's keep-alive pings. If a client's host dies, the
-	// server therefore notices within 2*keepaliveInterval.
+	// keepaliveInterval is both the interval and the timeout of the server's keep-alive pings. If a client's host dies,
+	// the server therefore notices within 2*keepaliveInterval.
 	keepaliveInterval = 5 * time.Second
 )
 

@@ -101,7 +101,8 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	return m, nil
 }
 
-// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. An answer to a Look also omits the record's history and metadata, unless the Look asked for the replica's clock. Repair's surveys ask for the clock.
+// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. An answer to a Look also omits the
+// record's history and metadata, unless the Look asked for the replica's clock. Repair's surveys ask for the clock.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Bound.Time), RestsNode: uint32(a.Bound.Node), Epoch: a.Epoch,
@@ -109,7 +110,8 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 	}
 	if a.Record.Kind != register.None || !a.Record.Ballot.IsZero() {
 		record := a.Record
-		// The sender of a Look that did not ask for the clock only compares ballots. If it then reads the value, it also gets the full record.
+		// The sender of a Look that did not ask for the clock only compares ballots. If it then reads the value, it
+		// also gets the full record.
 		if a.Reply == register.Shown && a.Clock == 0 {
 			record.History, record.Metadata = nil, nil
 		}

@@ -21,8 +21,8 @@ type inboundOperation struct {
 }
 
 // tryInline tries to run the operation directly on the goroutine that reads the stream. It does so only for operations
-// that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, tryInline returns
-// false, and requestStream.dispatch runs the operation in a new goroutine.
+// that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, tryInline
+// returns false, and requestStream.dispatch runs the operation in a new goroutine.
 func (op *inboundOperation) tryInline() bool {
 	e, local := op.envelope, op.peers.config.Local
 	if e.GetKind() != wire.Kind_ASK || e.GetAsk().GetPhase() > uint32(register.Prepare) {
@@ -158,7 +158,9 @@ func (op *inboundOperation) do() (*wire.Envelope, error) {
 	return op.buildReadAnswer(local.Read(op.ctx, k))
 }
 
-// buildReadAnswer builds the answer to a read: a record and its value. For a long value, the answer only tells the other node to fetch the value on a separate stream. The same goes for short values while the queued answers exceed answerBytesMax.
+// buildReadAnswer builds the answer to a read: a record and its value. For a long value, the answer only tells the
+// other node to fetch the value on a separate stream. The same goes for short values while the queued answers exceed
+// answerBytesMax.
 func (op *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
 	if err != nil {
 		return nil, err

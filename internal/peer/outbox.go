@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// An outboxItem is one envelope (a request or an answer) that waits to be sent in a batch. After push, the outbox owns all of
-// the item's fields except deadline.
+// An outboxItem is one envelope (a request or an answer) that waits to be sent in a batch. After push, the outbox owns
+// all of the item's fields except deadline.
 type outboxItem struct {
 	envelope  *wire.Envelope
 	deadline  time.Time // zero if there is no deadline
@@ -22,8 +22,8 @@ type outboxItem struct {
 	withdrawn bool      // the item was cancelled while queued, and will not be sent
 }
 
-// An outbox holds the envelopes that are waiting to be sent on one stream. Adding an envelope never blocks. One goroutine drains the
-// outbox, taking as many envelopes as fit in a batch.
+// An outbox holds the envelopes that are waiting to be sent on one stream. Adding an envelope never blocks. One
+// goroutine drains the outbox, taking as many envelopes as fit in a batch.
 type outbox struct {
 	wake chan struct{} // wakes sendLoop when the outbox changes; capacity 1
 

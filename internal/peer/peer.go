@@ -26,14 +26,15 @@
 //
 // For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress consists
 // of the start number, a random name for that life, the journal's log sequence number, and the ring table's epoch.
-// Every batch and every answer to a heartbeat carries the log sequence number. A data directory that is behind the remembered progress must be an old copy. The other nodes refuse a node that runs from such a copy, and tell it why. At startup, a node asks the others what
-// progress they remember for it (Recall). A node answers Recall even while it is starting; it serves other requests
-// only after Begin is called.
+// Every batch and every answer to a heartbeat carries the log sequence number. A data directory that is behind the
+// remembered progress must be an old copy. The other nodes refuse a node that runs from such a copy, and tell it why.
+// At startup, a node asks the others what progress they remember for it (Recall). A node answers Recall even while it
+// is starting; it serves other requests only after Begin is called.
 //
 // The package knows nothing about quorums. It retries connection attempts, but never operations.
 //
-// Reading guide: this file has the API. session.go and call.go send operations; requests.go and operation.go carry them out.
-// progress.go detects old copies of data directories.
+// Reading guide: this file has the API. session.go and call.go send operations; requests.go and operation.go carry them
+// out. progress.go detects old copies of data directories.
 package peer
 
 import (
@@ -68,8 +69,8 @@ type Local interface {
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	Unstage(v register.Value)
-	// CanAnswerNow reports whether Ask is likely to answer m without blocking. If withValue is set, it returns true only
-	// if the value can also be read without blocking.
+	// CanAnswerNow reports whether Ask is likely to answer m without blocking. If withValue is set, it returns true
+	// only if the value can also be read without blocking.
 	CanAnswerNow(k key.Key, m register.Message, withValue bool) bool
 	// Execute coordinates a write that entered the cluster at another node. ctx ends when that node gives up, or when
 	// its connection breaks.
@@ -106,16 +107,16 @@ type Config struct {
 	HighestStart func(node ring.NodeID) uint64
 	Local        Local
 	LSN          func() uint64 // current log sequence number of the store; may be nil
-	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into this
-	// node's clock. This node's clock sets the deadline of each write that this node forwards. Without the merge, a coordinator whose clock is ahead could treat such a write as expired.
-	// May be nil.
+	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into
+	// this node's clock. This node's clock sets the deadline of each write that this node forwards. Without the merge,
+	// a coordinator whose clock is ahead could treat such a write as expired. May be nil.
 	OnPeerState func(State)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
 	OnOutdated func(sender ring.NodeID, reason error)
 	Events     Events
-	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It receives
-	// the other node's name. May be nil.
+	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It
+	// receives the other node's name. May be nil.
 	OnWrongCluster func(sender string)
 	// Inject encodes the trace context of ctx; it returns "" if the trace is not being recorded. Extract continues the
 	// trace at the other end. Both may be nil.

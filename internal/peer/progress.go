@@ -35,8 +35,8 @@ type KnownProgress struct {
 	ReportedAt int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
-// DescribeLead describes how k is ahead of a data directory with progress p. It returns "" if k is not ahead. A directory
-// that is behind is an old copy, and lacks writes that the node has acknowledged.
+// DescribeLead describes how k is ahead of a data directory with progress p. It returns "" if k is not ahead. A
+// directory that is behind is an old copy, and lacks writes that the node has acknowledged.
 func (k KnownProgress) DescribeLead(p Progress) string {
 	switch {
 	case k.Start > p.Start:
@@ -101,8 +101,10 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// checkProgress checks that the handshake h comes from the sender's newest life. That life must not run from an old copy of the data directory. If h passes, checkProgress records that life and returns "". Otherwise it returns the reason for refusal.
-// knownStart is the sender's highest known start number, from Config.HighestStart. The caller holds mu.
+// checkProgress checks that the handshake h comes from the sender's newest life. That life must not run from an old
+// copy of the data directory. If h passes, checkProgress records that life and returns "". Otherwise it returns the
+// reason for refusal. knownStart is the sender's highest known start number, from Config.HighestStart. The caller holds
+// mu.
 func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) {
 	past := h.GetPast()
 	prev := p.progress[ring.NodeID(h.GetNode())]
@@ -130,8 +132,10 @@ var ErrForeign = errors.New("it belongs to another cluster")
 // ErrExpelled means that this node was removed from the cluster, or replaced.
 var ErrExpelled = errors.New("this node is no longer a member")
 
-// Recall asks the node at address what it knows about the progress of other nodes. It works while either node is still starting, that is, before Peers.Begin. If the other node's release does not track progress, the result is empty. A rejected request returns
-// ErrForeign or ErrExpelled. After any other error, the caller should act as if the node had not answered.
+// Recall asks the node at address what it knows about the progress of other nodes. It works while either node is still
+// starting, that is, before Peers.Begin. If the other node's release does not track progress, the result is empty. A
+// rejected request returns ErrForeign or ErrExpelled. After any other error, the caller should act as if the node had
+// not answered.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
 	if err != nil {

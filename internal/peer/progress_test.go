@@ -60,8 +60,8 @@ func TestKnownProgressIsMerged(t *testing.T) {
 	}
 }
 
-// configWithProgress returns the configuration of a node whose data directory records start number prevStart and journal
-// position lsn.
+// configWithProgress returns the configuration of a node whose data directory records start number prevStart and
+// journal position lsn.
 func (n *network) configWithProgress(id ring.NodeID, start, prevStart, lsn uint64) Config {
 	c := n.config(id, start)
 	c.Life, c.InitialProgress = "life", Progress{Start: prevStart, Life: "life", LSN: lsn, Epoch: 1}

@@ -216,8 +216,8 @@ func (rs *requestStream) admit() error {
 	return nil
 }
 
-// trackOperation adds op to rs.running. It fails if the stream is stopping, too many operations are running, or op's ID is
-// in use.
+// trackOperation adds op to rs.running. It fails if the stream is stopping, too many operations are running, or op's ID
+// is in use.
 func (rs *requestStream) trackOperation(op *inboundOperation) error {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

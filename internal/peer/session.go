@@ -113,7 +113,8 @@ func (s *session) receiveAnswers() {
 	}
 }
 
-// awaitTransfers waits until no long value is in transfer. A peer that is shutting down still finishes these transfers. This wait needs no timeout, because the peer ends them after drainTimeout.
+// awaitTransfers waits until no long value is in transfer. A peer that is shutting down still finishes these transfers.
+// This wait needs no timeout, because the peer ends them after drainTimeout.
 func (s *session) awaitTransfers() {
 	for {
 		if _, streams := s.countInFlight(); streams == 0 {
@@ -218,7 +219,8 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// endIfRestarted ends the session if the peer has restarted. That is the case if the given start number exceeds the one in the session's handshake. Answers from the peer's previous process must be ignored from then on.
+// endIfRestarted ends the session if the peer has restarted. That is the case if the given start number exceeds the one
+// in the session's handshake. Answers from the peer's previous process must be ignored from then on.
 func (p *Peer) endIfRestarted(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)

@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// startProxiedPair is like startPair, with a proxy between node 1 and node 2. It also records why node 1's sessions end.
+// startProxiedPair is like startPair, with a proxy between node 1 and node 2. It also records why node 1's sessions
+// end.
 func startProxiedPair(t *testing.T) (*node, *Peer, *proxy, *downRecorder) {
 	t.Helper()
 	network := newNetwork(t)

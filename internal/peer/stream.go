@@ -47,7 +47,8 @@ func (s *session) transferError(ctx context.Context, err error) error {
 	return stripGRPC(err)
 }
 
-// runWithWatchdog runs a stream's work in a goroutine of its own, so that the gRPC handler can return if the work stalls. Returning from the handler ends the stream, which is the only way to unblock a pending Send or Recv.
+// runWithWatchdog runs a stream's work in a goroutine of its own, so that the gRPC handler can return if the work
+// stalls. Returning from the handler ends the stream, which is the only way to unblock a pending Send or Recv.
 func (s *server) runWithWatchdog(work func(*watchdog) error) error {
 	stalled := make(chan struct{})
 	stallTimer := newWatchdog(s.peers.stallTimeout, func() { close(stalled) })

@@ -17,7 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A patternReader is a generated body in which each byte is computed from its offset. It records how far it has been read.
+// A patternReader is a generated body in which each byte is computed from its offset. It records how far it has been
+// read.
 type patternReader struct {
 	length   int64
 	offset   atomic.Int64
@@ -279,7 +280,8 @@ func TestUploadThatFailedDuringAPauseStopsReading(t *testing.T) {
 	}
 }
 
-// On the server, the watchdog's callback closes a channel. Closing it twice panics, so a second call would crash the node.
+// On the server, the watchdog's callback closes a channel. Closing it twice panics, so a second call would crash the
+// node.
 func TestWatchdogFiresOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int64

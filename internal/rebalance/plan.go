@@ -8,9 +8,9 @@ import (
 )
 
 // A plan is the target placement of the partitions. It is recomputed when the members change. It is also recomputed
-// periodically during moves, since another node may have started moves from a different plan. Replanning is safe, because each new plan
-// builds on the moves that were already started. Planning a large ring takes seconds, so periodic replanning is
-// rate-limited.
+// periodically during moves, since another node may have started moves from a different plan. Replanning is safe,
+// because each new plan builds on the moves that were already started. Planning a large ring takes seconds, so periodic
+// replanning is rate-limited.
 type plan struct {
 	table    *ring.Table // nil if the members allow no valid placement
 	err      error       // why table is nil
@@ -34,13 +34,14 @@ func (p *plan) update(v *View, now time.Time) {
 	p.replanAt = now.Add(max(replanInterval, replanFactor*time.Since(began)))
 }
 
-// publishInterval returns the minimum interval between published tables, for a ring with the given number of partitions.
+// publishInterval returns the minimum interval between published tables, for a ring with the given number of
+// partitions.
 func publishInterval(partitions int) time.Duration {
 	return stepInterval * time.Duration(max(1, partitions/largeRingSize))
 }
 
-// MinDuration returns a lower bound on the time that one node needs for the given number of moves. It counts only the time
-// to publish ring tables, not the time to copy data.
+// MinDuration returns a lower bound on the time that one node needs for the given number of moves. It counts only the
+// time to publish ring tables, not the time to copy data.
 func MinDuration(moves, partitions int) time.Duration {
 	return time.Duration(moves/maxConcurrentMoves+1) * 2 * publishInterval(partitions) // one table starts a batch of moves, another ends it
 }
@@ -70,7 +71,8 @@ func (t *progressTracker) update(remaining int, onHold bool, now time.Time) {
 	t.remaining = remaining
 }
 
-// estimateRemaining estimates the remaining time from the pace so far. It returns 0 if there is no progress to estimate from.
+// estimateRemaining estimates the remaining time from the pace so far. It returns 0 if there is no progress to estimate
+// from.
 func (t *progressTracker) estimateRemaining(now time.Time) time.Duration {
 	if t.peak == t.remaining {
 		return 0

@@ -32,8 +32,8 @@ const (
 	// publish, in order of node number.
 	failoverInterval = 30 * time.Second
 	replanInterval   = 10 * time.Second // minimum time before replanning, unless the members change
-	// Rings with more than largeRingSize partitions publish tables less often. Their tables are large, and etcd keeps every
-	// table for an hour.
+	// Rings with more than largeRingSize partitions publish tables less often. Their tables are large, and etcd keeps
+	// every table for an hour.
 	largeRingSize = 8192
 	replanFactor  = 20 // the pause after a plan is at least this multiple of the planning time
 )
@@ -165,7 +165,8 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	}
 }
 
-// replaceMissing marks a node as draining once it has been down for ReplaceAfter. The plan then moves its partitions to other nodes. No node is marked if fewer than v.Replicas nodes would remain to hold the copies.
+// replaceMissing marks a node as draining once it has been down for ReplaceAfter. The plan then moves its partitions to
+// other nodes. No node is marked if fewer than v.Replicas nodes would remain to hold the copies.
 func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
 	if r.config.ReplaceAfter == 0 {
 		return

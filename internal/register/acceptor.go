@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// PromiseWindow is how long an acceptor remembers a promise that was not followed by an accept. Older ballots are refused.
+// PromiseWindow is how long an acceptor remembers a promise that was not followed by an accept. Older ballots are
+// refused.
 const PromiseWindow = 10 * time.Second
 
 // MaxPromises limits the number of keys for which an acceptor remembers promises. At this limit, the acceptor forgets
@@ -24,10 +25,11 @@ const MaxPromises = 1 << 16
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
 //
-// A promise below the floor is redundant, since the floor alone rules out all lower ballots. So the acceptor forgets such promises, which saves memory. After a restart, the floor begins
-// at the ceiling, above everything that the node may have promised. The acceptor can also forget a promise once a
-// record with the promised ballot is durable, because it can read that ballot from the disk. If that record is damaged
-// later, the field Acceptor.maxStored still provides an upper bound for the lost ballot.
+// A promise below the floor is redundant, since the floor alone rules out all lower ballots. So the acceptor forgets
+// such promises, which saves memory. After a restart, the floor begins at the ceiling, above everything that the node
+// may have promised. The acceptor can also forget a promise once a record with the promised ballot is durable, because
+// it can read that ballot from the disk. If that record is damaged later, the field Acceptor.maxStored still provides
+// an upper bound for the lost ballot.
 //
 // An Acceptor is not safe for concurrent use: the runner must serialize calls.
 type Acceptor struct {
@@ -74,7 +76,8 @@ func (a *Acceptor) Promises() int { return len(a.keys) }
 // ceiling.
 func (a *Acceptor) Covers(t Time) bool { return t < a.ceiling }
 
-// CanPrepareNow reports whether a prepare at time t can proceed at once, without waiting for the key's turn or a higher ceiling.
+// CanPrepareNow reports whether a prepare at time t can proceed at once, without waiting for the key's turn or a higher
+// ceiling.
 func (a *Acceptor) CanPrepareNow(k string, t Time) bool { return !a.keys[k].locked && a.Covers(t) }
 
 // Promised is the highest ballot that the acceptor remembers as promised for k, or zero. A promise is forgotten once a
@@ -108,17 +111,18 @@ func (a *Acceptor) RaiseFloor(floor Time) {
 // floorBallot returns the floor as a ballot. Its node number is 0, so no node generates a ballot equal to it.
 func (a *Acceptor) floorBallot() Stamp { return Stamp{Time: a.floor} }
 
-// markDamaged records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of them
-// exceeds a.maxStored. So the replica treats a.maxStored as a promised ballot, and from then on accepts only higher ballots. Like
-// any promise, this one is forgotten once the floor has passed it. The next request then promises a.maxStored again, which
-// may be higher by then.
+// markDamaged records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of
+// them exceeds a.maxStored. So the replica treats a.maxStored as a promised ballot, and from then on accepts only
+// higher ballots. Like any promise, this one is forgotten once the floor has passed it. The next request then promises
+// a.maxStored again, which may be higher by then.
 func (a *Acceptor) markDamaged(ks keyState) keyState {
 	ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, a.maxStored)
 	ks.accepted, ks.acceptedKnown = Stamp{}, false
 	return ks
 }
 
-// lockKey locks the key for one request. If a.keys is full, it first raises the floor above the older half of the promises, which frees their entries.
+// lockKey locks the key for one request. If a.keys is full, it first raises the floor above the older half of the
+// promises, which frees their entries.
 func (a *Acceptor) lockKey(k string, ks keyState) {
 	if _, ok := a.keys[k]; !ok && len(a.keys) >= a.maxKeys {
 		a.RaiseFloor(a.medianPromiseTime() + 1)
@@ -127,7 +131,8 @@ func (a *Acceptor) lockKey(k string, ks keyState) {
 	a.keys[k] = ks
 }
 
-// unlockKey unlocks the key. It drops the keyState if the key's promise is redundant. A promise is redundant once the floor or the durable record's ballot has reached it.
+// unlockKey unlocks the key. It drops the keyState if the key's promise is redundant. A promise is redundant once the
+// floor or the durable record's ballot has reached it.
 func (a *Acceptor) unlockKey(k string, ks keyState) {
 	if a.keys[k].discarded {
 		ks.accepted, ks.acceptedKnown, ks.lostBound = Stamp{}, false, Stamp{}

@@ -8,8 +8,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// beginDamaged starts a request for m and reports the copy as unreadable if the request tries to load it. It returns the
-// request and its next step.
+// beginDamaged starts a request for m and reports the copy as unreadable if the request tries to load it. It returns
+// the request and its next step.
 func (c *testCopy) beginDamaged(t *testing.T, m Message) (*Request, Step) {
 	t.Helper()
 	q := c.a.Begin("k", m)
@@ -19,8 +19,8 @@ func (c *testCopy) beginDamaged(t *testing.T, m Message) (*Request, Step) {
 	return &q, q.Step()
 }
 
-// unconditionalPrepare returns the Prepare of an unconditional write, which even a damaged copy may answer. Such a write is called
-// blind if it replaces a state that can no longer be read.
+// unconditionalPrepare returns the Prepare of an unconditional write, which even a damaged copy may answer. Such a
+// write is called blind if it replaces a state that can no longer be read.
 func unconditionalPrepare(b Stamp) Message {
 	return Message{Phase: Prepare, Ballot: b, Unconditional: true}
 }
@@ -239,7 +239,9 @@ func TestBlindWriteFindsItsEarlierAttempt(t *testing.T) {
 	}
 }
 
-// A write retries and finds the record of a blind write. That record's history holds only an upper bound of the ballots that it replaced. If the retrying write's first attempt is at or below that bound, its outcome is unknown. An attempt above the bound cannot have been replaced by the blind write.
+// A write retries and finds the record of a blind write. That record's history holds only an upper bound of the ballots
+// that it replaced. If the retrying write's first attempt is at or below that bound, its outcome is unknown. An attempt
+// above the bound cannot have been replaced by the blind write.
 func TestOutcomeOfWriteBelowBlindWriteIsUnknown(t *testing.T) {
 	blind := makeRecord(Data, 0x58, 0x58)
 	blind.History = []HistoryEntry{{Version: bal(0x50, 1)}}

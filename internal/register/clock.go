@@ -73,7 +73,9 @@ func (c *Clock) Time(wall time.Time) Time {
 	return c.last
 }
 
-// Merge advances the clock to a time that another node sent. A time that the clock has already reached is always accepted. Any other time is rejected with *SkewError if it is more than MaxAhead ahead of the wall clock. The caller must then ignore the message that carried the time.
+// Merge advances the clock to a time that another node sent. A time that the clock has already reached is always
+// accepted. Any other time is rejected with *SkewError if it is more than MaxAhead ahead of the wall clock. The caller
+// must then ignore the message that carried the time.
 func (c *Clock) Merge(remote Time, wall time.Time) error {
 	if remote <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back

@@ -6,7 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from the client.
+// A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from
+// the client.
 type Report struct {
 	// Outcome is the result for the client. A failed optimistic attempt (Entry.Optimistic) may also set Outcome. The
 	// value is then provisional: it applies only if a later round completes the attempt's proposal.
@@ -53,8 +54,9 @@ type Order struct {
 // coordinator prepares nothing above its last ballot, and the later coordinator uses only higher ballots. So once the
 // later coordinator has its promises, earlier coordinators cannot change the state that it found.
 //
-// A report that the write was applied is final, whichever coordinator sent it, since a write is applied at most once. A refusal (a failed condition, or nothing to delete) is final only if it comes from the current coordinator. An earlier coordinator's refusal may be outdated: a
-// later coordinator may have applied the write since.
+// A report that the write was applied is final, whichever coordinator sent it, since a write is applied at most once. A
+// refusal (a failed condition, or nothing to delete) is final only if it comes from the current coordinator. An earlier
+// coordinator's refusal may be outdated: a later coordinator may have applied the write since.
 type Delegation struct {
 	operation         Stamp
 	assignment        int
@@ -71,7 +73,9 @@ type Delegation struct {
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
 // BeginAssignment begins the next assignment and returns what its coordinator must know. lastBallot is the highest
-// ballot that the coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero if the entry node itself coordinates. That attempt needs no limit, because the entry node starts no other assignment until the attempt has finished.
+// ballot that the coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero
+// if the entry node itself coordinates. That attempt needs no limit, because the entry node starts no other assignment
+// until the attempt has finished.
 func (d *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
 	d.assignment++
 	d.lastBallot = lastBallot
@@ -84,8 +88,8 @@ func LastBallot(t Time) Stamp { return Stamp{Time: t, Node: ^ring.NodeID(0)} }
 // Assignments is how many assignments have begun.
 func (d *Delegation) Assignments() int { return d.assignment }
 
-// HandleReport processes the report for an assignment. That assignment may be over already. If the coordinator never started
-// the write, r.Err says why, and r.Sent is false.
+// HandleReport processes the report for an assignment. That assignment may be over already. If the coordinator never
+// started the write, r.Err says why, and r.Sent is false.
 func (d *Delegation) HandleReport(assignment int, r Report) {
 	current := assignment == d.assignment
 	switch {
@@ -117,8 +121,8 @@ func (d *Delegation) markInFlight() {
 	d.minClock = max(d.minClock, d.lastBallot.Time)
 }
 
-// MarkOverdue records that the entry node no longer waits for the current remote coordinator. That coordinator may be dead
-// or slow.
+// MarkOverdue records that the entry node no longer waits for the current remote coordinator. That coordinator may be
+// dead or slow.
 func (d *Delegation) MarkOverdue() { d.markInFlight() }
 
 // MinClock is the time that the entry node's clock must have passed before the next assignment. The runner may advance

@@ -35,8 +35,9 @@ func clientResult(r Report) string {
 	return "nothing there"
 }
 
-// An assignment is one coordinator's attempt at the write. Each case starts assignments with assignRemote or assignLocal, and then calls HandleReport, MarkOverdue or GiveUp. A "taker" is a
-// coordinator that is told that an earlier coordinator may have sent an accept.
+// An assignment is one coordinator's attempt at the write. Each case starts assignments with assignRemote or
+// assignLocal, and then calls HandleReport, MarkOverdue or GiveUp. A "taker" is a coordinator that is told that an
+// earlier coordinator may have sent an accept.
 func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 	assignRemote := func(d *Delegation, last Time) string {
 		assignment, e := d.BeginAssignment(LastBallot(last))

@@ -39,10 +39,11 @@
 //
 // A coordinator may fail in the middle of a write. So when the entry node delegates a write to another node, it also
 // sets the highest ballot that this coordinator may use, called the last ballot. If the coordinator does not answer,
-// the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above those of its predecessors. Once it has a majority of promises, the predecessors cannot change the state that it has found. The later coordinator completes the write,
-// or proves that the write was never applied and never will be, or reports that the outcome is unknown. To recognize an
-// earlier attempt, it searches the newest record and its history for the write's unique ID (Record.Operation). So a
-// write is applied at most once.
+// the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above
+// those of its predecessors. Once it has a majority of promises, the predecessors cannot change the state that it has
+// found. The later coordinator completes the write, or proves that the write was never applied and never will be, or
+// reports that the outcome is unknown. To recognize an earlier attempt, it searches the newest record and its history
+// for the write's unique ID (Record.Operation). So a write is applied at most once.
 //
 // An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
 // fails, the next coordinator takes over by the same rules.
@@ -71,8 +72,8 @@
 // round builds its proposal on the newest record in a majority of promises, and a replica that has promised a ballot
 // refuses all lower ones. Two conditions must hold:
 //
-//   - A replica's answers are durable and in order. To ensure this, requests for one key run one at a time, except for looks (see
-//     [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
+//   - A replica's answers are durable and in order. To ensure this, requests for one key run one at a time, except for
+//     looks (see [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
 //   - Ballots are unique. To ensure this, a restarted node only draws ballots above its durable ceiling (see [Clock]).
 //
 // Promises need not be synced to disk. A replica that restarts has forgotten its promises. Its new floor is its old
@@ -122,9 +123,9 @@
 //     the lesson after it had answered for the proof, and by then j had stored T. This is why evidence carries the
 //     survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
 //     their clock readings.
-//   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. This cannot
-//     happen, because messages and proofs are valid in one epoch only. That includes proofs that a replica has already
-//     recorded. Also, a partition must have finished moving before a proof starts.
+//   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. This
+//     cannot happen, because messages and proofs are valid in one epoch only. That includes proofs that a replica has
+//     already recorded. Also, a partition must have finished moving before a proof starts.
 //   - From the store of i itself. The purge holds the key's lock, so it comes after all queued writes of that key. The
 //     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that
 //     entry only after the files are gone (package store). A staged value (bytes uploaded ahead of their record) is
@@ -159,9 +160,11 @@
 // on its way to them.
 //
 // A mend's outcome replaces only the damaged copy that the mend began with. Another record may have been stored since,
-// and been damaged too. That record may have been newer than the outcome. For example, it may have been a tombstone that the other replicas have purged since. Storing the outcome could then bring back a deleted value. So a mend is valid only for the damaged copy that it found (Acceptor.mends), and only in
-// the epoch of its round. While the copy stays damaged, no new tombstone of this key can be proven: a proof needs an
-// answer from every replica, and a damaged copy gives none.
+// and been damaged too. That record may have been newer than the outcome. For example, it may have been a tombstone
+// that the other replicas have purged since. Storing the outcome could then bring back a deleted value. So a mend is
+// valid only for the damaged copy that it found (Acceptor.mends), and only in the epoch of its round. While the copy
+// stays damaged, no new tombstone of this key can be proven: a proof needs an answer from every replica, and a damaged
+// copy gives none.
 //
 // The outcome may be 'no record'. The mended replica then first raises its floor, durably, to the highest floor of the
 // replicas that showed no record. Whatever they have purged lies below that floor.
@@ -183,10 +186,10 @@
 // not depend on the old state, so it may replace whatever was there. Such a write is called blind.
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
-// accepted. Everything stored since the node's start lies at or below Acceptor.maxStored; everything stored earlier lies
-// below the ceiling that the node read at startup. When first asked, the damaged replica promises this bound
-// (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound. It behaves like any
-// other replica, except that it shows the bound instead of a record.
+// accepted. Everything stored since the node's start lies at or below Acceptor.maxStored; everything stored earlier
+// lies below the ceiling that the node read at startup. When first asked, the damaged replica promises this bound
+// (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound. It behaves like
+// any other replica, except that it shows the bound instead of a record.
 //
 // This is still Paxos. The replicas that promised the blind write's ballot accept nothing more from rounds at lower
 // ballots. A round at a higher ballot shares a replica with every majority that could accept the blind record. There

@@ -7,10 +7,12 @@ import (
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
 // the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum that
 // this node may have been part of. While the partition moves, this overlap holds for both the current and the next
-// replica set. Consider a round at a lower ballot. The shared replica either shows that round's record to the mend, or refuses that round's accept. So if such a round ever succeeds, the mend has seen its record.
+// replica set. Consider a round at a lower ballot. The shared replica either shows that round's record to the mend, or
+// refuses that round's accept. So if such a round ever succeeds, the mend has seen its record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
-// record, while the same accept is still on its way to another replica. That replica could then complete the write, although the repaired copy lacks it.
+// record, while the same accept is still on its way to another replica. That replica could then complete the write,
+// although the repaired copy lacks it.
 //
 // Once the operation is decided, State returns the record to install. That record carries the mend's ballot. If there
 // is no record, Floor returns the highest floor of the replicas that promised. A replica's floor is the time up to

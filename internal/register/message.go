@@ -32,8 +32,8 @@ type Message struct {
 	Epoch uint64 // epoch of the replica set that the operation uses
 	Round uint32 // matches answers to this message; answers to earlier rounds are ignored
 	Phase Phase
-	// Unconditional is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy is
-	// damaged, so that the key can be overwritten.
+	// Unconditional is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy
+	// is damaged, so that the key can be overwritten.
 	Unconditional bool
 	// If Now is set, the request does not block. If the replica would have to wait for the key's lock or for a
 	// RaiseCeiling step, the request ends without an answer. The field is never sent to another node.
@@ -41,7 +41,8 @@ type Message struct {
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
-	//   - Learn, or a Look sent by a Survey: the sender's Survey, which compares the key's copies, began at or after this time.
+	//   - Learn, or a Look sent by a Survey: the sender's Survey, which compares the key's copies, began at or after
+	//     this time.
 	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
 	//   - Mend that found no record: the highest floor of the other replicas.
 	Evidence Time

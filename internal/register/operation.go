@@ -21,11 +21,12 @@ const (
 // which received the write from the client.
 type Entry struct {
 	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
-	// MaxBallot is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means no
-	// limit, since no other coordinator will take over.
+	// MaxBallot is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means
+	// no limit, since no other coordinator will take over.
 	MaxBallot  Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
-	// Optimistic limits the write to one round. It is set only when the entry node itself coordinates the write, so it is never sent to another node.
+	// Optimistic limits the write to one round. It is set only when the entry node itself coordinates the write, so it
+	// is never sent to another node.
 	Optimistic bool
 }
 
@@ -399,6 +400,6 @@ func (o *Operation) finish(res result) {
 
 func (o *Operation) hasSingleReplica() bool { return HasSingleReplica(o.set) }
 
-// HasSingleReplica reports whether set has a single replica. A record that is durable on that replica is chosen, so it can be read
-// without an Operation.
+// HasSingleReplica reports whether set has a single replica. A record that is durable on that replica is chosen, so it
+// can be read without an Operation.
 func HasSingleReplica(set ring.Set) bool { return len(set.Current) == 1 && len(set.Next) == 0 }

@@ -10,9 +10,9 @@ import (
 // and repair sends them again later.
 const MaxProven = 1 << 16
 
-// A tombstoneProof records that every replica of the key durably held a tombstone. The tombstone is due for removal once
-// Acceptor.Floor has passed the time of the proof (the field tombstoneProof.provenAt). From then on, the acceptor refuses all
-// ballots and Learn messages that predate the proof, so no late message can bring back the deleted value.
+// A tombstoneProof records that every replica of the key durably held a tombstone. The tombstone is due for removal
+// once Acceptor.Floor has passed the time of the proof (the field tombstoneProof.provenAt). From then on, the acceptor
+// refuses all ballots and Learn messages that predate the proof, so no late message can bring back the deleted value.
 type tombstoneProof struct {
 	ballot    Stamp
 	epoch     uint64 // the proof holds in this epoch only; other epochs may have other replicas
@@ -40,9 +40,9 @@ func (a *Acceptor) dropProof(k string, ballot Stamp) {
 // Proven returns the number of proven tombstones that this acceptor has not removed yet.
 func (a *Acceptor) Proven() int { return len(a.proofs) }
 
-// DueUnlinks returns up to maxCount Unlink requests, one for each tombstone that is due for removal. The caller must carry out
-// each request or call its Fail method. It calls Fail, for example, if the key's epoch no longer matches the epoch in
-// the request.
+// DueUnlinks returns up to maxCount Unlink requests, one for each tombstone that is due for removal. The caller must
+// carry out each request or call its Fail method. It calls Fail, for example, if the key's epoch no longer matches the
+// epoch in the request.
 func (a *Acceptor) DueUnlinks(maxCount int) []Request {
 	var due []Request
 	if len(a.proofs) == 0 {
@@ -63,8 +63,8 @@ func (a *Acceptor) DueUnlinks(maxCount int) []Request {
 	return due
 }
 
-// markProven handles a Purge message. It marks the tombstone with the message's ballot as proven, if that tombstone is still
-// the newest state here.
+// markProven handles a Purge message. It marks the tombstone with the message's ballot as proven, if that tombstone is
+// still the newest state here.
 func (q *Request) markProven(ks keyState) Step {
 	q.unlock(ks)
 	newest := &q.answer.Record
@@ -78,8 +78,9 @@ func (q *Request) markProven(ks keyState) Step {
 	return q.acknowledge()
 }
 
-// unlink requests the removal of a proven tombstone once the floor has passed tombstoneProof.provenAt. The request holds the key's
-// lock. So no write of the key is queued in the store, and none can arrive before the tombstone is gone.
+// unlink requests the removal of a proven tombstone once the floor has passed tombstoneProof.provenAt. The request
+// holds the key's lock. So no write of the key is queued in the store, and none can arrive before the tombstone is
+// gone.
 func (q *Request) unlink(ks keyState) Step {
 	p, newest := q.acceptor.proofs[q.Key], &q.answer.Record
 	if !q.acceptor.isProven(q.Key, newest, q.Message.Epoch) || newest.Ballot != q.Message.Ballot || !p.due(q.acceptor.floor) {

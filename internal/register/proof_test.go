@@ -19,8 +19,8 @@ func newTombstoneCopy() *testCopy {
 	return c
 }
 
-// runDuePurges runs the purge requests that are due, and fails those from another epoch. It returns the number of requests and
-// the reply to the last one.
+// runDuePurges runs the purge requests that are due, and fails those from another epoch. It returns the number of
+// requests and the reply to the last one.
 func (c *testCopy) runDuePurges(epoch uint64) (n int, last Reply) {
 	for _, q := range c.a.DueUnlinks(10) {
 		n++
@@ -149,7 +149,9 @@ func TestPurgeWaitsForPendingWrite(t *testing.T) {
 }
 
 // A survey's Look carries the survey's start time (Evidence). A replica answers only if that time is below its ceiling,
-// the time from which its clock resumes after a restart. Without this rule, a restart could set the clock back before the survey's start. A later proof could then be dated before the survey, and would not block the survey's outdated Learn messages.
+// the time from which its clock resumes after a restart. Without this rule, a restart could set the clock back before
+// the survey's start. A later proof could then be dated before the survey, and would not block the survey's outdated
+// Learn messages.
 func TestEvidenceMustLieBelowCeiling(t *testing.T) {
 	c := newCopy(100, bal(10, 1))
 	if a := c.ask(Message{Phase: Look, Evidence: 100}); a.Reply != Stale {

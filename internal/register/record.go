@@ -12,8 +12,8 @@ import (
 // Kind tells whether a record holds a value, a tombstone or nothing.
 type Kind uint8
 
-// The zero Kind means no record at all. A tombstone is the record that a delete leaves behind. The protocol treats None and
-// Tombstone as different states.
+// The zero Kind means no record at all. A tombstone is the record that a delete leaves behind. The protocol treats None
+// and Tombstone as different states.
 const (
 	None Kind = iota
 	Data
@@ -142,8 +142,8 @@ func appendString(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-// A decoder takes fields off the front of decoder.rest. After the first missing or invalid field, decoder.bad is set and all further
-// fields are zero.
+// A decoder takes fields off the front of decoder.rest. After the first missing or invalid field, decoder.bad is set
+// and all further fields are zero.
 type decoder struct {
 	rest []byte
 	bad  bool

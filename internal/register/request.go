@@ -81,9 +81,11 @@ func (q *Request) Loaded(newest Record) {
 	q.answer.Record, q.loaded, q.pending = newest, true, Done
 }
 
-// Unreadable reports that the key's copy is damaged, and returns whether the request continues. Most requests end here without an answer, because a damaged copy must never be reported as absent. Only these requests continue:
+// Unreadable reports that the key's copy is damaged, and returns whether the request continues. Most requests end here
+// without an answer, because a damaged copy must never be reported as absent. Only these requests continue:
 //   - A Mend, which repairs the copy.
-//   - A prepare for a change that does not depend on the old state (Unconditional). Although the accepted ballot is unreadable, the replica can promise a ballot that is certain to be higher.
+//   - A prepare for a change that does not depend on the old state (Unconditional). Although the accepted ballot is
+//     unreadable, the replica can promise a ballot that is certain to be higher.
 //   - An accept after such a promise.
 func (q *Request) Unreadable() bool {
 	proceed := q.Message.Phase == Mend
@@ -150,8 +152,8 @@ func (q *Request) minBallot(ks keyState) Stamp {
 	return highest(q.acceptor.floorBallot(), ks.promised, ks.writing, ks.accepted)
 }
 
-// belowCeiling reports whether the durable ceiling lies above the ballot that the request will promise or store. A Mend may
-// raise the floor to Message.Evidence, so for a Mend the ceiling must lie above that time instead.
+// belowCeiling reports whether the durable ceiling lies above the ballot that the request will promise or store. A Mend
+// may raise the floor to Message.Evidence, so for a Mend the ceiling must lie above that time instead.
 func (q *Request) belowCeiling() bool {
 	switch q.Message.Phase {
 	case Prepare, Accept, Learn: // a restart turns the ceiling into the floor, which must exceed all stored ballots
@@ -230,7 +232,10 @@ func (q *Request) write(ks keyState) Step {
 	return q.await(StoreRecord)
 }
 
-// learn stores a record that is known to be chosen, regardless of the replica's promises. Message.Evidence is the start time of the Survey (a comparison of all copies) that found the record. If that time is below the floor, learn refuses, because a newer tombstone may have been purged here in the meantime. Storing the record could then bring back a deleted value.
+// learn stores a record that is known to be chosen, regardless of the replica's promises. Message.Evidence is the start
+// time of the Survey (a comparison of all copies) that found the record. If that time is below the floor, learn
+// refuses, because a newer tombstone may have been purged here in the meantime. Storing the record could then bring
+// back a deleted value.
 //
 // The start time is checked only once, while the request has the key's turn. Storing the record may be slow, because
 // the value's bytes may come from another replica. So the floor may pass the start time before the record is durable.
@@ -295,7 +300,9 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// replyWithRecord answers with the record. If there is no record, the coordinator takes the floor as an upper bound of any purged version. So the floor must be read after the record. A floor that was read earlier might not cover a purge that happened in between.
+// replyWithRecord answers with the record. If there is no record, the coordinator takes the floor as an upper bound of
+// any purged version. So the floor must be read after the record. A floor that was read earlier might not cover a purge
+// that happened in between.
 func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.acceptor.floor
 	q.answer.Proven = q.acceptor.isProven(q.Key, &q.answer.Record, q.Message.Epoch)

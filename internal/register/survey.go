@@ -10,8 +10,8 @@ import (
 // replicas that lack it. A tombstone that all replicas hold may be purged. The caller sends the messages from Outbox,
 // delivers the answers, and sends the messages from CatchUp and Proof. The caller may stop or stall at any point.
 //
-// The result of an old survey must not bring back a deleted value. To prevent this, each request carries the survey's start time, and
-// the replica advances its clock to that time before it reads its copy.
+// The result of an old survey must not bring back a deleted value. To prevent this, each request carries the survey's
+// start time, and the replica advances its clock to that time before it reads its copy.
 //
 // Suppose that a replica shows a state older than some tombstone. That replica can only store the tombstone later, when
 // its clock is past the survey's start. So any proof that all replicas hold the tombstone (see Proof) carries a time
@@ -39,7 +39,8 @@ func (s *Survey) Outbox() []Message {
 }
 
 // Deliver records an answer and returns false if the answer was ignored. Only the first valid answer from each replica
-// is used. An answer is also ignored if its clock lies below the survey's start time. Such a replica has failed to advance its clock, or to report it. A proof based on its answer could let a tombstone be purged too early.
+// is used. An answer is also ignored if its clock lies below the survey's start time. Such a replica has failed to
+// advance its clock, or to report it. A proof based on its answer could let a tombstone be purged too early.
 func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	if a.Reply != Shown || a.Clock < s.began || s.response(from) != nil || !s.set.Holds(from) {
 		return false

@@ -84,8 +84,8 @@ func (t *tally) seen(from ring.NodeID) bool {
 	return false
 }
 
-// findAgreed finds a state on which a quorum of the replicas agrees. It returns the state's index in responses, or -1 for
-// 'no record'. A tombstone that every replica is known to hold (Answer.Proven) counts as 'no record'. Any other
+// findAgreed finds a state on which a quorum of the replicas agrees. It returns the state's index in responses, or -1
+// for 'no record'. A tombstone that every replica is known to hold (Answer.Proven) counts as 'no record'. Any other
 // tombstone is a separate state.
 func (t *tally) findAgreed() (int, bool) {
 	noRecord := t.set.Votes()
@@ -132,8 +132,8 @@ func (t *tally) newest() (newest *Record, floor Stamp) {
 	return newest, floor
 }
 
-// isKnownChosen reports whether this quorum of promises proves that the newest state is chosen. It returns false if the quorum
-// agrees only on an older state.
+// isKnownChosen reports whether this quorum of promises proves that the newest state is chosen. It returns false if the
+// quorum agrees only on an older state.
 func (t *tally) isKnownChosen(newest *Record) bool {
 	i, ok := t.findAgreed()
 	if !ok {

@@ -67,7 +67,10 @@ func (o *Operation) overwrite(lostBound Stamp) {
 	o.blind = true
 }
 
-// nothingToDelete reports whether the write is a delete and the key certainly has no value. A retried delete cannot rely on the answer 'no record'. An earlier attempt may have left its tombstone at a replica outside this quorum, and that tombstone could still be chosen later. Settling the newest state would rule this out, but there is no record to settle. So such a delete writes a tombstone as usual.
+// nothingToDelete reports whether the write is a delete and the key certainly has no value. A retried delete cannot
+// rely on the answer 'no record'. An earlier attempt may have left its tombstone at a replica outside this quorum, and
+// that tombstone could still be chosen later. Settling the newest state would rule this out, but there is no record to
+// settle. So such a delete writes a tombstone as usual.
 func (o *Operation) nothingToDelete(newest *Record) bool {
 	unsettled := newest.Ballot.IsZero() && (o.sent || o.entry.SentBefore)
 	return o.change.Kind == Tombstone && !newest.Present() && !unsettled
@@ -89,12 +92,12 @@ func (o *Operation) finishUndecidable(reason error) {
 	o.result.lost = true
 }
 
-// resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by any coordinator.
-// This is necessary because an interrupted attempt may have reached a minority of the replicas, and another round may
-// complete that attempt.
-// resolveEarlierAttempts either decides the operation, or proves that no attempt was applied or ever will be. In the second case
-// notApplied is true, and the change may be evaluated. If the last attempt was based on the state that is still the
-// newest, the function returns that attempt's version for the next proposal to reuse. Otherwise it returns a zero version.
+// resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by
+// any coordinator. This is necessary because an interrupted attempt may have reached a minority of the replicas, and
+// another round may complete that attempt. resolveEarlierAttempts either decides the operation, or proves that no
+// attempt was applied or ever will be. In the second case notApplied is true, and the change may be evaluated. If the
+// last attempt was based on the state that is still the newest, the function returns that attempt's version for the
+// next proposal to reuse. Otherwise it returns a zero version.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -126,9 +129,9 @@ func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version
 	return Stamp{}, false
 }
 
-// searchHistory looks for this write in a history, and then among the older states that the Lineage remembers. minVersion is
-// the lowest version that the write can have. If the write is not found, searchedAll reports whether the search covered
-// all states since that version.
+// searchHistory looks for this write in a history, and then among the older states that the Lineage remembers.
+// minVersion is the lowest version that the write can have. If the write is not found, searchedAll reports whether the
+// search covered all states since that version.
 func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (found *HistoryEntry, searchedAll bool) {
 	for i := range history {
 		if history[i].Operation == o.entry.Operation {
@@ -160,9 +163,11 @@ func (o *Operation) minVersion() Stamp {
 	return o.entry.Operation
 }
 
-// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. This result depends on the newest state, so that state must be chosen. finishUnchanged settles the state if necessary. If an accept of this write may
-// have reached a replica, finishUnchanged always settles. The higher ballot ensures that the earlier attempt can never be
-// chosen. If such an accept may exist but there is no record to settle, the outcome is unknown.
+// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. This result
+// depends on the newest state, so that state must be chosen. finishUnchanged settles the state if necessary. If an
+// accept of this write may have reached a replica, finishUnchanged always settles. The higher ballot ensures that the
+// earlier attempt can never be chosen. If such an accept may exist but there is no record to settle, the outcome is
+// unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, noRecord := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
@@ -176,8 +181,9 @@ func (o *Operation) finishUnchanged(newest *Record, err error) {
 	}
 }
 
-// proposeChange proposes the change on top of the newest state. If an earlier attempt built on the same state, the caller passes that attempt's version. Otherwise it passes a zero version. hasValue is true if the key has a value, or may have
-// one.
+// proposeChange proposes the change on top of the newest state. If an earlier attempt built on the same state, the
+// caller passes that attempt's version. Otherwise it passes a zero version. hasValue is true if the key has a value, or
+// may have one.
 func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue bool) {
 	o.baseVersion = newest.Version
 	if version.IsZero() {
@@ -241,8 +247,8 @@ func (o *Operation) success(version Stamp) result {
 	return res
 }
 
-// withValue returns a copy of r with the value's bytes attached, if this node has them. The replicas then need not fetch
-// the bytes. r must be a record of this write.
+// withValue returns a copy of r with the value's bytes attached, if this node has them. The replicas then need not
+// fetch the bytes. r must be a record of this write.
 func (o *Operation) withValue(r *Record) *Record {
 	rec := *r
 	if rec.Kind == Data {

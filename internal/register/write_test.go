@@ -26,8 +26,8 @@ func ownRecord(kind Kind, b, version int, history ...int) Record {
 	return r
 }
 
-// deliverPromises delivers one promise for each given record, starting with node 1. Each promise reports the given floor, which
-// is the replica's lower limit for ballots.
+// deliverPromises delivers one promise for each given record, starting with node 1. Each promise reports the given
+// floor, which is the replica's lower limit for ballots.
 func deliverPromises(o *Operation, floor int, seen ...Record) {
 	out := o.Outbox()
 	for i, r := range seen {
@@ -35,7 +35,8 @@ func deliverPromises(o *Operation, floor int, seen ...Record) {
 	}
 }
 
-// acceptAndDescribe lets all replicas accept the operation's current proposal, if there is one. It returns a summary of that proposal and of the outcome.
+// acceptAndDescribe lets all replicas accept the operation's current proposal, if there is one. It returns a summary of
+// that proposal and of the outcome.
 func acceptAndDescribe(o *Operation) string {
 	s := ""
 	if o.Phase() == Accept {

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// laggingPeer is a peer whose ring table may be out of date. It returns no digests for epochs later than its own, and holds
-// no copies.
+// laggingPeer is a peer whose ring table may be out of date. It returns no digests for epochs later than its own, and
+// holds no copies.
 type laggingPeer struct {
 	Peer
 	epoch uint64

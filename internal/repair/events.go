@@ -33,8 +33,8 @@ const (
 	Failed  Result = "error"
 )
 
-// Obstacle is the reason why a damaged copy cannot be repaired. An obstacle lasts until an operator acts or other nodes come
-// back.
+// Obstacle is the reason why a damaged copy cannot be repaired. An obstacle lasts until an operator acts or other nodes
+// come back.
 type Obstacle string
 
 const (
@@ -57,7 +57,8 @@ func ObstacleOf(err error) Obstacle {
 // Events are callbacks that report what a repairer does. Each may be nil. They run outside of all locks,
 // and must be quick.
 type Events struct {
-	// Hinted is called when a replica misses a write. The key is normally queued as a hint, to be replayed later. The argument "kept" is false if the hint was dropped because the queue is full.
+	// Hinted is called when a replica misses a write. The key is normally queued as a hint, to be replayed later. The
+	// argument "kept" is false if the hint was dropped because the queue is full.
 	Hinted func(node ring.NodeID, kept bool)
 	// HintsReplayed is called when no hints are left for a replica.
 	HintsReplayed func(d ReplayResult)

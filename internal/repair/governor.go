@@ -24,8 +24,9 @@ type p99s [2]time.Duration
 // clients' baseline p99. Between pauses, it raises the rate while the p99 stays near the baseline, and otherwise halves
 // the rate.
 //
-// All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort their measurements. Without a
-// measurement, the governor stays at the base limits for a busy node, which are low enough that few clients notice.
+// All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort
+// their measurements. Without a measurement, the governor stays at the base limits for a busy node, which are low
+// enough that few clients notice.
 type governor struct {
 	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
 	speed      float64                              // multiplier for a busy node's base limits; 0 is treated as 1
@@ -35,7 +36,8 @@ type governor struct {
 	pausedAt   time.Time                            // when the baseline measurement began; zero outside a pause
 }
 
-// limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The argument "throttled" is true if the limits have recently delayed any repair.
+// limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The
+// argument "throttled" is true if the limits have recently delayed any repair.
 func (g *governor) limits(now time.Time, throttled bool) (_ rateLimits, wait time.Duration) {
 	if g.idle(now) { // the earlier measurements are out of date
 		*g = governor{p99: g.p99, adjustedAt: now}
@@ -72,8 +74,8 @@ func (g *governor) limits(now time.Time, throttled bool) (_ rateLimits, wait tim
 	return rateLimits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
 }
 
-// updateBaseline records the p99 latencies measured during a pause. The lower of the last two measurements becomes the baseline,
-// so a single latency spike cannot raise it.
+// updateBaseline records the p99 latencies measured during a pause. The lower of the last two measurements becomes the
+// baseline, so a single latency spike cannot raise it.
 func (g *governor) updateBaseline(measured p99s) {
 	for i := range measured {
 		g.baseline[i] = measured[i]

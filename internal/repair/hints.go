@@ -70,9 +70,9 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTriesMax attempts.
-//   - Anything else: the hint is dropped, and a repair round will find the key. If the replay ran a Paxos round that found no
-//     quorum, the caller must pause too. That failed round creates new hints for the key. Without a pause, they would
-//     be replayed at once and fail again.
+//   - Anything else: the hint is dropped, and a repair round will find the key. If the replay ran a Paxos round that
+//     found no quorum, the caller must pause too. That failed round creates new hints for the key. Without a pause,
+//     they would be replayed at once and fail again.
 func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:
@@ -115,8 +115,8 @@ func (h *hints) requeue(node ring.NodeID, k key.Key) bool {
 	return true
 }
 
-// retryOrDrop requeues the hint when the replica did not accept the update. After hintTriesMax attempts, it drops the hint and
-// returns false.
+// retryOrDrop requeues the hint when the replica did not accept the update. After hintTriesMax attempts, it drops the
+// hint and returns false.
 func (h *hints) retryOrDrop(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
 	if q.tries[k]++; q.tries[k] < hintTriesMax {

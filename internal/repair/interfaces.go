@@ -12,7 +12,8 @@ import (
 
 // Store gives a repairer access to this node's disk. It is safe for concurrent use.
 type Store interface {
-	// Digest returns a copy of the leaves of a partition's digest. The leaves cover all durable records, but not writes that are still being committed.
+	// Digest returns a copy of the leaves of a partition's digest. The leaves cover all durable records, but not writes
+	// that are still being committed.
 	Digest(partition int) []uint64
 	// List yields every record in the wanted leaves, in no particular order. A key that is written during the call may
 	// be yielded twice, or in an older state.

@@ -13,10 +13,10 @@ import (
 // if this node's files do not match it. The result is the union of the keys listed by this node and by the other
 // replicas.
 //
-// Enough of the other replicas must answer: every quorum that included this node must also include one of them. So if this node acknowledged a
-// key and then lost it, at least one answer lists that key. A replica whose own leaf is suspect does not help to meet
-// this condition, because it may have lost the same keys. However, listings from all replicas are always enough: if no
-// replica lists a key, there is no copy left to restore it from.
+// Enough of the other replicas must answer: every quorum that included this node must also include one of them. So if
+// this node acknowledged a key and then lost it, at least one answer lists that key. A replica whose own leaf is
+// suspect does not help to meet this condition, because it may have lost the same keys. However, listings from all
+// replicas are always enough: if no replica lists a key, there is no copy left to restore it from.
 type KeyUnion struct {
 	self         ring.NodeID
 	epoch        uint64               // epoch of the replica set
@@ -40,8 +40,8 @@ func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	return u
 }
 
-// AddListing adds a node's listing. A listing from another epoch is rejected, because such a listing is empty even if the
-// node has keys.
+// AddListing adds a node's listing. A listing from another epoch is rejected, because such a listing is empty even if
+// the node has keys.
 func (u *KeyUnion) AddListing(from ring.NodeID, e inventory.Entries) error {
 	if e.Epoch != u.epoch {
 		return errStaleEpoch
@@ -62,11 +62,12 @@ func (u *KeyUnion) AddListing(from ring.NodeID, e inventory.Entries) error {
 }
 
 // Floor returns the highest floor among the listings. A node refuses ballots at or below its floor, and may have purged
-// tombstones up to that time. This node must raise its own floor to the returned time before it answers 'no record' for a key. Otherwise it could accept a delayed write, and so bring a deleted value back.
+// tombstones up to that time. This node must raise its own floor to the returned time before it answers 'no record' for
+// a key. Otherwise it could accept a delayed write, and so bring a deleted value back.
 func (u *KeyUnion) Floor() register.Time { return u.floor }
 
-// Keys returns the keys, sorted, once enough nodes have listed theirs. If the result "truncated" is true, a listing did not fit in
-// one answer, so keys are missing.
+// Keys returns the keys, sorted, once enough nodes have listed theirs. If the result "truncated" is true, a listing did
+// not fit in one answer, so keys are missing.
 func (u *KeyUnion) Keys() (keys []key.Key, truncated, enough bool) {
 	if hasQuorum := u.votes.Verdict() == ring.Won; u.alone || !u.selfListed || !hasQuorum && len(u.pendingNodes) > 0 {
 		return nil, false, false

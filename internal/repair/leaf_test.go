@@ -123,7 +123,8 @@ func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 }
 
 // A listing from a node whose own leaf is suspect must not count towards the majority. Suppose that two of five nodes
-// have lost the same key. Each needs listings from three other nodes. If suspect listings counted, these could be the other node that lost the key and the two nodes that never held it. Then no listing would name the key.
+// have lost the same key. Each needs listings from three other nodes. If suspect listings counted, these could be the
+// other node that lost the key and the two nodes that never held it. Then no listing would name the key.
 func TestKeyUnionIgnoresReplicasWhoseLeafIsSuspectToo(t *testing.T) {
 	set := ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}
 	for _, tc := range []struct {

@@ -26,8 +26,8 @@ func (r *Repairer) purgeLoop(ctx context.Context) {
 	}
 }
 
-// mayPurge reports whether this node may purge tombstones of a partition now. Purging needs an answer from every replica,
-// so all of them must be up.
+// mayPurge reports whether this node may purge tombstones of a partition now. Purging needs an answer from every
+// replica, so all of them must be up.
 func (r *Repairer) mayPurge(set ring.Set) bool {
 	if set.Current[0] != r.config.Node || len(set.Next) > 0 {
 		return false
@@ -56,7 +56,8 @@ func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 	_ = g.Wait()
 }
 
-// oldTombstones returns up to purgeMax keys whose tombstones are old enough to purge. Any others are left for the partition's next scan.
+// oldTombstones returns up to purgeMax keys whose tombstones are old enough to purge. Any others are left for the
+// partition's next scan.
 func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key) {
 	cutoff := register.TimeOf(time.Now().Add(-r.config.TombstoneAge))
 	_ = r.config.Store.Tombstones(ctx, part, func(k key.Key, ballot register.Stamp) error {
@@ -71,7 +72,8 @@ func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key)
 	return keys
 }
 
-// proveAndPurge asks every replica for its copy of k. If all hold the same tombstone, it tells each replica that the tombstone may be purged.
+// proveAndPurge asks every replica for its copy of k. If all hold the same tombstone, it tells each replica that the
+// tombstone may be purged.
 func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) {
 	began, err := r.config.Clock.Stamp(ctx, 0)
 	if err != nil {
@@ -107,8 +109,8 @@ func (r *Repairer) sendPurge(ctx context.Context, k key.Key, m register.Message)
 	return err
 }
 
-// retryPurges resends undelivered purges to the replicas that are now up. It runs for at most purgeRetryTimeout, so that it does
-// not delay new purges. The remaining retries wait for the next call.
+// retryPurges resends undelivered purges to the replicas that are now up. It runs for at most purgeRetryTimeout, so
+// that it does not delay new purges. The remaining retries wait for the next call.
 func (r *Repairer) retryPurges(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, purgeRetryTimeout)
 	defer cancel()

@@ -28,9 +28,9 @@ type purgeTarget struct {
 
 func (r *PurgeRetry) target() purgeTarget { return purgeTarget{r.Key, r.Message.To} }
 
-// PurgeRetries holds at most purgeMax undelivered purges, and allows maxPurgeRetries attempts for each. Dropping a purge is
-// safe: a later repair round notices that the copies differ. The type reads no clock, and is not safe for concurrent
-// use.
+// PurgeRetries holds at most purgeMax undelivered purges, and allows maxPurgeRetries attempts for each. Dropping a
+// purge is safe: a later repair round notices that the copies differ. The type reads no clock, and is not safe for
+// concurrent use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 
 // Add queues an undelivered purge. Queuing the same purge again does not reset its backoff.
@@ -62,8 +62,8 @@ func (rs PurgeRetries) Due(now time.Time, epochOf func(k key.Key) uint64) (list 
 	return list
 }
 
-// RecordAttempt records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is dropped,
-// because the replica's copy is probably damaged. Purging starts over once that copy is repaired.
+// RecordAttempt records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is
+// dropped, because the replica's copy is probably damaged. Purging starts over once that copy is repaired.
 func (rs PurgeRetries) RecordAttempt(now time.Time, tried PurgeRetry, delivered bool) {
 	r := rs[tried.target()]
 	if r == nil {

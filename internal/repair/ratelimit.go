@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Rate limits for repair on an idle node, and on a node that is busy with client requests. The governor (governor.go) raises a busy
-// node's limits as long as client latency stays normal.
+// Rate limits for repair on an idle node, and on a node that is busy with client requests. The governor (governor.go)
+// raises a busy node's limits as long as client latency stays normal.
 const (
 	keysPerSecond      = 1500
 	keysPerSecondBusy  = 90
@@ -32,8 +32,8 @@ func (rl *rateLimiter) take(now time.Time, keys, bytes float64, l rateLimits) ti
 // isThrottled reports whether either bucket has run out of tokens, which makes callers wait.
 func (rl *rateLimiter) isThrottled() bool { return rl.keys.level < 0 || rl.bytes.level < 0 }
 
-// EstimateCopyTime estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the upper
-// bound for a node under load.
+// EstimateCopyTime estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the
+// upper bound for a node under load.
 func EstimateCopyTime(keys, bytes int64) (idle, busy time.Duration) {
 	estimate := func(keysPerSecond, bytesPerSecond float64) time.Duration {
 		return time.Duration(max(float64(keys)/keysPerSecond, float64(bytes)/bytesPerSecond) * float64(time.Second))
@@ -71,7 +71,8 @@ func (rl *rateLimiter) refund(keys, bytes float64) {
 }
 
 // acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
-// first; then nothing is reserved. Callers that need bytes queue up, and only the caller at the front takes tokens. Its wait therefore depends only on its own size and the current rate, never on the callers queued behind it.
+// first; then nothing is reserved. Callers that need bytes queue up, and only the caller at the front takes tokens. Its
+// wait therefore depends only on its own size and the current rate, never on the callers queued behind it.
 func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
@@ -126,7 +127,8 @@ func (r *Repairer) waitForGroup(ctx context.Context) bool {
 	return false
 }
 
-// acquirePurgeToken works like r.acquireTokens, but for a purge. Many repairs may wait for tokens at once, but only one purge. So repairs get most of the tokens. While there is nothing to repair, purges get all of them.
+// acquirePurgeToken works like r.acquireTokens, but for a purge. Many repairs may wait for tokens at once, but only one
+// purge. So repairs get most of the tokens. While there is nothing to repair, purges get all of them.
 func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	select {
 	case r.purgeSemaphore <- struct{}{}:

@@ -119,8 +119,8 @@ func TestCallersWaitOnlyForTheirOwnBytes(t *testing.T) {
 	})
 }
 
-// While thousands of tombstones wait to be purged, repairs still get nearly all of the rate limit. Purges get all of it when
-// there is nothing else to do. Both together never exceed the limit.
+// While thousands of tombstones wait to be purged, repairs still get nearly all of the rate limit. Purges get all of it
+// when there is nothing else to do. Both together never exceed the limit.
 func TestPurgesYieldToRepairs(t *testing.T) {
 	const seconds = 20
 	for _, tc := range []struct {

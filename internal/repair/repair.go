@@ -29,8 +29,8 @@
 // is busy. Repairs in turn take priority over purges (ratelimit.go).
 //
 // The decision logic is in these types: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries
-// and rateLimiter. They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
-// carries the decisions out. Start reading at Repairer.Run.
+// and rateLimiter. They start no goroutine and read no clock, so package simulation can run them too. The rest of the
+// package carries the decisions out. Start reading at Repairer.Run.
 package repair
 
 import (

@@ -377,9 +377,9 @@ func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
 	})
 }
 
-// A node answers a request only if it knows that the partition had the same holders in the request's epoch as it has now. Here the ring table is at
-// epoch 3 and the holders last changed in epoch 2, so the node answers for both. Epoch 1 had different holders, and the
-// node does not know epoch 4 yet.
+// A node answers a request only if it knows that the partition had the same holders in the request's epoch as it has
+// now. Here the ring table is at epoch 3 and the holders last changed in epoch 2, so the node answers for both. Epoch 1
+// had different holders, and the node does not know epoch 4 yet.
 func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))

@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 )
 
-// recordReplay records a HintsReplayed event. The repairer sends it when no hints (notices of missed writes) are left for a
-// replica.
+// recordReplay records a HintsReplayed event. The repairer sends it when no hints (notices of missed writes) are left
+// for a replica.
 func (n *node) recordReplay(d repair.ReplayResult) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -49,7 +49,8 @@ func NewComparison(parts []int, bothWays map[int]bool) *Comparison {
 	}
 }
 
-// Step returns what to do next. It goes depth first: it follows known differences down to their keys before it looks for more. That way, a difference is still current when its keys are examined.
+// Step returns what to do next. It goes depth first: it follows known differences down to their keys before it looks
+// for more. That way, a difference is still current when its keys are examined.
 func (c *Comparison) Step() ComparisonStep {
 	switch {
 	case !c.begun:
@@ -85,8 +86,8 @@ func nextBatch(places []int) []int { return places[:min(len(places), digestBatch
 
 // Compare compares both nodes' answers to Inquiry. It also takes the other node's floor: the time below which that node
 // may have purged tombstones. A floor of 0 identifies a node that runs the first release of estorajed. Such a node may
-// still acknowledge writes from an earlier epoch after it has sent its digests. The digests do not cover those writes. So a comparison with such a node never
-// proves that this node's copies are complete.
+// still acknowledge writes from an earlier epoch after it has sent its digests. The digests do not cover those writes.
+// So a comparison with such a node never proves that this node's copies are complete.
 func (c *Comparison) Compare(local, remote []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
@@ -249,7 +250,9 @@ func (c *Comparison) Examined(results []Result) {
 	c.keys, c.partOf = nil, nil
 }
 
-// Complete returns the partitions in which this node now has all of the other node's records. Before relying on the result, the caller must raise this node's floor to the returned floor. The other node may have purged tombstones below that time, and only the floor stops delayed writes from bringing those keys back.
+// Complete returns the partitions in which this node now has all of the other node's records. Before relying on the
+// result, the caller must raise this node's floor to the returned floor. The other node may have purged tombstones
+// below that time, and only the floor stops delayed writes from bringing those keys back.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	for _, p := range c.parts {
 		if !c.incomplete[p] {

@@ -12,8 +12,8 @@ import (
 
 const leavesPerPartition = 2 * inventory.Fanout
 
-// A fakeCopies holds one node's copies in a comparison, as a map from key to ballot. Keys are numbers; partOf and leafOf
-// derive their partition and leaf.
+// A fakeCopies holds one node's copies in a comparison, as a map from key to ballot. Keys are numbers; partOf and
+// leafOf derive their partition and leaf.
 type fakeCopies map[int]uint64
 
 func partOf(n int) int { return n % 3 }

@@ -13,8 +13,9 @@ type schedule struct {
 	jitter func(time.Duration) time.Duration
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up.
 	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
-	// copies agree with those of all other nodes that are up. While this node catches up, the others postpone their rounds with it. A round only pulls records, and this node has none that they lack. If two nodes are catching up, the one that came back later fetches
-	// its missing keys first.
+	// copies agree with those of all other nodes that are up. While this node catches up, the others postpone their
+	// rounds with it. A round only pulls records, and this node has none that they lack. If two nodes are catching up,
+	// the one that came back later fetches its missing keys first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
 }
@@ -134,7 +135,8 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 		ps.agreedAt, ps.backoff = now, 0
 		ps.due = now.Add(roundInterval/2 + s.jitter(roundInterval))
 		s.checkCaughtUp()
-	// Run the next round soon if this one made progress. Settling keys without copying any counts as progress, unless the previous round did the same.
+	// Run the next round soon if this one made progress. Settling keys without copying any counts as progress, unless
+	// the previous round did the same.
 	case r.Err == nil && (r.Updated > 0 || r.Settled > 0 && !ps.settled):
 		ps.backoff = 0
 		ps.due = now.Add(roundDelayAfterRepair)
@@ -144,8 +146,8 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 	}
 }
 
-// checkCaughtUp marks this node as caught up once its copies agree with those of all reachable peers. Those peers and this
-// node together must form a majority.
+// checkCaughtUp marks this node as caught up once its copies agree with those of all reachable peers. Those peers and
+// this node together must form a majority.
 func (s *schedule) checkCaughtUp() {
 	reachable := 1
 	for _, ps := range s.peers {

@@ -24,8 +24,8 @@ func newTestSchedule(t *testing.T, up ...ring.NodeID) *testSchedule {
 	return s
 }
 
-// advance moves the clock forward second by second until a round is due or maxWait has elapsed. It returns the round's peer, or
-// 0 if no round became due, and the elapsed time.
+// advance moves the clock forward second by second until a round is due or maxWait has elapsed. It returns the round's
+// peer, or 0 if no round became due, and the elapsed time.
 func (s *testSchedule) advance(maxWait time.Duration) (ring.NodeID, time.Duration) {
 	for began := s.now; s.now.Sub(began) <= maxWait; s.now = s.now.Add(time.Second) {
 		s.updatePeers(s.now, s.up)

@@ -20,8 +20,8 @@ type sweep struct {
 	blocked       map[Obstacle]int // keys that cannot be repaired for now, counted by cause
 }
 
-// sweepLoop is the background loop that repairs this node's damaged copies. It backs off while all repairs fail, for example
-// because other nodes are down.
+// sweepLoop is the background loop that repairs this node's damaged copies. It backs off while all repairs fail, for
+// example because other nodes are down.
 func (r *Repairer) sweepLoop(ctx context.Context) {
 	wait := sweepIntervalMin
 	for sleep(ctx, wait) {
@@ -104,7 +104,8 @@ func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, ca
 	return len(keys), failed
 }
 
-// repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is suspect if its hash does not match those keys' files.
+// repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is suspect if its
+// hash does not match those keys' files.
 func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.Suspect) error {
 	t := r.config.Table()
 	l := NewLeafRepair(s, r.config.Node, t.Sets[s.Partition], time.Now())

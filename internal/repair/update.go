@@ -70,8 +70,8 @@ func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step 
 	}
 }
 
-// askReplicas sends requests to several replicas at once. onAnswer receives each answer, and reports whether the answers so
-// far are enough. After onAnswer returns true, the remaining replicas get at most lookGrace to answer.
+// askReplicas sends requests to several replicas at once. onAnswer receives each answer, and reports whether the
+// answers so far are enough. After onAnswer returns true, the remaining replicas get at most lookGrace to answer.
 func (r *Repairer) askReplicas(ctx context.Context, k key.Key, requests []register.Message, onAnswer func(from ring.NodeID, a register.Answer) (enough bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

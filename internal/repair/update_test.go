@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// makeLastNodeLag writes the given values while the last node is down. It then makes all nodes busy, brings the last node back
-// up, and returns it.
+// makeLastNodeLag writes the given values while the last node is down. It then makes all nodes busy, brings the last
+// node back up, and returns it.
 func (c *cluster) makeLastNodeLag(values map[key.Key][]byte) *node {
 	last := c.nodes[len(c.nodes)-1]
 	c.sleep(time.Minute)
@@ -49,7 +49,8 @@ func TestBusyNodeStillSendsLongValues(t *testing.T) {
 				}
 				last := c.makeLastNodeLag(values)
 				c.waitUntil(2*time.Minute, "the last node has all values", func() bool {
-					// Keep writing, so that surveys expire. A replica refuses a survey that is older than its floor, and the floor rises only while there are requests.
+					// Keep writing, so that surveys expire. A replica refuses a survey that is older than its floor,
+					// and the floor rises only while there are requests.
 					c.nodes[0].put(t, "other", nil)
 					for k := range values {
 						if rec, _ := last.disk.Head(t.Context(), k); !rec.Present() {

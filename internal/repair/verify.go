@@ -14,9 +14,10 @@ import (
 // own copies count towards that majority. The comparison pulls missing records like any repair round, so it also
 // transfers the data to a new node.
 //
-// A complete copy has every record that was chosen before the move. A majority of the current set holds each such record, and any two majorities share a node. Concurrent writes do not break this guarantee. During the move, a write needs a majority of
-// both sets (the joint set). A replica serves only requests for its current epoch. So once it has answered a comparison
-// for the joint set's epoch, it no longer acknowledges writes from earlier epochs.
+// A complete copy has every record that was chosen before the move. A majority of the current set holds each such
+// record, and any two majorities share a node. Concurrent writes do not break this guarantee. During the move, a write
+// needs a majority of both sets (the joint set). A replica serves only requests for its current epoch. So once it has
+// answered a comparison for the joint set's epoch, it no longer acknowledges writes from earlier epochs.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {

@@ -12,7 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// movingTable returns a ring table in which partition 1 is moving between the given holders, and partition 0 is not moving.
+// movingTable returns a ring table in which partition 1 is moving between the given holders, and partition 0 is not
+// moving.
 func movingTable(epoch uint64, current, next []ring.NodeID) *ring.Table {
 	return &ring.Table{Epoch: epoch, Sets: []ring.Set{{Epoch: 1, Current: current}, {Epoch: epoch, Current: current, Next: next}}}
 }

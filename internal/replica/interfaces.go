@@ -61,8 +61,8 @@ type Events struct {
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched is called after each attempt to fetch a missing value from another node.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// CeilingRaised is called after each attempt to persist a higher ceiling. onDemand reports whether a request waited for
-	// the ceiling.
+	// CeilingRaised is called after each attempt to persist a higher ceiling. onDemand reports whether a request waited
+	// for the ceiling.
 	CeilingRaised func(ceiling register.Time, took time.Duration, onDemand bool, err error)
 }
 

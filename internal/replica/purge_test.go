@@ -17,8 +17,8 @@ import (
 
 var oneReplica = ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 
-// deleteAndProve stores a tombstone for k and returns its ballot. It also sends the replica the proof: the message that all
-// replicas hold the tombstone. Only such a proven tombstone may be purged.
+// deleteAndProve stores a tombstone for k and returns its ballot. It also sends the replica the proof: the message that
+// all replicas hold the tombstone. Only such a proven tombstone may be purged.
 func (d driver) deleteAndProve(k key.Key) register.Stamp {
 	d.Helper()
 	b := d.stamp()
@@ -75,8 +75,9 @@ func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 	})
 }
 
-// A wall clock was hours fast and has been corrected. The hybrid clock never goes back, so it is still hours ahead. The replica must purge tombstones without waiting for the wall clock to catch up. Otherwise it would differ from a restarted replica, which purges
-// them.
+// A wall clock was hours fast and has been corrected. The hybrid clock never goes back, so it is still hours ahead. The
+// replica must purge tombstones without waiting for the wall clock to catch up. Otherwise it would differ from a
+// restarted replica, which purges them.
 func TestProvenTombstonesArePurgedWhileHybridTimeIsAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}

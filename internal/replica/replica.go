@@ -120,8 +120,8 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 	return a, body, err
 }
 
-// CanAnswerNow reports whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine of
-// its own. This requires the record to be in memory. If withValue is set, the value must be in memory too. For a
+// CanAnswerNow reports whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine
+// of its own. This requires the record to be in memory. If withValue is set, the value must be in memory too. For a
 // Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
 func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
 	if m.Phase > register.Prepare || m.Evidence != 0 { // a Survey's Look may have to raise the ceiling first
@@ -135,8 +135,8 @@ func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bo
 	return r.acceptor.CanPrepareNow(string(k), m.Ballot.Time)
 }
 
-// RecentlyWritten reports whether the local copy of k is being written, or was written within the given duration. It does not
-// read the disk.
+// RecentlyWritten reports whether the local copy of k is being written, or was written within the given duration. It
+// does not read the disk.
 func (r *Replica) RecentlyWritten(k key.Key, window time.Duration) bool {
 	ballot, _ := r.store.Peek(k, false)
 	r.mu.Lock()
@@ -161,7 +161,8 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
-	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied the partition before this record was stored, so the answer must not count towards a quorum.
+	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied
+	// the partition before this record was stored, so the answer must not count towards a quorum.
 	if localEpoch := r.epoch(k); localEpoch != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()

@@ -106,8 +106,8 @@ func (p *Progress) step(part int, s Set, wanted []NodeID) Set {
 	return s
 }
 
-// beginMove returns the joint set of the next move, or s if that move has to wait. All joining nodes and a quorum of the
-// joint set must be up.
+// beginMove returns the joint set of the next move, or s if that move has to wait. All joining nodes and a quorum of
+// the joint set must be up.
 func (p *Progress) beginMove(s Set, wanted []NodeID) Set {
 	joint := Set{Current: s.Current, Next: nodesAfterMove(s.Current, wanted, p.Up)}
 	votes := joint.Votes()
@@ -124,8 +124,9 @@ func (p *Progress) beginMove(s Set, wanted []NodeID) Set {
 	return joint
 }
 
-// nodesAfterMove returns the nodes after one move from the current nodes towards the wanted ones. If nodes are only added or
-// only removed, a single move is enough. Otherwise one node replaces another. Nodes that are down are replaced first.
+// nodesAfterMove returns the nodes after one move from the current nodes towards the wanted ones. If nodes are only
+// added or only removed, a single move is enough. Otherwise one node replaces another. Nodes that are down are replaced
+// first.
 func nodesAfterMove(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	leaving, joining := Without(current, wanted), Without(wanted, current)
 	if len(leaving) == 0 || len(joining) == 0 {
@@ -159,8 +160,10 @@ func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 	return false
 }
 
-// canFinishMove reports whether Next can take over. Every joining node must have reported that it uses the joint set. That
-// report implies that the node has discarded its earlier copies. A move that removes nodes also waits until all joining nodes have complete copies. It skips this wait if every leaving node is gone (see Progress.Gone). In all cases, a majority of Next must have every record.
+// canFinishMove reports whether Next can take over. Every joining node must have reported that it uses the joint set.
+// That report implies that the node has discarded its earlier copies. A move that removes nodes also waits until all
+// joining nodes have complete copies. It skips this wait if every leaving node is gone (see Progress.Gone). In all
+// cases, a majority of Next must have every record.
 func (p *Progress) canFinishMove(part int, s Set) bool {
 	joining, allComplete := Without(s.Next, s.Current), true
 	for _, node := range joining {
@@ -176,10 +179,10 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 	return s.nextHasAllRecords(func(node NodeID) bool { return p.reports[report{node, part, s.Epoch}] })
 }
 
-// nextHasAllRecords reports whether every record that was committed before the move is on a majority of Next. Such a record is on
-// a majority of Current. In the worst case, that majority includes all leaving nodes. So only the other nodes of that
-// majority are certain to be in Next and to have the record. In addition, every node whose copies are complete has the
-// record.
+// nextHasAllRecords reports whether every record that was committed before the move is on a majority of Next. Such a
+// record is on a majority of Current. In the worst case, that majority includes all leaving nodes. So only the other
+// nodes of that majority are certain to be in Next and to have the record. In addition, every node whose copies are
+// complete has the record.
 func (s Set) nextHasAllRecords(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

@@ -20,8 +20,8 @@ func subset(nodes []NodeID, bits int) (list []NodeID) {
 	return list
 }
 
-// Set.nextHasAllRecords must return true if and only if every chosen record is on a majority of Next, no matter which majority of
-// Current accepted the record.
+// Set.nextHasAllRecords must return true if and only if every chosen record is on a majority of Next, no matter which
+// majority of Current accepted the record.
 func TestCoveredMovesKeepEveryChosenRecord(t *testing.T) {
 	all := []NodeID{1, 2, 3, 4, 5}
 	for a := 1; a < 1<<len(all); a++ {
@@ -191,9 +191,9 @@ func TestMoveGoesBackIfOthersAreWanted(t *testing.T) {
 	}
 }
 
-// A joining node discards its old copies before it uses the joint set (Current plus Next). A move must therefore wait for that node's
-// report on the joint set, even if the other nodes have every record. Otherwise the old copies could bring deleted
-// values back.
+// A joining node discards its old copies before it uses the joint set (Current plus Next). A move must therefore wait
+// for that node's report on the joint set, even if the other nodes have every record. Otherwise the old copies could
+// bring deleted values back.
 func TestMoveWaitsUntilJoinerHasDiscarded(t *testing.T) {
 	current := &Table{Epoch: 2, Sets: []Set{{Epoch: 2, Current: []NodeID{1, 2, 3}, Next: []NodeID{1, 2, 4}}}}
 	target := &Table{Epoch: 3, Sets: []Set{{Epoch: 3, Current: []NodeID{1, 2, 4}}}}

@@ -10,20 +10,21 @@ import (
 //
 // This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
 // 'Network Flows', 1993, section 9.7). A partition has one place to fill per replica, and supplies one unit of flow for
-// each place. A unit flows through a zone to a node. The field assignment.maxPerZone limits how many units of one partition
-// may pass through the same zone. Each node receives the integer part of its share (share.low), plus one unit if the
-// share is rounded up. The field assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held
-// the partition before, else 1.
+// each place. A unit flows through a zone to a node. The field assignment.maxPerZone limits how many units of one
+// partition may pass through the same zone. Each node receives the integer part of its share (share.low), plus one unit
+// if the share is rounded up. The field assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0
+// if the node held the partition before, else 1.
 //
-// A complete flow always exists: the ideal shares form a fractional flow. All capacities are whole numbers, so an integral flow exists too. Two greedy
-// passes, the methods keepExisting and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
-// makes the result optimal.
+// A complete flow always exists: the ideal shares form a fractional flow. All capacities are whole numbers, so an
+// integral flow exists too. Two greedy passes, the methods keepExisting and fill, find most of the flow. A
+// shortest-path search (search.go) finds the rest, and makes the result optimal.
 type assignment struct {
 	places     int     // number of nodes per partition
 	maxPerZone int     // maximum replicas of one partition in one zone
 	old        [][]int // by partition: its previous holders; keeping one costs 0
 	allowed    [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
-	// The ID of each node. Ties are broken by ID, so that the next plan breaks them in the same way. A node's index would not do, because it changes as members come and go.
+	// The ID of each node. Ties are broken by ID, so that the next plan breaks them in the same way. A node's index
+	// would not do, because it changes as members come and go.
 	id           []NodeID
 	zone         []int   // by node
 	zoneNodes    [][]int // by zone: its nodes
@@ -68,10 +69,10 @@ func (a *assignment) solve() [][]int {
 	return a.nodes
 }
 
-// keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within its
-// replica count and the limit per zone. Then each node gives up partitions beyond its share, preferring partitions that
-// have lost the fewest nodes. The empty places must be spread over many partitions, because the few nodes with spare
-// capacity cannot take the same partition twice.
+// keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
+// its replica count and the limit per zone. Then each node gives up partitions beyond its share, preferring partitions
+// that have lost the fewest nodes. The empty places must be spread over many partitions, because the few nodes with
+// spare capacity cannot take the same partition twice.
 func (a *assignment) keepExisting() {
 	for i, list := range a.old {
 		for _, n := range list {
@@ -99,7 +100,8 @@ func (a *assignment) keepExisting() {
 	}
 }
 
-// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node furthest above its target, which is its rounded share.
+// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node furthest above its
+// target, which is its rounded share.
 func (a *assignment) surplusNode(i int, target []int) int {
 	overZoneLimit := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.countInZone(i, a.zone[n]) > a.maxPerZone })
 	if !overZoneLimit && len(a.nodes[i]) <= a.places {

@@ -79,8 +79,8 @@ func TestTooManyNodesAreRefused(t *testing.T) {
 	}
 }
 
-// The limits must guarantee that every table fits into one etcd value. Old sets take the most space, because a set's age is encoded as a varint. The sets here are
-// 2^28 epochs old, which is eight years at one table per second.
+// The limits must guarantee that every table fits into one etcd value. Old sets take the most space, because a set's
+// age is encoded as a varint. The sets here are 2^28 epochs old, which is eight years at one table per second.
 func TestLargestTableFitsIntoEtcd(t *testing.T) {
 	table := &Table{Epoch: 1 << 28, Sets: make([]Set, PartitionsMax)}
 	for p := range table.Sets {

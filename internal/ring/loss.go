@@ -8,8 +8,8 @@ import (
 
 // A node that loses its disk loses its copies permanently. If a majority of a partition's current holders survives,
 // the partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case:
-// its quorum needs both nodes, so every committed record is on both. Losing one node then loses no data. Such a set shrinks directly to the survivor,
-// without the usual move through a joint set.
+// its quorum needs both nodes, so every committed record is on both. Losing one node then loses no data. Such a set
+// shrinks directly to the survivor, without the usual move through a joint set.
 
 // survivors returns the nodes of Current that are not gone.
 func (s Set) survivors(gone func(NodeID) bool) []NodeID {
@@ -22,8 +22,8 @@ func (s Set) Survives(gone func(NodeID) bool) bool {
 	return survivors > len(s.Current)/2 || survivors == 1 && len(s.Current) == 2
 }
 
-// shrinkToSurvivors reduces a set that has lost its quorum to its surviving nodes. It returns false if the set still has a
-// quorum, or if records could be lost.
+// shrinkToSurvivors reduces a set that has lost its quorum to its surviving nodes. It returns false if the set still
+// has a quorum, or if records could be lost.
 func (s Set) shrinkToSurvivors(gone func(NodeID) bool) (Set, bool) {
 	survivors := s.survivors(gone)
 	if len(survivors) > len(s.Current)/2 || !s.Survives(gone) {

@@ -172,7 +172,8 @@ func (p *planner) order() {
 	p.after = ordered
 }
 
-// firstOf returns the earliest element of the first slice that is also in the second. The result is a slice of one element, or nil if there is none.
+// firstOf returns the earliest element of the first slice that is also in the second. The result is a slice of one
+// element, or nil if there is none.
 func firstOf(order, list []int) []int {
 	for i, n := range order {
 		if slices.Contains(list, n) {

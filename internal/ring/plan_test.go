@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// parseMembers parses a list of members of the form "name[:weight][@zone][!state]", such as "a b:2 c@east d!draining". Node
-// a is number 1, b is 2.
+// parseMembers parses a list of members of the form "name[:weight][@zone][!state]", such as "a b:2 c@east d!draining".
+// Node a is number 1, b is 2.
 func parseMembers(t *testing.T, text string) []ring.Member {
 	t.Helper()
 	var members []ring.Member

@@ -114,8 +114,8 @@ func (c *randomCluster) change(step int) string {
 	return "new weights and zones"
 }
 
-// partlyMoved returns a table on the way to target: some partitions have moved, some are moving, and the others still have
-// to move.
+// partlyMoved returns a table on the way to target: some partitions have moved, some are moving, and the others still
+// have to move.
 func (c *randomCluster) partlyMoved(target *ring.Table) *ring.Table {
 	table := &ring.Table{Epoch: target.Epoch + 1, Sets: slices.Clone(target.Sets)}
 	for p, old := range c.table.Sets {
@@ -189,7 +189,8 @@ func (c *randomCluster) checkBalance(next *ring.Table, ideal *oracle) error {
 	return nil
 }
 
-// checkOrder checks rule 4 of Plan: each node is the first replica in the same fraction of the partitions that it holds.
+// checkOrder checks rule 4 of Plan: each node is the first replica in the same fraction of the partitions that it
+// holds.
 func (c *randomCluster) checkOrder(next *ring.Table, ideal *oracle) error {
 	all, first := countReplicas(next)
 	for n := range all {
@@ -211,8 +212,8 @@ func (c *randomCluster) checkMinimalMoves(next *ring.Table, ideal *oracle) error
 	return nil
 }
 
-// checkDeterministic checks three things. The order of members does not matter. A second plan changes nothing. The table can be
-// encoded.
+// checkDeterministic checks three things. The order of members does not matter. A second plan changes nothing. The
+// table can be encoded.
 func (c *randomCluster) checkDeterministic(next *ring.Table, _ *oracle) error {
 	members := slices.Clone(c.members)
 	c.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })

@@ -11,7 +11,8 @@ import "slices"
 // their costs:
 //
 //   - Partition -> node gives an empty place to the node. It costs 0 if the node is a previous holder, else 1.
-//   - Node -> slot removes the node from a partition. It refunds the cost of giving the place: it costs 0 if the node is a previous holder, else -1.
+//   - Node -> slot removes the node from a partition. It refunds the cost of giving the place: it costs 0 if the node
+//     is a previous holder, else -1.
 //   - Slot -> node gives that place to another node of the zone. It costs the same as partition -> node.
 //   - Slot -> partition lets that place go to any zone. It costs 0.
 //   - Node -> pool -> node rounds one node's share up, and the other's down. It costs 0.
@@ -49,7 +50,8 @@ func newSearch(a *assignment) *search {
 }
 
 // Vertices are numbered in this order: partitions, nodes, slots (s.places per partition), and the pool.
-func (s *search) nodeVertex(n int) int    { return len(s.nodes) + n }
+func (s *search) nodeVertex(n int) int { return len(s.nodes) + n }
+
 func (s *search) slotVertex(i, k int) int { return len(s.nodes) + len(s.partitions) + i*s.places + k }
 func (s *search) poolVertex() int         { return s.slotVertex(len(s.nodes), 0) }
 
@@ -93,8 +95,8 @@ func (s *search) augment(zeroCost bool) bool {
 	return true
 }
 
-// canEndAt reports whether a path may end at node n: the node holds fewer than share.low partitions, or its share may be
-// rounded up.
+// canEndAt reports whether a path may end at node n: the node holds fewer than share.low partitions, or its share may
+// be rounded up.
 func (s *search) canEndAt(n int) bool {
 	held := len(s.partitions[n])
 	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.numRoundedUp < s.maxRoundedUp
@@ -204,8 +206,8 @@ func (s *search) relaxSlotEdges(v, i, k int) {
 }
 
 // relaxZoneEdges relaxes the edges from v to each node of the zone that may take partition i. Each edge costs 1. If all
-// nodes of the zone can already be reached for s.cost[v]+1 or less, relaxZoneEdges returns early. Most calls do, so search
-// time grows with the number of slots, not with partitions times nodes.
+// nodes of the zone can already be reached for s.cost[v]+1 or less, relaxZoneEdges returns early. Most calls do, so
+// search time grows with the number of slots, not with partitions times nodes.
 func (s *search) relaxZoneEdges(v, i, zone int) {
 	cost := s.cost[v] + 1
 	if s.zoneMaxCost[zone] <= cost {

@@ -11,8 +11,8 @@ func newShare(n, d uint64) share {
 	return share{low: int(n / d), fraction: (n%d<<20 + d - 1) / d}
 }
 
-// ExpectedShares returns each member's ideal number of partitions, before Plan rounds it. Members that get nothing have no
-// entry. If Plan would reject the member list, the result is nil.
+// ExpectedShares returns each member's ideal number of partitions, before Plan rounds it. Members that get nothing have
+// no entry. If Plan would reject the member list, the result is nil.
 func ExpectedShares(members []Member, replicas, partitions int) map[NodeID]float64 {
 	active, err := eligibleMembers(members)
 	if err != nil {
@@ -116,7 +116,8 @@ func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 	return sum >= limits.zone*l.weight
 }
 
-// evenShares computes how often each node should take the next unfilled position in a partition's preference order. unranked[i] lists the holders of partition i that have no position yet. A node's share is the number of these lists
+// evenShares computes how often each node should take the next unfilled position in a partition's preference order.
+// unranked[i] lists the holders of partition i that have no position yet. A node's share is the number of these lists
 // that contain it, divided by the number of unfilled positions.
 func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)

@@ -30,8 +30,8 @@ const (
 	keyFile         = "tls.key"
 )
 
-// certPollInterval is how often Watch reads the files. A change is applied only after two consecutive reads return the same
-// contents, so that half-replaced files are not used.
+// certPollInterval is how often Watch reads the files. A change is applied only after two consecutive reads return the
+// same contents, so that half-replaced files are not used.
 const certPollInterval = 2 * time.Second
 
 // Certificates are a node's own certificate and the CAs that it trusts.
@@ -107,7 +107,8 @@ func stripPath(err error) error {
 	return err
 }
 
-// parseCredentials parses the contents of ca.crt, tls.crt and tls.key. It checks that they match each other and are valid at the given time.
+// parseCredentials parses the contents of ca.crt, tls.crt and tls.key. It checks that they match each other and are
+// valid at the given time.
 func parseCredentials(files [3][]byte, now time.Time) (*credentials, error) {
 	creds := &credentials{files: files, cas: x509.NewCertPool()}
 	if !creds.cas.AppendCertsFromPEM(files[0]) {
@@ -252,15 +253,16 @@ func (c *Certificates) Name() string {
 	return ""
 }
 
-// ServerConfig returns the TLS configuration for a server. If requireClientCert is true, clients must present a certificate
-// signed by a trusted CA.
+// ServerConfig returns the TLS configuration for a server. If requireClientCert is true, clients must present a
+// certificate signed by a trusted CA.
 func (c *Certificates) ServerConfig(requireClientCert bool, protocols ...string) *tls.Config {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: protocols,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.current.Load().cert, nil },
 	}
 	if requireClientCert {
-		// tls.Config.ClientCAs would keep the old CAs after a reload, so VerifyConnection does the check. That callback also runs when a session is resumed.
+		// tls.Config.ClientCAs would keep the old CAs after a reload, so VerifyConnection does the check. That callback
+		// also runs when a session is resumed.
 		config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 			return c.verifyPeer(s, x509.ExtKeyUsageClientAuth)
 		}

@@ -35,7 +35,8 @@ type handshakeListener struct {
 	wg         sync.WaitGroup
 }
 
-// run accepts connections. It passes each error of the underlying listener to h.Accept, and tries again only after h.Accept has received it.
+// run accepts connections. It passes each error of the underlying listener to h.Accept, and tries again only after
+// h.Accept has received it.
 func (h *handshakeListener) run() {
 	for h.ctx.Err() == nil && h.limiter.Acquire(h.ctx.Done()) {
 		c, err := h.Listener.Accept()
@@ -90,8 +91,8 @@ func (h *handshakeListener) Close() error {
 // IsTLS reports whether a connection's first byte starts a TLS handshake (RFC 8446, section 5.1).
 func IsTLS(first byte) bool { return first == 0x16 }
 
-// IsProbeError reports whether a handshake failed because the client hung up or sent nothing. Health checks and similar probes do that to see
-// whether a port is open.
+// IsProbeError reports whether a handshake failed because the client hung up or sent nothing. Health checks and similar
+// probes do that to see whether a port is open.
 func IsProbeError(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
 }

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TokenPrefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find tokens
-// that were published by mistake.
+// TokenPrefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find
+// tokens that were published by mistake.
 const TokenPrefix = "esto_"
 
 // tokenPollInterval is the interval at which Watch polls the token file.

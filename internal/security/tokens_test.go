@@ -21,8 +21,8 @@ import (
 // testSecret is the secret shared by all tokens that tokenEntry creates.
 const testSecret = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
-// tokenEntry returns the first lines of a token's entry in a token file: its name and the hash of its secret. Callers append
-// the permissions.
+// tokenEntry returns the first lines of a token's entry in a token file: its name and the hash of its secret. Callers
+// append the permissions.
 func tokenEntry(name string) string {
 	sum := sha256.Sum256([]byte(testSecret))
 	return name + ":\n  sha256: " + hex.EncodeToString(sum[:]) + "\n"

@@ -6,8 +6,8 @@
 // a move costs almost nothing while the stack is almost empty. So the goroutine calls Grow first.
 package stack
 
-// reserveBytes is the number of stack bytes to reserve. It exceeds the stack use of the deepest operation. To fit these bytes
-// and the goroutine's initial frames, the runtime allocates a 16 KiB stack.
+// reserveBytes is the number of stack bytes to reserve. It exceeds the stack use of the deepest operation. To fit these
+// bytes and the goroutine's initial frames, the runtime allocates a 16 KiB stack.
 const reserveBytes = 12 << 10
 
 // Grow enlarges the calling goroutine's stack enough for the deepest operation. Call it at the start of the goroutine.

@@ -16,7 +16,8 @@ import (
 // An audit checks some leaves of a partition's digest against the key files, while writes continue.
 //
 // The audit compares the digest and the files as they were when it began. No lock freezes the files, but every durable
-// journal entry records the state that it replaces (Entry.Prior). So the audit can reconstruct each key's initial state:
+// journal entry records the state that it replaces (Entry.Prior). So the audit can reconstruct each key's initial
+// state:
 //   - If a record was durable but not yet in its key file when the audit began, that record is the initial state.
 //   - Otherwise, if entries for the key become durable during the audit, the first entry's Prior is the initial state.
 //   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
@@ -57,7 +58,8 @@ func shareOf(hash uint64, prior journal.Prior, overridesFile bool) share {
 	return share{prior, recordHash(hash, prior.Ballot), overridesFile}
 }
 
-// audit starts an audit of the leaves for which wanted returns true. The caller must close the audit. This method lists the partition's folders, but reads no file yet.
+// audit starts an audit of the leaves for which wanted returns true. The caller must close the audit. This method lists
+// the partition's folders, but reads no file yet.
 func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 	a := &audit{s: s, part: part, wanted: wanted, shares: make(map[uint64]share), hasNewer: make(map[uint64]bool), unreadable: make(map[uint64]bool)}
 	s.mu.Lock()
@@ -133,7 +135,8 @@ type fileReport struct {
 	wanted bool  // the key belongs to the wanted leaves
 }
 
-// next checks one file. It reads the whole file if readValues is set, and otherwise only the metadata at its end. The result more is false if no file was left to check.
+// next checks one file. It reads the whole file if readValues is set, and otherwise only the metadata at its end. The
+// result more is false if no file was left to check.
 func (a *audit) next(readValues bool, pace func(bytes int64) error) (report fileReport, more bool, err error) {
 	if len(a.files) == 0 {
 		return fileReport{}, false, nil
@@ -194,7 +197,8 @@ func (a *audit) checkFile(f listedFile, readValues bool, pace func(bytes int64) 
 	return report, nil
 }
 
-// readKey reads the key from inside a file, for files whose name is only a hash of the key. It returns "" if there is no such file.
+// readKey reads the key from inside a file, for files whose name is only a hash of the key. It returns "" if there is
+// no such file.
 func (a *audit) readKey(path string) (key.Key, error) {
 	f, err := a.s.fs.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -218,8 +222,8 @@ func (a *audit) readKey(path string) (key.Key, error) {
 	return t.Key, nil
 }
 
-// readConsistent reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If the
-// write is still pending, the record is in memory, and readConsistent returns the zero Record.
+// readConsistent reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If
+// the write is still pending, the record is in memory, and readConsistent returns the zero Record.
 func (s *Store) readConsistent(k key.Key, read func() (register.Record, error)) (register.Record, error) {
 	for {
 		before, _ := s.view(k)
@@ -259,8 +263,9 @@ func (a *audit) observe(it *item) {
 	}
 }
 
-// differences returns, for each leaf, the stored digest XORed with the digest computed from the files. So 0 means that the leaf matches its files. Inconclusive leaves also get 0. valid is false if the partition was discarded. The caller must have checked all files with
-// audit.next, and must hold the store's lock.
+// differences returns, for each leaf, the stored digest XORed with the digest computed from the files. So 0 means that
+// the leaf matches its files. Inconclusive leaves also get 0. valid is false if the partition was discarded. The caller
+// must have checked all files with audit.next, and must hold the store's lock.
 func (a *audit) differences() (diffs [leafCount]uint64, valid bool) {
 	if a.discarded || a.s.m.gens[a.part] != a.gen {
 		return diffs, false
@@ -309,7 +314,9 @@ func (a *audit) assumeDurable(items []*item) {
 	}
 }
 
-// staleHashes checks the trusted keys of a suspect leaf: those that were rewritten after the leaf became suspect. It returns the hash of each such key whose file lacks the latest write. It skips keys written during the audit: their records are still in memory, or a later audit will check them. The preconditions of audit.differences apply.
+// staleHashes checks the trusted keys of a suspect leaf: those that were rewritten after the leaf became suspect. It
+// returns the hash of each such key whose file lacks the latest write. It skips keys written during the audit: their
+// records are still in memory, or a later audit will check them. The preconditions of audit.differences apply.
 func (a *audit) staleHashes(leaf int) (hashes []uint64) {
 	susp := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if susp == nil || a.inconclusive[leaf] {
@@ -324,8 +331,8 @@ func (a *audit) staleHashes(leaf int) (hashes []uint64) {
 	return hashes
 }
 
-// hasUnrepairedFile reports whether a suspect leaf still has a file from before the leaf became suspect. Copies that are
-// marked as damaged are ignored. The preconditions of audit.differences apply.
+// hasUnrepairedFile reports whether a suspect leaf still has a file from before the leaf became suspect. Copies that
+// are marked as damaged are ignored. The preconditions of audit.differences apply.
 func (a *audit) hasUnrepairedFile(leaf int) bool {
 	susp := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	isUnrepaired := func(hash uint64) bool {

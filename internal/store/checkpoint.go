@@ -9,7 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A checkpoint makes the key files durable, so that the journal's old segments (files) can be removed. It goes through these phases, in this order.
+// A checkpoint makes the key files durable, so that the journal's old segments (files) can be removed. It goes through
+// these phases, in this order.
 type phase int
 
 const (
@@ -32,7 +33,9 @@ type checkpointer struct {
 	began     time.Time // when the first step began; used only for Events.Checkpointed
 	busy      bool      // the step of this phase is being carried out
 	requested bool      // a checkpoint was requested although the segment is not full
-	// fileFailed is true if a key file could not be written. Normally, nextFile hands out only the files that the checkpoint waits for. After a failure it hands out the others too, because they may include deletions that free space.
+	// fileFailed is true if a key file could not be written. Normally, nextFile hands out only the files that the
+	// checkpoint waits for. After a failure it hands out the others too, because they may include deletions that free
+	// space.
 	fileFailed  bool
 	nextSegment uint64           // ID of the segment being created
 	state       snapshot         // the state to save, as of when the journal switched to the new segment
@@ -211,7 +214,9 @@ func (m *machine) stepDone(st checkpointStep, ok bool) {
 	}
 }
 
-// switchSegment directs batches to the next segment, once no batch of the old segment is under way. It also takes the snapshot of the store's state that the checkpoint will save. Waiting for the batch ensures that the snapshot covers exactly the entries of the old segments.
+// switchSegment directs batches to the next segment, once no batch of the old segment is under way. It also takes the
+// snapshot of the store's state that the checkpoint will save. Waiting for the batch ensures that the snapshot covers
+// exactly the entries of the old segments.
 func (m *machine) switchSegment() {
 	c := &m.checkpoint
 	if c.phase != phaseWaiting || m.inFlight != nil {

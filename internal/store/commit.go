@@ -9,9 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// newBatchWriter returns a function that writes one batch of queued entries to the journal and syncs it. The function first calls Gosched, so that
-// runnable goroutines can queue their entries. Otherwise the first entry would get a sync of its own, and all others
-// would wait for the next sync. Gosched costs nothing if no goroutine is runnable.
+// newBatchWriter returns a function that writes one batch of queued entries to the journal and syncs it. The function
+// first calls Gosched, so that runnable goroutines can queue their entries. Otherwise the first entry would get a sync
+// of its own, and all others would wait for the next sync. Gosched costs nothing if no goroutine is runnable.
 func (s *Store) newBatchWriter() func() (more bool, pause time.Duration) {
 	var buf []byte
 	return func() (bool, time.Duration) {
@@ -163,7 +163,8 @@ func (s *Store) invalidate(it *item) {
 			s.stripes[i].seq++
 			s.stripes[i].lastHead = nil
 		}
-		// Discarding a partition need not clear the cache. The discard raises the partition's generation number, and reads ignore cached records of older generations.
+		// Discarding a partition need not clear the cache. The discard raises the partition's generation number, and
+		// reads ignore cached records of older generations.
 		if s.cache != nil && it.Kind == journal.ClearSuspect {
 			s.cache.InvalidateAll()
 		}

@@ -92,7 +92,8 @@ func segmentBytesFor(fs vfs.FS) int64 {
 	return min(max(usage.Size/segmentSizeDivisor, segmentBytesMin), segmentBytesMax)
 }
 
-// segmentSize is the size of a segment's file. The file is larger than SegmentBytes, because the batch that crosses that limit must still fit.
+// segmentSize is the size of a segment's file. The file is larger than SegmentBytes, because the batch that crosses
+// that limit must still fit.
 func (c *Config) segmentSize() int64 { return c.SegmentBytes + 2*c.BatchBytes }
 
 // Events are callbacks for what happens in the store; nil ones are skipped. The store calls them outside of its locks,
@@ -128,7 +129,8 @@ type Events struct {
 	ScrubFailed    func(err error)
 	// Failed: a sync failed, or the disk gave another error, and the store takes no more writes. Reported once.
 	Failed func(err error)
-	// Full: free space has fallen below the amount that the store keeps in reserve. SpaceAvailable: enough space is free again.
+	// Full: free space has fallen below the amount that the store keeps in reserve. SpaceAvailable: enough space is
+	// free again.
 	Full           func(Usage)
 	SpaceAvailable func(Usage)
 	// CacheHit and CacheMiss: a read was, or was not, answered from memory.

@@ -12,15 +12,16 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A read that finds a damaged copy reports the damage at once and queues the file for markNextDamaged, which runs in the
-// background. If no write of the key is pending, markNextDamaged verifies the file again. If the file is still damaged,
-// markNextDamaged writes a mark: a journal entry that declares the copy damaged. Until the mark is durable, each read
-// detects the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
+// A read that finds a damaged copy reports the damage at once and queues the file for markNextDamaged, which runs in
+// the background. If no write of the key is pending, markNextDamaged verifies the file again. If the file is still
+// damaged, markNextDamaged writes a mark: a journal entry that declares the copy damaged. Until the mark is durable,
+// each read detects the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
 //
-// After the mark is durable, the file moves to the quarantine folder. The move is queued like a write of the key's file, so it never runs concurrently with such a write. A newer journal entry for the key supersedes the queued move.
+// After the mark is durable, the file moves to the quarantine folder. The move is queued like a write of the key's
+// file, so it never runs concurrently with such a write. A newer journal entry for the key supersedes the queued move.
 
-// maxDamagedFiles is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a later read
-// will find their damage again.
+// maxDamagedFiles is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a
+// later read will find their damage again.
 const maxDamagedFiles = 1024
 
 // A damagedFile is a file that a read found damaged.
@@ -29,8 +30,8 @@ type damagedFile struct {
 	name string
 }
 
-// reportDamage returns err unchanged. If err is a *register.DamageError, it also calls Events.Damaged and queues the file for
-// markNextDamaged. It skips both steps if the file is already queued or marked.
+// reportDamage returns err unchanged. If err is a *register.DamageError, it also calls Events.Damaged and queues the
+// file for markNextDamaged. It skips both steps if the file is already queued or marked.
 func (s *Store) reportDamage(ctx context.Context, k key.Key, err error) error {
 	var d *register.DamageError
 	if !errors.As(err, &d) {
@@ -52,7 +53,8 @@ func (s *Store) reportDamage(ctx context.Context, k key.Key, err error) error {
 	return err
 }
 
-// markNextDamaged journals a mark for one of the copies that reads found damaged. It returns false if no copy is queued.
+// markNextDamaged journals a mark for one of the copies that reads found damaged. It returns false if no copy is
+// queued.
 func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context, *item) error) bool {
 	s.mu.Lock()
 	if len(s.toMark) == 0 {
@@ -75,8 +77,8 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 // errNotDamaged means that the copy is no longer damaged, or that a write to its key is pending.
 var errNotDamaged = errors.New("the copy is not damaged, or is no longer damaged")
 
-// newMarkItem returns the pending journal entry that marks the copy of a key as damaged. If there are too many marks already, the key's
-// whole leaf becomes suspect instead.
+// newMarkItem returns the pending journal entry that marks the copy of a key as damaged. If there are too many marks
+// already, the key's whole leaf becomes suspect instead.
 func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Mark, Key: k, Damaged: true}, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
@@ -94,7 +96,9 @@ func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result seq is a write counter that covers the key (stripe.seq), read before the check. If the counter has changed since, a concurrent write may have replaced the copy.
+// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result
+// seq is a write counter that covers the key (stripe.seq), read before the check. If the counter has changed since, a
+// concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

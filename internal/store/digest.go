@@ -22,9 +22,9 @@ type partition struct {
 	digest *digest // nil means that all leaves are 0, as they are in most partitions of a large ring
 }
 
-// A digest summarizes a partition's records as an array of hashes, called leaves. Each key contributes recordHash(key hash,
-// accepted ballot) to one leaf, and the contributions are XORed. If a leaf is equal on two nodes, both hold the same records for that leaf; the
-// chance of a collision is 2^-64.
+// A digest summarizes a partition's records as an array of hashes, called leaves. Each key contributes recordHash(key
+// hash, accepted ballot) to one leaf, and the contributions are XORed. If a leaf is equal on two nodes, both hold the
+// same records for that leaf; the chance of a collision is 2^-64.
 type digest [leafCount]uint64
 
 // leaves returns a copy of the digest.
@@ -56,8 +56,8 @@ func (p *partition) replace(hash uint64, old journal.Prior, rec *register.Record
 // leafOf returns the leaf of a key. It uses the low bits of the hash, because the high bits choose the partition.
 func leafOf(hash uint64) int { return int(hash % leafCount) }
 
-// recordHash combines a key's hash with a ballot; the zero ballot of a missing record gives 0. The constants are those of
-// splitmix64 (Steele and others, 2014).
+// recordHash combines a key's hash with a ballot; the zero ballot of a missing record gives 0. The constants are those
+// of splitmix64 (Steele and others, 2014).
 func recordHash(hash uint64, ballot register.Stamp) uint64 {
 	if ballot.IsZero() {
 		return 0
@@ -132,7 +132,8 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	s.mu.RLock()
 	touched := a.touched
 	s.mu.RUnlock()
-	// These keys were written during the listing. Values and tombstones are kept in separate folders, so a write may have moved a key into a folder that was already listed. Read these keys again, so that none is missed.
+	// These keys were written during the listing. Values and tombstones are kept in separate folders, so a write may
+	// have moved a key into a folder that was already listed. Read these keys again, so that none is missed.
 	for _, k := range touched {
 		rec, err := s.Head(ctx, k)
 		if ignoreDamage(err) != nil {
@@ -197,7 +198,8 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
 
-// inMemoryEntries returns the entries of the audit's leaves that are known without reading a file. These are records whose key files are not written yet, and copies marked as damaged.
+// inMemoryEntries returns the entries of the audit's leaves that are known without reading a file. These are records
+// whose key files are not written yet, and copies marked as damaged.
 func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

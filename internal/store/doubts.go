@@ -21,10 +21,10 @@ import (
 // does not match its key files, and applies to all keys in that leaf. Each leaf is the XOR of one hash per record. That
 // hash is called the record's share.
 //
-// Doubts must survive a restart, so they are part of the state that a checkpoint saves (see snapshot). Each doubt begins and ends with a journal entry. A
-// replay applies these entries in their original order, and the checkpoint saves the result. Damaged files are moved to
-// quarantine only after such an entry is durable. A power cut may undo the move, but the doubt survives, so the file is
-// still not trusted.
+// Doubts must survive a restart, so they are part of the state that a checkpoint saves (see snapshot). Each doubt
+// begins and ends with a journal entry. A replay applies these entries in their original order, and the checkpoint
+// saves the result. Damaged files are moved to quarantine only after such an entry is durable. A power cut may undo the
+// move, but the doubt survives, so the file is still not trusted.
 type doubts struct {
 	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
 	suspects    map[inventory.Suspect]*suspicion
@@ -34,8 +34,8 @@ type doubts struct {
 
 const (
 	maxMarks = 4096 // maximum number of damaged copies that are marked individually
-	// A key in a suspect leaf becomes trusted again when it is rewritten. maxTrustedKeys limits the total number of such
-	// keys. At this limit, the store refuses writes that would replace an untrusted copy.
+	// A key in a suspect leaf becomes trusted again when it is rewritten. maxTrustedKeys limits the total number of
+	// such keys. At this limit, the store refuses writes that would replace an untrusted copy.
 	maxTrustedKeys = 1 << 20
 	maxRecheckKeys = 4 << 10 // maximum number of keys in one Recheck entry
 )
@@ -45,8 +45,8 @@ type mark struct {
 	part  int
 	leaf  int
 	prior journal.Prior // the damaged copy's ballot, kind and length, as far as they could be read
-	// shareKnown is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the copy's
-	// share is unknown, and the leaf can be corrected only by recomputing it from the files.
+	// shareKnown is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the
+	// copy's share is unknown, and the leaf can be corrected only by recomputing it from the files.
 	shareKnown bool
 }
 
@@ -122,7 +122,8 @@ func (d *doubts) trust(it *item) {
 	}
 }
 
-// addSuspect makes a leaf suspect. inMemory holds the leaf's records whose key files are not written yet. Their keys stay trusted, because these records are newer than any file.
+// addSuspect makes a leaf suspect. inMemory holds the leaf's records whose key files are not written yet. Their keys
+// stay trusted, because these records are newer than any file.
 func (d *doubts) addSuspect(leafID inventory.Suspect, inMemory trustedShares, segment uint64) {
 	if d.suspects[leafID] == nil {
 		d.suspects[leafID] = &suspicion{inMemory, d.now, segment}
@@ -130,8 +131,8 @@ func (d *doubts) addSuspect(leafID inventory.Suspect, inMemory trustedShares, se
 	}
 }
 
-// recheck applies a Recheck entry. The entry lists the hashes of keys in a suspect leaf whose files changed after repair. These keys become untrusted again. Keys whose records are in memory stay
-// trusted.
+// recheck applies a Recheck entry. The entry lists the hashes of keys in a suspect leaf whose files changed after
+// repair. These keys become untrusted again. Keys whose records are in memory stay trusted.
 func (d *doubts) recheck(leafID inventory.Suspect, hashes []uint64, inMemory trustedShares, segment uint64) {
 	susp := d.suspects[leafID]
 	if susp == nil {
@@ -177,7 +178,8 @@ func (d *doubts) discard(part int) {
 	}
 }
 
-// startRepairDelay starts the waiting period before repair (see suspectRepairDelay) for all suspect leaves that were restored at startup.
+// startRepairDelay starts the waiting period before repair (see suspectRepairDelay) for all suspect leaves that were
+// restored at startup.
 func (d *doubts) startRepairDelay(now time.Time) {
 	for _, susp := range d.suspects {
 		susp.since = now
@@ -192,9 +194,9 @@ func (d *doubts) suspectLeaves() []inventory.Suspect {
 }
 
 // Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
-// suspect for at least suspectRepairDelay, so other nodes can be asked what the leaf should hold (see ClearSuspect). Second, a
-// checkpoint has dropped the journal entries from before the leaf became suspect, so a replay cannot bring their records back. If no such checkpoint has run yet,
-// Suspects requests one.
+// suspect for at least suspectRepairDelay, so other nodes can be asked what the leaf should hold (see ClearSuspect).
+// Second, a checkpoint has dropped the journal entries from before the leaf became suspect, so a replay cannot bring
+// their records back. If no such checkpoint has run yet, Suspects requests one.
 func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -218,11 +220,12 @@ func (s *Store) IsSuspect(leafID inventory.Suspect) bool {
 	return s.m.state.doubts.suspects[leafID] != nil
 }
 
-// suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A Recheck entry for the leaf restarts the
-// wait.
+// suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A Recheck
+// entry for the leaf restarts the wait.
 //
 // The wait is needed because this node may have acknowledged a record and then lost it. The record may still be queued
-// at another node, which would not list it yet, so repair would miss it. A record stays queued for at most a coordinator's timeout.
+// at another node, which would not list it yet, so repair would miss it. A record stays queued for at most a
+// coordinator's timeout.
 const suspectRepairDelay = 6 * time.Second
 
 var (
@@ -243,7 +246,8 @@ var errDiscarded = errors.New("the partition was discarded meanwhile")
 // untrusted again. Lost files also make the partition's record counts (journal.Tally) wrong. The counts are corrected
 // when the partition's last suspect leaf is cleared.
 //
-// ClearSuspect may return errListedTooSoon, errNeedsCheckpoint, errCannotCount, errFilesChanged, any error of Put, or a disk error.
+// ClearSuspect may return errListedTooSoon, errNeedsCheckpoint, errCannotCount, errFilesChanged, any error of Put, or a
+// disk error.
 func (s *Store) ClearSuspect(ctx context.Context, leafID inventory.Suspect, listedAt time.Time) error {
 	return s.clearSuspect(ctx, leafID, listedAt, s.write)
 }
@@ -278,9 +282,9 @@ func (s *Store) clearSuspect(ctx context.Context, leafID inventory.Suspect, list
 	return err
 }
 
-// decideClearSuspect evaluates an audit, which has compared a suspect leaf with its files. It returns the journal entry to
-// write: ClearSuspect, or Recheck if some files have changed. If lastSuspect is set, the partition has no other suspect
-// leaf, and the audit covers the whole partition. The caller holds mu.
+// decideClearSuspect evaluates an audit, which has compared a suspect leaf with its files. It returns the journal entry
+// to write: ClearSuspect, or Recheck if some files have changed. If lastSuspect is set, the partition has no other
+// suspect leaf, and the audit covers the whole partition. The caller holds mu.
 func (s *Store) decideClearSuspect(a *audit, leafID inventory.Suspect, lastSuspect bool, listedAt time.Time) (zero journal.Entry, err error) {
 	diffs, valid := a.differences()
 	susp := s.m.state.doubts.suspects[leafID]
@@ -311,8 +315,8 @@ func (s *Store) decideClearSuspect(a *audit, leafID inventory.Suspect, lastSuspe
 	return entry, nil
 }
 
-// newRecheckEntry returns the Recheck entry that makes a suspect leaf's stale keys untrusted again. A key is stale if its
-// file does not hold its latest write.
+// newRecheckEntry returns the Recheck entry that makes a suspect leaf's stale keys untrusted again. A key is stale if
+// its file does not hold its latest write.
 func newRecheckEntry(leafID inventory.Suspect, stale []uint64) journal.Entry {
 	return journal.Entry{Kind: journal.Recheck, Part: leafID.Partition, Leaf: leafID.Leaf, Hashes: stale[:min(len(stale), maxRecheckKeys)]}
 }

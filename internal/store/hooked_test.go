@@ -66,7 +66,8 @@ func (h *hookedFS) onNth(n int64, op, suffix string, hook func()) {
 	h.hook.Store(&f)
 }
 
-// overwriteHookFS is a file system with extra hooks, which run when a folder is listed or a file is overwritten in place.
+// overwriteHookFS is a file system with extra hooks, which run when a folder is listed or a file is overwritten in
+// place.
 type overwriteHookFS struct {
 	*hookedFS
 	beforeWalk func()                  // called once, before the first folder is listed

@@ -81,9 +81,9 @@ func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 	return f.Rec, nil
 }
 
-// verifyFile reads a whole key file from the disk and returns the record in its trailer, even if the value is damaged. If
-// there is no such file, it returns the zero Record and no error. If the pace callback is not nil, verifyFile calls it
-// after each block with the number of bytes read.
+// verifyFile reads a whole key file from the disk and returns the record in its trailer, even if the value is damaged.
+// If there is no such file, it returns the zero Record and no error. If the pace callback is not nil, verifyFile calls
+// it after each block with the number of bytes read.
 func (s *Store) verifyFile(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
 	f, err := s.openUncached(name, k)
 	if f == nil || err != nil {
@@ -96,8 +96,8 @@ func (s *Store) verifyFile(name string, k key.Key, pace func(bytes int64) error)
 	return f.Rec, err
 }
 
-// verifyBlocks reads every block and returns an error for the first damaged one. If pace is not nil, verifyBlocks calls it
-// after each block with the number of bytes read.
+// verifyBlocks reads every block and returns an error for the first damaged one. If pace is not nil, verifyBlocks calls
+// it after each block with the number of bytes read.
 func (f *openFile) verifyBlocks(pace func(bytes int64) error) error {
 	buf := make([]byte, keyfile.BlockSize)
 	for i := range f.Blocks {
@@ -132,8 +132,8 @@ func (f *openFile) readValue() ([]byte, error) {
 	return f.readBlock(0, make([]byte, f.Rec.Value.Length))
 }
 
-// VerifyKeyFile verifies a whole key file. It returns the key, and the record without the value. It needs no open store. It
-// returns a *register.DamageError if the file is damaged, or if its name does not match the key inside it.
+// VerifyKeyFile verifies a whole key file. It returns the key, and the record without the value. It needs no open
+// store. It returns a *register.DamageError if the file is damaged, or if its name does not match the key inside it.
 func VerifyKeyFile(fsys vfs.FS, name string) (key.Key, register.Record, error) {
 	f, err := fsys.Open(name)
 	if err != nil {

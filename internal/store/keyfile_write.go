@@ -45,7 +45,8 @@ func (s *Store) runFileJob(job fileJob) error {
 	}
 	err := s.install(job, target)
 	if isFull(err) && it.mayHaveOtherFile && it.Rec.Kind == register.Tombstone {
-		// Remove the value's file to make space for the tombstone's file. This is safe: the journal holds the tombstone, and reads see it already.
+		// Remove the value's file to make space for the tombstone's file. This is safe: the journal holds the
+		// tombstone, and reads see it already.
 		if err = s.removeFile(other); err == nil {
 			err = s.install(job, target)
 		}
@@ -147,8 +148,8 @@ func (s *Store) makeFolderDurable(job fileJob) error {
 }
 
 // isInstalled reports whether the staged file was already renamed to target. It is called only when the staged file is
-// gone. If target is damaged, isInstalled assumes that the rename happened, so that the store can keep running. Reads will
-// report the damage.
+// gone. If target is damaged, isInstalled assumes that the rename happened, so that the store can keep running. Reads
+// will report the damage.
 func (s *Store) isInstalled(job fileJob, target string) (bool, error) {
 	file, err := s.openFile(target, job.key, false)
 	if isDamage(err) {
@@ -161,7 +162,8 @@ func (s *Store) isInstalled(job fileJob, target string) (bool, error) {
 	return file.Rec.Ballot == job.item.Rec.Ballot, nil
 }
 
-// isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file already holds the new record. It must not be mistaken for the old damaged copy and moved to quarantine.
+// isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file
+// already holds the new record. It must not be mistaken for the old damaged copy and moved to quarantine.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
 		return false
@@ -186,8 +188,8 @@ func (s *Store) installEmpty(job fileJob, target string) error {
 	return f.Close()
 }
 
-// trailerSizeHint is the buffer space, in bytes, for the metadata that follows the value in a key file. It is enough for
-// most records. Space for the key is added separately.
+// trailerSizeHint is the buffer space, in bytes, for the metadata that follows the value in a key file. It is enough
+// for most records. Space for the key is added separately.
 const trailerSizeHint = 450
 
 // installInline writes the file of a record whose value is in memory.
@@ -241,14 +243,14 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 	return overwritten && closed, nil
 }
 
-// maxMkdirAttempts bounds how often a missing folder is created for one file. A second try is needed only if removeIfEmpty
-// removed the folder again. The limit prevents an endless loop on file systems that report 'not found' for a name that
-// they cannot store.
+// maxMkdirAttempts bounds how often a missing folder is created for one file. A second try is needed only if
+// removeIfEmpty removed the folder again. The limit prevents an endless loop on file systems that report 'not found'
+// for a name that they cannot store.
 const maxMkdirAttempts = 100
 
-// replaceKeyFile writes a temporary file beside the target and renames it. One common folder for temporary files would be
-// slow: ext4 puts the files of a folder into one region of the disk, so all key files would crowd into that region. Searching it for free blocks would cost
-// more than the rest of the write.
+// replaceKeyFile writes a temporary file beside the target and renames it. One common folder for temporary files would
+// be slow: ext4 puts the files of a folder into one region of the disk, so all key files would crowd into that region.
+// Searching it for free blocks would cost more than the rest of the write.
 func (s *Store) replaceKeyFile(target string, b []byte) error {
 	temp := tempPath(target)
 	f, err := s.fs.Create(temp)

@@ -90,7 +90,9 @@ func isInternalName(name string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a record's staged value. The file is already a complete key file, and only needs to be
-// renamed. The id is normally newly generated. For a value copied from the local key file, the id is the record's ballot. In both cases the path is never reused, so the delayed removal of an old staged file cannot delete a newer one.
+// renamed. The id is normally newly generated. For a value copied from the local key file, the id is the record's
+// ballot. In both cases the path is never reused, so the delayed removal of an old staged file cannot delete a newer
+// one.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the
@@ -109,8 +111,8 @@ func (s *Store) removeFile(name string) error {
 	return nil
 }
 
-// removeIfEmpty removes a folder of tombstones if it is empty. It relies on Remove failing for a non-empty folder. Keeping
-// an empty folder in every partition would use more inodes than the tombstones themselves.
+// removeIfEmpty removes a folder of tombstones if it is empty. It relies on Remove failing for a non-empty folder.
+// Keeping an empty folder in every partition would use more inodes than the tombstones themselves.
 func (s *Store) removeIfEmpty(folder string) {
 	if s.fs.Remove(folder) == nil {
 		s.dirty.add(parent(folder))
@@ -120,7 +122,8 @@ func (s *Store) removeIfEmpty(folder string) {
 // errIncompleteDataDir reports that a file or folder is missing from an initialized data directory.
 var errIncompleteDataDir = errors.New("a part of the data directory is missing: restore the data directory from a backup, or start with an empty directory")
 
-// createLayout creates the folders that are missing. keys/ and journal/ may be missing only if there was never a checkpoint.
+// createLayout creates the folders that are missing. keys/ and journal/ may be missing only if there was never a
+// checkpoint.
 func (s *Store) createLayout() error {
 	initialized := s.cfg.Existing
 	f, err := s.fs.Open(checkpointName)
@@ -146,8 +149,8 @@ func (s *Store) createLayout() error {
 	return nil
 }
 
-// missingCheckpointError returns the error for a missing checkpoint. If nothing else is missing, it tells the operator to
-// restore the checkpoint from its copy.
+// missingCheckpointError returns the error for a missing checkpoint. If nothing else is missing, it tells the operator
+// to restore the checkpoint from its copy.
 func (s *Store) missingCheckpointError() error {
 	b, err := s.readFile(checkpointCopy)
 	if err == nil {
@@ -199,11 +202,12 @@ func (s *Store) createFirstCheckpoint() (snapshot, error) {
 }
 
 // Some file systems treat 'Foo' and 'foo' as the same name. This applies to macOS and Windows, even inside a container,
-// and is an option of ext4 and XFS. On such a file system, keys that contain a capital letter get a file name derived from the key's hash. This keeps the two keys in separate files.
+// and is an option of ext4 and XFS. On such a file system, keys that contain a capital letter get a file name derived
+// from the key's hash. This keeps the two keys in separate files.
 
-// detectCaseFolding finds out whether the file system ignores case, and renames key files to the matching naming scheme.
-// Files may follow the wrong scheme if the directory was copied from another file system, or written by a release
-// without this check. A marker file (foldedMarkerName) records that the directory uses case-insensitive names.
+// detectCaseFolding finds out whether the file system ignores case, and renames key files to the matching naming
+// scheme. Files may follow the wrong scheme if the directory was copied from another file system, or written by a
+// release without this check. A marker file (foldedMarkerName) records that the directory uses case-insensitive names.
 func (s *Store) detectCaseFolding() error {
 	_, err := s.fs.List(strings.ToUpper(journal.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -251,8 +255,8 @@ func (s *Store) hasFoldedMarker() (bool, error) {
 	return true, f.Close()
 }
 
-// createFoldedMarker creates the marker file foldedMarkerName. It runs before any key file gets a case-insensitive name. If the disk
-// is full, the next start tries again.
+// createFoldedMarker creates the marker file foldedMarkerName. It runs before any key file gets a case-insensitive
+// name. If the disk is full, the next start tries again.
 func (s *Store) createFoldedMarker() error {
 	f, err := s.fs.Create(foldedMarkerName)
 	if err == nil {
@@ -264,8 +268,9 @@ func (s *Store) createFoldedMarker() error {
 	return nil
 }
 
-// fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if two keys that differ only in case once shared a file. For a damaged file, fixFileNames takes the key from the old name.
-// Reads then report that key as damaged, not as missing.
+// fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
+// two keys that differ only in case once shared a file. For a damaged file, fixFileNames takes the key from the old
+// name. Reads then report that key as damaged, not as missing.
 func (s *Store) fixFileNames(dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

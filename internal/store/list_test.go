@@ -59,8 +59,10 @@ func TestListingHasEveryKey(t *testing.T) {
 	}
 }
 
-// A listing must not miss a key that is written constantly. Repair would treat a missed key as absent, and might trust a suspect leaf again without having repaired that key. In this test, the key's newest record is only in memory when the listing starts. Its file
-// is written before the folder is listed, and is overwritten again while the listing reads it.
+// A listing must not miss a key that is written constantly. Repair would treat a missed key as absent, and might trust
+// a suspect leaf again without having repaired that key. In this test, the key's newest record is only in memory when
+// the listing starts. Its file is written before the folder is listed, and is overwritten again while the listing reads
+// it.
 func TestListingHasKeyUnderConstantWrites(t *testing.T) {
 	fs := &overwriteHookFS{hookedFS: &hookedFS{FS: newSimDisk(t)}}
 	s := startStore(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})

@@ -40,7 +40,8 @@ type machine struct {
 	sweeps         []sweepJob // obsolete files and folders to remove
 
 	segments []*segment // journal files not dropped yet, oldest first; batches go to the last
-	// sealed is true if the disk had no space for a new segment at startup. The last segment then dates from before the restart, and no batch may be appended to it.
+	// sealed is true if the disk had no space for a new segment at startup. The last segment then dates from before the
+	// restart, and no batch may be appended to it.
 	sealed         bool
 	unwrittenBytes int64 // bytes of values whose files are still to be written
 	liveBytes      int64 // total bytes in machine.segments
@@ -274,7 +275,8 @@ func (m *machine) addSuspect(part, leaf int, segment uint64) {
 	m.state.doubts.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
-// unwrittenShares finds a leaf's durable records whose key files are not written yet, and returns what each contributes to the digest.
+// unwrittenShares finds a leaf's durable records whose key files are not written yet, and returns what each contributes
+// to the digest.
 func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	t := make(trustedShares)
 	for _, s := range m.slots {
@@ -285,7 +287,9 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records that were written to a leaf before the leaf became suspect. If so, the leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was lost. The recomputed hash would omit the record, but a replay after a crash would bring the record back.
+// mayReplay reports whether the journal may still hold records that were written to a leaf before the leaf became
+// suspect. If so, the leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was
+// lost. The recomputed hash would omit the record, but a replay after a crash would bring the record back.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its
@@ -315,8 +319,8 @@ func (m *machine) checkSettled(k key.Key) error {
 	return fmt.Errorf("%w: %w: %w", register.ErrUnsettled, register.ErrFailed, m.failed)
 }
 
-// holdsTombstone reports whether k's newest record is the tombstone with the given ballot. onDisk describes the record in k's
-// file. onDisk is ignored if a record of k is pending.
+// holdsTombstone reports whether k's newest record is the tombstone with the given ballot. onDisk describes the record
+// in k's file. onDisk is ignored if a record of k is pending.
 func (m *machine) holdsTombstone(k key.Key, ballot register.Stamp, onDisk journal.Prior) bool {
 	if s := m.slots[k]; s != nil && s.last != nil {
 		onDisk = journal.PriorOf(&s.last.Rec)
@@ -329,8 +333,8 @@ func (m *machine) idle() bool {
 	return m.inFlight == nil && len(m.queue) == 0 && m.checkpoint.phase == phaseIdle && !m.checkpoint.requested
 }
 
-// isDrained reports whether shutdown has nothing left to wait for. That is the case when all key files are written and the
-// journal is empty. It is also the case when a failure or a full disk prevents progress.
+// isDrained reports whether shutdown has nothing left to wait for. That is the case when all key files are written and
+// the journal is empty. It is also the case when a failure or a full disk prevents progress.
 func (m *machine) isDrained() bool {
 	if m.inFlight == nil && (m.failed != nil || m.sealed && len(m.slots) == 0 && len(m.queue) == 0) {
 		return true

@@ -16,7 +16,9 @@ import (
 // if a write interfered.
 //
 // Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
-// number. Head retries after any write to the key's stripe. Read retries after such a write only if the file appeared damaged, missing or outdated. Head is stricter because a writer needs the exact record that it replaces, to remove that record from the digest.
+// number. Head retries after any write to the key's stripe. Read retries after such a write only if the file appeared
+// damaged, missing or outdated. Head is stricter because a writer needs the exact record that it replaces, to remove
+// that record from the digest.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -137,9 +139,9 @@ func (s *Store) checkTrusted(v *view) error {
 	return &register.DamageError{Where: s.keyPath(v.folder, v.key, register.Data), What: v.untrustedReason}
 }
 
-// racedWithWrite reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
-// have been half written, or may have moved between the value and tombstone folders. No retry is needed if rec is at
-// least as new as both v.lastWritten and v.unwritten.
+// racedWithWrite reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file
+// may have been half written, or may have moved between the value and tombstone folders. No retry is needed if rec is
+// at least as new as both v.lastWritten and v.unwritten.
 func (s *Store) racedWithWrite(v *view, rec *register.Record, err error) bool {
 	upToDate := rec.Kind != register.None && !rec.Ballot.Less(v.lastWritten.Ballot) && (v.unwritten == nil || !rec.Ballot.Less(v.unwritten.Rec.Ballot))
 	if err == nil && upToDate || err != nil && !isDamage(err) {
@@ -160,7 +162,8 @@ func (s *Store) readHead(v *view) (register.Record, error) {
 	return file.Rec, nil
 }
 
-// readValue reads the key's record and value from its file. A large value is read from the staging folder until its file has been renamed into place.
+// readValue reads the key's record and value from its file. A large value is read from the staging folder until its
+// file has been renamed into place.
 func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.ReadSeekCloser, error) {
 	var file *openFile
 	var err error
@@ -279,8 +282,9 @@ func (s *Store) cacheRecord(v *view, rec *register.Record) {
 	}
 }
 
-// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the pending write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often read soon. The
-// key's next write needs this record, too. The caller holds mu for writing.
+// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the pending
+// write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often
+// read soon. The key's next write needs this record, too. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {
 	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // a replayed item may be stale
 		return

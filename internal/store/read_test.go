@@ -173,7 +173,8 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 	}
 }
 
-// A slow reader may still hold an old record when a newer one becomes durable. The old record must stay out of the cache. It must also stay out of stripe.lastHead, where Head keeps the last record that it read from a file.
+// A slow reader may still hold an old record when a newer one becomes durable. The old record must stay out of the
+// cache. It must also stay out of stripe.lastHead, where Head keeps the last record that it read from a file.
 func TestStaleRecordIsNotCached(t *testing.T) {
 	fs := &hookedFS{FS: newSimDisk(t)}
 	s := startStore(t, Config{FS: fs})

@@ -86,8 +86,8 @@ func splitSegments(ids []uint64, first uint64) (old, live []uint64) {
 	return ids[:i], ids[i:]
 }
 
-// checkConsecutive checks that none of the segments to be replayed is missing. Segments are created one after the other, and
-// only a checkpoint drops them.
+// checkConsecutive checks that none of the segments to be replayed is missing. Segments are created one after the
+// other, and only a checkpoint drops them.
 func checkConsecutive(live []uint64, first uint64) error {
 	for i := range max(len(live), 1) {
 		if want := first + uint64(i); i >= len(live) || live[i] != want {
@@ -97,8 +97,9 @@ func checkConsecutive(live []uint64, first uint64) error {
 	return nil
 }
 
-// readSegment reads a segment from the disk, not from the page cache. After a failed sync, the page cache may hold data that never reached the disk. readSegment syncs the file first, because recovered
-// records must be durable before reads see them.
+// readSegment reads a segment from the disk, not from the page cache. After a failed sync, the page cache may hold data
+// that never reached the disk. readSegment syncs the file first, because recovered records must be durable before reads
+// see them.
 func (s *Store) readSegment(id uint64, salt uint32) (journal.Segment, error) {
 	f, err := s.fs.Open(journal.FileName(id))
 	if err != nil {
@@ -179,7 +180,8 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 	m.apply(it)
 }
 
-// finishRecovery creates the journal segment that this process will append to, and removes what recovery no longer needs. The removal must come after the replay, which reveals the staged files that records still refer to.
+// finishRecovery creates the journal segment that this process will append to, and removes what recovery no longer
+// needs. The removal must come after the replay, which reveals the staged files that records still refer to.
 func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) error {
 	m := s.m
 	last := m.currentSegment()
@@ -204,8 +206,8 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 	return s.sweepOldFolders()
 }
 
-// recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. It is the end of
-// the last entry, or the start of the first segment if the journal is empty.
+// recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. It is
+// the end of the last entry, or the start of the first segment if the journal is empty.
 //
 // Empty segments are ignored, because every start creates one. Otherwise a node restored from an old backup could raise
 // its LSN just by restarting. Other nodes detect such a rollback by a drop in the LSN, so they would miss it.

@@ -46,7 +46,8 @@ func (s *Store) Run(ctx context.Context) error {
 	return err
 }
 
-// runWorker calls runOnce repeatedly while there is more to do, then waits for a signal on the wake channel. After a failure, runOnce may return a pause. runWorker then waits that long instead of waiting for a signal.
+// runWorker calls runOnce repeatedly while there is more to do, then waits for a signal on the wake channel. After a
+// failure, runOnce may return a pause. runWorker then waits that long instead of waiting for a signal.
 func (s *Store) runWorker(ctx context.Context, wake chan struct{}, runOnce func() (more bool, pause time.Duration)) {
 	for ctx.Err() == nil {
 		more, pause := runOnce()
@@ -132,7 +133,8 @@ func (s *Store) failQueued(cause error) {
 	}
 }
 
-// housekeeping checks the free space, starts a checkpoint when the journal is idle, and removes staged values that expired before any record referred to them.
+// housekeeping checks the free space, starts a checkpoint when the journal is idle, and removes staged values that
+// expired before any record referred to them.
 func (s *Store) housekeeping(ctx context.Context) {
 	tick := time.NewTicker(housekeepingInterval)
 	defer tick.Stop()
@@ -178,7 +180,8 @@ func (s *Store) closeJournal() {
 	}
 }
 
-// Abandon closes an open store without running it. It removes the empty journal segment that Open created. Even an empty segment takes its full disk space, so a node in a restart loop would otherwise fill its disk.
+// Abandon closes an open store without running it. It removes the empty journal segment that Open created. Even an
+// empty segment takes its full disk space, so a node in a restart loop would otherwise fill its disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.currentSegment()

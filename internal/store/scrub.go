@@ -15,8 +15,9 @@ import (
 // not from the page cache. So it finds damaged and missing files early, while other nodes still have good copies.
 //
 // The scrub goes through the partitions one after the other, one range of leaves at a time. Such a range is called a
-// slice, and covers a few thousand files. Each slice is checked by one audit, which compares files with the digest while writes continue (see audit.go). Working in slices limits
-// the memory that the scrub takes and the work that a restart repeats.
+// slice, and covers a few thousand files. Each slice is checked by one audit, which compares files with the digest
+// while writes continue (see audit.go). Working in slices limits the memory that the scrub takes and the work that a
+// restart repeats.
 //
 // The scrub journals a slice's findings before it saves its progress. So if a power cut loses a finding, it loses the
 // progress, too, and the slice is scrubbed again.
@@ -95,7 +96,8 @@ func (sc *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sli
 	return true, sc.advance(), nil
 }
 
-// beginSlice starts the next slice. It first syncs recently written files. The scrub must read from the disk, and their contents may still be only in the page cache.
+// beginSlice starts the next slice. It first syncs recently written files. The scrub must read from the disk, and their
+// contents may still be only in the page cache.
 func (sc *scrubber) beginSlice() (err error) {
 	if err := sc.s.syncPartition(sc.part); err != nil {
 		return err
@@ -158,7 +160,8 @@ func (sc *scrubber) recordResult(ctx context.Context, report *fileReport, pace f
 	return nil
 }
 
-// markDamaged journals that a copy is damaged. It returns false if the key is being written or its copy can be read now.
+// markDamaged journals that a copy is damaged. It returns false if the key is being written or its copy can be read
+// now.
 func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found bool, err error) {
 	s := sc.s
 	damage, _ := errors.AsType[*register.DamageError](report.damage)
@@ -192,8 +195,8 @@ func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found 
 	return true, nil
 }
 
-// compareDigest compares the digest with the files of a slice, after all of them have been read. Leaves that do not match
-// become suspect.
+// compareDigest compares the digest with the files of a slice, after all of them have been read. Leaves that do not
+// match become suspect.
 func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s, a := sc.s, sc.slice
 	s.mu.Lock()
@@ -228,7 +231,8 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	return sc.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
-// The suspect method journals the Suspect or Recheck entry that decide(leaf) returns. The store calls decide just before it queues the entry, so the decision is based on the latest state.
+// The suspect method journals the Suspect or Recheck entry that decide(leaf) returns. The store calls decide just
+// before it queues the entry, so the decision is based on the latest state.
 func (sc *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
 	err := sc.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
 	if errors.Is(err, errNotDamaged) {
@@ -254,8 +258,8 @@ func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
 
-// decideRecheck returns the entry that marks repaired keys of a suspect leaf as untrusted again. The entry lists the keys
-// whose files lack the latest write (see audit.staleHashes).
+// decideRecheck returns the entry that marks repaired keys of a suspect leaf as untrusted again. The entry lists the
+// keys whose files lack the latest write (see audit.staleHashes).
 func (a *audit) decideRecheck(leaf int) (journal.Entry, error) {
 	_, valid := a.differences()
 	stale := a.staleHashes(leaf)

@@ -150,8 +150,8 @@ func (sc *scrubber) publish() {
 // progressFormat is the format of the progress file's first line. The second line is a checksum.
 const progressFormat = progressMagic + " started %d finished %d over %t partition %d leaf %d files %d bytes %d damaged %d suspects %d strays %d\n"
 
-// save writes the progress to a file. A restart may safely resume from there, because all damage found so far is already in the journal. If the file is lost or torn,
-// the pass begins again.
+// save writes the progress to a file. A restart may safely resume from there, because all damage found so far is
+// already in the journal. If the file is lost or torn, the pass begins again.
 func (sc *scrubber) save() error {
 	s := sc.s
 	line := fmt.Sprintf(progressFormat, toUnixSeconds(sc.status.Started), toUnixSeconds(sc.status.Finished), sc.status.Done == 1, sc.part, sc.leaf,

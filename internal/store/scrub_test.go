@@ -310,7 +310,9 @@ func TestShortageOfResourcesIsNotReportedAsDamage(t *testing.T) {
 	}
 }
 
-// The scrub ignores the file of a key with a queued write, so it does not notice if that file has vanished. That is harmless only if the write becomes durable. If the write is lost, the scrub must not count the key's range of leaves as checked.
+// The scrub ignores the file of a key with a queued write, so it does not notice if that file has vanished. That is
+// harmless only if the write becomes durable. If the write is lost, the scrub must not count the key's range of leaves
+// as checked.
 func TestScrubDoesNotCountPendingWrites(t *testing.T) {
 	for _, scenario := range []string{"the write knows what it replaces", "the write finds nothing to replace"} {
 		t.Run(scenario, func(t *testing.T) {

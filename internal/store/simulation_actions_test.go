@@ -198,8 +198,8 @@ func (w *simWorld) raiseCeiling() {
 	w.submit(&item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: register.Time(w.ballot)}})
 }
 
-// stepJournal writes the batch that its previous call fetched from the store. If there is none, it fetches the next batch.
-// Using two calls lets other actions happen in between.
+// stepJournal writes the batch that its previous call fetched from the store. If there is none, it fetches the next
+// batch. Using two calls lets other actions happen in between.
 func (w *simWorld) stepJournal() {
 	if w.batchJob == nil {
 		w.batchJob, _ = w.stepped.NextBatch()
@@ -229,8 +229,8 @@ func (w *simWorld) stepWriteback() {
 	w.logf("ran a file job; %d slots are left", len(w.s.m.slots))
 }
 
-// stepCheckpoint runs the checkpoint step that its previous call fetched from the store. If there is none, it fetches the
-// next step.
+// stepCheckpoint runs the checkpoint step that its previous call fetched from the store. If there is none, it fetches
+// the next step.
 func (w *simWorld) stepCheckpoint() {
 	if w.checkpointJob == nil {
 		w.checkpointJob, _ = w.stepped.NextCheckpointStep()

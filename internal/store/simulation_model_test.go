@@ -230,7 +230,8 @@ func (w *simWorld) checkDigests(exactTallies bool) {
 	}
 }
 
-// drainAndCheck finishes all pending work. It then checks that the files on disk match the records, with none left over.
+// drainAndCheck finishes all pending work. It then checks that the files on disk match the records, with none left
+// over.
 func (w *simWorld) drainAndCheck() {
 	w.disk.CrashAfter(-1)
 	w.disk.Inject(nil)

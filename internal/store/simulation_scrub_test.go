@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// interleavingDisk is the simulation's disk. When a scrub opens a file, interleavingDisk may first run other operations, so that they
-// interleave with the scrub.
+// interleavingDisk is the simulation's disk. When a scrub opens a file, interleavingDisk may first run other
+// operations, so that they interleave with the scrub.
 type interleavingDisk struct {
 	*disktest.Disk
 	w *simWorld
@@ -41,7 +41,8 @@ func (d interleavingDisk) Open(name string) (vfs.File, error) {
 	return d.Disk.Open(name)
 }
 
-// randomScrubAction does one of three things at random: it advances the scrub, damages files, or repairs detected damage.
+// randomScrubAction does one of three things at random: it advances the scrub, damages files, or repairs detected
+// damage.
 func (w *simWorld) randomScrubAction() {
 	switch n := w.rng.IntN(20); {
 	case n < 2:
@@ -148,16 +149,16 @@ func (w *simWorld) tamperWith(k key.Key) {
 	}
 }
 
-// recordUndetected records in the model that the file of k was removed or replaced without the store noticing. Until the store
-// notices, it may still trust the copy.
+// recordUndetected records in the model that the file of k was removed or replaced without the store noticing. Until
+// the store notices, it may still trust the copy.
 func (w *simWorld) recordUndetected(k key.Key, hash uint64) {
 	w.s.stripe(hash).lastHead = nil
 	w.model[k].undetected = true
 	delete(w.undetectedAtSliceStart, k)
 }
 
-// mayReportDamage reports whether the store is allowed to report k as damaged. That is the case if a file in the same leaf was
-// tampered with, or if the disk has crashed.
+// mayReportDamage reports whether the store is allowed to report k as damaged. That is the case if a file in the same
+// leaf was tampered with, or if the disk has crashed.
 func (w *simWorld) mayReportDamage(k key.Key) bool {
 	if w.disk.Crashed() {
 		return true
@@ -172,8 +173,8 @@ func (w *simWorld) mayReportDamage(k key.Key) bool {
 	return false
 }
 
-// digestMayDiffer reports whether the digest is allowed to disagree with a read of k. That is the case while tampering is still
-// unnoticed, or while the key's leaf is suspect.
+// digestMayDiffer reports whether the digest is allowed to disagree with a read of k. That is the case while tampering
+// is still unnoticed, or while the key's leaf is suspect.
 func (w *simWorld) digestMayDiffer(k key.Key) bool {
 	hash, part := w.locate(k)
 	_, suspect := w.s.m.state.doubts.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
@@ -256,8 +257,8 @@ func (w *simWorld) clearDamaged() {
 	}
 }
 
-// recordCleared records in the model that the damaged copy of k was dropped. The key now has no record, unless a write was
-// submitted later.
+// recordCleared records in the model that the damaged copy of k was dropped. The key now has no record, unless a write
+// was submitted later.
 func (w *simWorld) recordCleared(k key.Key) {
 	w.counts.copiesCleared++
 	m := w.model[k]

@@ -79,7 +79,8 @@ func (s *Store) replaceFile(name, temp string, b []byte) error {
 	return s.fs.Rename(temp, name)
 }
 
-// loadCheckpoint reads the checkpoint. If there is none, loadCheckpoint writes the first one, provided that the directory holds no data.
+// loadCheckpoint reads the checkpoint. If there is none, loadCheckpoint writes the first one, provided that the
+// directory holds no data.
 func (s *Store) loadCheckpoint(stats *Recovered) (snapshot, error) {
 	b, err := s.readFile(checkpointName)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -108,8 +109,8 @@ func (s *Store) loadCheckpoint(stats *Recovered) (snapshot, error) {
 	return state, nil
 }
 
-// repairCheckpointCopy rewrites the backup copy if it differs from the checkpoint file. A full disk is not an error: the next
-// checkpoint will write the copy.
+// repairCheckpointCopy rewrites the backup copy if it differs from the checkpoint file. A full disk is not an error:
+// the next checkpoint will write the copy.
 func (s *Store) repairCheckpointCopy(checkpoint []byte) error {
 	if b, err := s.readFile(checkpointCopy); err == nil && bytes.Equal(b, checkpoint) {
 		return nil
@@ -120,9 +121,9 @@ func (s *Store) repairCheckpointCopy(checkpoint []byte) error {
 	return nil
 }
 
-// loadCheckpointCopy falls back to the backup copy when the checkpoint is damaged, and rewrites both files. The copy may
-// be older than the damaged checkpoint. In that case, the journal segments written since the copy should still exist.
-// Recovery reports any that are missing.
+// loadCheckpointCopy falls back to the backup copy when the checkpoint is damaged, and rewrites both files. The copy
+// may be older than the damaged checkpoint. In that case, the journal segments written since the copy should still
+// exist. Recovery reports any that are missing.
 func (s *Store) loadCheckpointCopy(damage error) (snapshot, error) {
 	b, err := s.readFile(checkpointCopy)
 	if err != nil {
@@ -143,8 +144,9 @@ const (
 	checkpointMagic       = checkpointMagicPrefix + "3\n"
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
 	sparseMagic = checkpointMagicPrefix + "4\n"
-	// maxDensePartitions is the largest number of partitions for which checkpoints use the dense format, which stores all
-	// leaves. The first release reads only that format, so it is kept for every ring size that the first release supports. Larger rings use the sparse format.
+	// maxDensePartitions is the largest number of partitions for which checkpoints use the dense format, which stores
+	// all leaves. The first release reads only that format, so it is kept for every ring size that the first release
+	// supports. Larger rings use the sparse format.
 	maxDensePartitions = 1 << 14
 )
 
@@ -326,8 +328,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// unknownVersionError returns the error for a checkpoint with an unknown version number. Either another release wrote the
-// file, or the number is damaged. If the checksum matches after substituting a known version, the number is damaged.
+// unknownVersionError returns the error for a checkpoint with an unknown version number. Either another release wrote
+// the file, or the number is damaged. If the checksum matches after substituting a known version, the number is
+// damaged.
 func unknownVersionError(b []byte) error {
 	contents, sum := b[len(checkpointMagic):len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	for _, magic := range []string{checkpointMagic, sparseMagic} {

@@ -57,7 +57,8 @@ func readPrefix(body io.Reader, size int64) (prefix []byte, eof bool, err error)
 		n += m
 		if err != nil || eof {
 			if size < 0 {
-				// The buffer may be much larger than the value, which stays in memory for a while. Copy the value to free the rest.
+				// The buffer may be much larger than the value, which stays in memory for a while. Copy the value to
+				// free the rest.
 				return bytes.Clone(prefix[:n]), eof, err
 			}
 			return prefix[:n:n], eof, err
@@ -157,7 +158,8 @@ func (s *Store) unstage(id register.Stamp) *stagedValue {
 
 // expireStaged removes values that have remained staged for longer than any write takes. Most likely the coordinator
 // has died, or can no longer report that the write is over. A write that later refers to such a value finds it gone and
-// is refused. If a write races with the expiry, either the write takes the value or expireStaged removes it, never both.
+// is refused. If a write races with the expiry, either the write takes the value or expireStaged removes it, never
+// both.
 func (s *Store) expireStaged() {
 	now := s.cfg.Clock()
 	var expired []register.Stamp

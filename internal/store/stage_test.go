@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A value is staged, and then its coordinator dies. The store must keep the value for register.StageTTL, which is longer than any write takes, and then remove it. An accept that arrives later is refused, and the older record stays.
+// A value is staged, and then its coordinator dies. The store must keep the value for register.StageTTL, which is
+// longer than any write takes, and then remove it. An accept that arrives later is refused, and the older record stays.
 func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newSimDisk(t)

@@ -143,8 +143,8 @@ func (sd *Stepped) deliverResults() {
 	}
 }
 
-// NextBatch collects the queued items into one journal batch. The returned function writes the batch and makes it durable.
-// Only one batch can be under way.
+// NextBatch collects the queued items into one journal batch. The returned function writes the batch and makes it
+// durable. Only one batch can be under way.
 func (sd *Stepped) NextBatch() (run func(), ok bool) {
 	b, ok := sd.s.m.nextBatch()
 	if !ok {
@@ -170,8 +170,8 @@ func (sd *Stepped) NextFile() (run func(), ok bool) {
 	}, true
 }
 
-// NextCheckpointStep selects the next step of a checkpoint, if one is due. The returned function carries the step out and
-// reports whether the checkpoint is complete.
+// NextCheckpointStep selects the next step of a checkpoint, if one is due. The returned function carries the step out
+// and reports whether the checkpoint is complete.
 func (sd *Stepped) NextCheckpointStep() (run func() (done bool), ok bool) {
 	st, ok := sd.s.m.nextStep()
 	if !ok {
@@ -285,7 +285,8 @@ func (p pausingFS) Walk(dir string, yield func(name string) error) error {
 }
 
 // Scrub returns a Task that runs one scrub pass. It calls beforeSlice before each slice (range of leaves), and
-// afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether a leaf was checked in that slice. Concurrent changes can make a leaf impossible to check.
+// afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether a leaf was
+// checked in that slice. Concurrent changes can make a leaf impossible to check.
 func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, conclusive func(leaf int) bool), done func(error)) *Task {
 	return sd.newTask(func(t *Task) error {
 		sc := &scrubber{s: sd.s, write: t.write}

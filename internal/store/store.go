@@ -31,8 +31,8 @@
 // 'All File Systems Are Not Created Equal' (OSDI 2014): nothing depends on the order in which unsynced writes, renames
 // and removals reach the disk.
 //
-// To follow a write, read write.go, machine.go, commit.go, writeback.go, keyfile_write.go and checkpoint.go in this order.
-// After a crash, recover.go takes over. doubts.go tracks damaged and lost files, and scrub.go finds them.
+// To follow a write, read write.go, machine.go, commit.go, writeback.go, keyfile_write.go and checkpoint.go in this
+// order. After a crash, recover.go takes over. doubts.go tracks damaged and lost files, and scrub.go finds them.
 package store
 
 import (
@@ -179,9 +179,9 @@ func notify(c chan struct{}) {
 	}
 }
 
-// LSN is the log sequence number: the position in the journal where the last durable entry ends. It increases with every
-// durable write, and a restart does not reset it. It decreases only if the data directory is replaced with an older
-// copy. A peer that has seen a higher LSN from this node can therefore detect the rollback.
+// LSN is the log sequence number: the position in the journal where the last durable entry ends. It increases with
+// every durable write, and a restart does not reset it. It decreases only if the data directory is replaced with an
+// older copy. A peer that has seen a higher LSN from this node can therefore detect the rollback.
 //
 // Entries are appended within a segment, and segment numbers rise and are never reused. A torn end of the journal was
 // never durable, so no LSN included it. A restart with an empty journal does not lower the LSN either. The LSN is then

@@ -256,7 +256,8 @@ func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
 }
 
 // A node that rejoins a partition discards its earlier copies. A delayed write from an earlier epoch must not bring a
-// record back. The same record may be sent again in the new epoch. Its value is then staged again, and must survive the background removal of the discarded copy.
+// record back. The same record may be sent again in the new epoch. Its value is then staged again, and must survive the
+// background removal of the discarded copy.
 func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d, CacheBytes: 1 << 20})

@@ -140,8 +140,9 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 	}
 }
 
-// A write that this node acknowledged and then lost may still be on its way to other nodes. Repair asks those nodes to list the keys of the suspect leaf. A listing taken too early would miss the write, so it must not be used to clear the leaf. The store therefore waits for suspectRepairDelay before it
-// offers the leaf for repair.
+// A write that this node acknowledged and then lost may still be on its way to other nodes. Repair asks those nodes to
+// list the keys of the suspect leaf. A listing taken too early would miss the write, so it must not be used to clear
+// the leaf. The store therefore waits for suspectRepairDelay before it offers the leaf for repair.
 func TestSuspectIsNotClearedTooSoon(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	d := newSimDisk(t)
@@ -168,7 +169,8 @@ func TestSuspectIsNotClearedTooSoon(t *testing.T) {
 }
 
 // A file vanishes while its record is still in the journal. The leaf is repaired without the record, because no other
-// node knows it. After the leaf is cleared, its digest no longer includes the record. So a journal replay must not bring the record back, whether in memory or as a file.
+// node knows it. After the leaf is cleared, its digest no longer includes the record. So a journal replay must not
+// bring the record back, whether in memory or as a file.
 func TestReplayDoesNotRestoreRecordsOfClearedLeaf(t *testing.T) {
 	r := newRig(t)
 	now := time.Unix(1e9, 0)

@@ -112,8 +112,10 @@ func (s *Store) syncPartition(part int) error {
 	return s.syncAll()
 }
 
-// reportOutdated returns the error for a copy whose file is missing or lacks the latest write. It also requests a checkpoint. The checkpoint syncs the file system, which reveals the cause. If the disk lost the write, the sync fails, and the next start recovers the record from
-// the journal. If the sync succeeds, the file was changed outside the store.
+// reportOutdated returns the error for a copy whose file is missing or lacks the latest write. It also requests a
+// checkpoint. The checkpoint syncs the file system, which reveals the cause. If the disk lost the write, the sync
+// fails, and the next start recovers the record from the journal. If the sync succeeds, the file was changed outside
+// the store.
 func (s *Store) reportOutdated(folder string, k key.Key) error {
 	s.mu.Lock()
 	s.m.requestCheckpoint()

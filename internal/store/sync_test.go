@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 
-// newOverwrittenStore returns a store whose key k was written and synced, and then written again into the same file. It also
-// returns the path of that file.
+// newOverwrittenStore returns a store whose key k was written and synced, and then written again into the same file. It
+// also returns the path of that file.
 func newOverwrittenStore(t *testing.T, d *disktest.Disk) (*Stepped, string) {
 	s, err := OpenStepped(Config{FS: d, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})
 	if err != nil {
@@ -110,7 +110,8 @@ func TestRevertedFileIsNotTakenForNewest(t *testing.T) {
 }
 
 // A record whose sync failed may still have reached the disk, and would then take effect at the next start. Until that
-// start, reads of its key must fail. They could return only the older record, which the recovered record might later contradict.
+// start, reads of its key must fail. They could return only the older record, which the recovered record might later
+// contradict.
 func TestKeyWithFailedSyncCannotBeRead(t *testing.T) {
 	d := newSimDisk(t)
 	s, _ := newOverwrittenStore(t, d)

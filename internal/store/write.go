@@ -21,9 +21,9 @@ import (
 // rec.Version. The epoch argument is the epoch of the replica set that accepted the record. Put refuses the record if
 // the partition was discarded in a later epoch.
 //
-// A *register.NotWrittenError means that nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
-// ErrFailed, ErrStopped, ErrOverload, ctx.Err(), or a problem with the value's bytes. A *register.UnknownError means
-// that the sync failed, so the record may or may not be on the disk.
+// A *register.NotWrittenError means that nothing was written, and nothing will be. It wraps the cause:
+// register.ErrFull, ErrFailed, ErrStopped, ErrOverload, ctx.Err(), or a problem with the value's bytes. A
+// *register.UnknownError means that the sync failed, so the record may or may not be on the disk.
 func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
 	it, err := s.newPutItem(ctx, k, epoch, rec)
 	if err != nil {
@@ -174,8 +174,9 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 // record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. The write must remove the replaced record from the digest, so loadPrior reads even an untrusted copy. If the file is unreadable, only the
-// record's kind is known: the folder shows whether it is a value or a tombstone.
+// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. The
+// write must remove the replaced record from the digest, so loadPrior reads even an untrusted copy. If the file is
+// unreadable, only the record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
@@ -198,8 +199,8 @@ func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error)
 	return seq, err
 }
 
-// abandonItem cleans up after an item that will not be written. It removes the item's staged file, if any, and returns the error to
-// report to the writer.
+// abandonItem cleans up after an item that will not be written. It removes the item's staged file, if any, and returns
+// the error to report to the writer.
 func (s *Store) abandonItem(it *item, cause error) error {
 	if it.Kind == journal.Staged {
 		_ = s.removeFile(stagePath(it.Rec.Value.Stage)) // if this fails, the next start removes the file
@@ -244,7 +245,8 @@ func (s *Store) Purge(ctx context.Context, k key.Key, ballot register.Stamp) err
 	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, ballot)))
 }
 
-// Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a write of k is pending, Clear returns an error and does nothing. Errors as for Put.
+// Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a
+// write of k is pending, Clear returns an error and does nothing. Errors as for Put.
 func (s *Store) Clear(ctx context.Context, k key.Key) error {
 	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, register.Stamp{})))
 }
@@ -282,7 +284,9 @@ func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Sta
 	return it
 }
 
-// unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. It handles both the value file and the tombstone file. A value file still exists if the tombstone was purged before its own file was written.
+// unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. It handles both the
+// value file and the tombstone file. A value file still exists if the tombstone was purged before its own file was
+// written.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
 	remove := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }

@@ -44,8 +44,9 @@ func (s *Store) writeNextFile() (bool, time.Duration) {
 	return true, 0
 }
 
-// filesDue reports whether it is time to write key files. This work is called writeback. While the journal is busy, writeback is deferred until the pending records reach a memory limit. Deferring lets several writes of one key share a single file write, and leaves the CPU free for
-// requests.
+// filesDue reports whether it is time to write key files. This work is called writeback. While the journal is busy,
+// writeback is deferred until the pending records reach a memory limit. Deferring lets several writes of one key share
+// a single file write, and leaves the CPU free for requests.
 func (m *machine) filesDue(idle bool) bool {
 	return idle || m.checkpoint.phase == phaseWriteback || m.overMemoryLimit()
 }
@@ -57,8 +58,10 @@ func (m *machine) overMemoryLimit() bool {
 
 // nextFile returns the job for the key that has waited longest for writeback.
 //
-// A checkpoint cannot drop old journal segments until their records are in key files. While a checkpoint waits for those files, nextFile returns no others. The checkpoint must end before the
-// journal fills again, or all writes stop. Deferring the other files also means fewer file writes for hot keys. This restriction is lifted if pending records take too much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
+// A checkpoint cannot drop old journal segments until their records are in key files. While a checkpoint waits for
+// those files, nextFile returns no others. The checkpoint must end before the journal fills again, or all writes stop.
+// Deferring the other files also means fewer file writes for hot keys. This restriction is lifted if pending records
+// take too much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(diskFull bool) (fileJob, bool) {
@@ -142,7 +145,8 @@ func (s *Store) finishFile(job fileJob, err error) {
 	}
 }
 
-// updateStall records whether writeback is stalled, for example by a full disk. During a stall the journal cannot be emptied. So writers that find it full get an error instead of waiting. The caller holds mu.
+// updateStall records whether writeback is stalled, for example by a full disk. During a stall the journal cannot be
+// emptied. So writers that find it full get an error instead of waiting. The caller holds mu.
 func (s *Store) updateStall(err error) {
 	if err != nil && retryable(err) {
 		s.stallErr = err

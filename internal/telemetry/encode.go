@@ -17,7 +17,8 @@ import (
 )
 
 // Spans are encoded directly as protobuf. The OpenTelemetry SDK's exporter builds a Go message for each span and
-// attribute, which costs five times as much. The SDK's client accepts only Go messages, though. The encoded bytes are therefore attached to a message as unknown fields, which protobuf marshals unchanged.
+// attribute, which costs five times as much. The SDK's client accepts only Go messages, though. The encoded bytes are
+// therefore attached to a message as unknown fields, which protobuf marshals unchanged.
 
 // An exportRequest is the payload of one OTLP export call.
 type exportRequest = []*otlp.ResourceSpans
@@ -25,7 +26,8 @@ type exportRequest = []*otlp.ResourceSpans
 // spansField is the protobuf field number of ScopeSpans.spans.
 const spansField = 2
 
-// newRequestBuilder returns a function that wraps encoded spans in an export request. All spans have the same resource and scope.
+// newRequestBuilder returns a function that wraps encoded spans in an export request. All spans have the same resource
+// and scope.
 func newRequestBuilder(res *resource.Resource, scope instrumentation.Scope) func(spans []byte) exportRequest {
 	resourceAttrs := appendAttributes(nil, 1, res.Attributes())
 	return func(spans []byte) exportRequest {
@@ -152,8 +154,8 @@ func appendString(b []byte, field protowire.Number, v string) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), validUTF8(v))
 }
 
-// validUTF8 replaces invalid UTF-8, which may come from a malformed Host header, for example. A single invalid string makes
-// collectors reject the whole batch.
+// validUTF8 replaces invalid UTF-8, which may come from a malformed Host header, for example. A single invalid string
+// makes collectors reject the whole batch.
 func validUTF8(text string) string {
 	if utf8.ValidString(text) { // for ASCII, several times faster than ToValidUTF8
 		return text

@@ -15,8 +15,9 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 )
 
-// An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which the garbage
-// collector need not scan. The counters satisfy ended = exported + failed + dropped + pending, except while exportQueue.add or exportQueue.send is updating them.
+// An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which the
+// garbage collector need not scan. The counters satisfy ended = exported + failed + dropped + pending, except while
+// exportQueue.add or exportQueue.send is updating them.
 type exportQueue struct {
 	client       otlptrace.Client
 	buildRequest func(spans []byte) exportRequest
@@ -65,7 +66,8 @@ func newExportQueue(client otlptrace.Client, buildRequest func([]byte) exportReq
 	return q
 }
 
-// positiveEnvInt reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns fallback.
+// positiveEnvInt reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns
+// fallback.
 func positiveEnvInt(getenv func(string) string, name string, fallback int) int {
 	if n, err := strconv.Atoi(strings.TrimSpace(getenv(name))); err == nil && n > 0 && n <= math.MaxInt32 {
 		return n
@@ -142,7 +144,8 @@ func (q *exportQueue) run() {
 	}
 }
 
-// send sends one batch. Every span of a failed batch is counted in q.failed, but log lines about failures are rate-limited.
+// send sends one batch. Every span of a failed batch is counted in q.failed, but log lines about failures are
+// rate-limited.
 func (q *exportQueue) send(b batch) {
 	ctx, cancel := context.WithTimeout(q.ctx, q.exportTimeout)
 	defer cancel()
@@ -207,8 +210,8 @@ func (q *exportQueue) lastSuccess() float64 {
 	return float64(q.lastSuccessMillis.Load()) / 1000
 }
 
-// exportErrorLogger logs export errors, with a minimum interval between lines. Each line says how many errors were suppressed
-// since the previous line.
+// exportErrorLogger logs export errors, with a minimum interval between lines. Each line says how many errors were
+// suppressed since the previous line.
 type exportErrorLogger struct {
 	logger   hclog.Logger
 	interval time.Duration

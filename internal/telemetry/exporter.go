@@ -74,7 +74,8 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warnFunc) (otlptrace.C
 		}))...)
 		return client, client.Start(ctx)
 	}
-	// The OTLP exporter specification says to append v1/traces to OTEL_EXPORTER_OTLP_ENDPOINT, but to use OTEL_EXPORTER_OTLP_TRACES_ENDPOINT unchanged.
+	// The OTLP exporter specification says to append v1/traces to OTEL_EXPORTER_OTLP_ENDPOINT, but to use
+	// OTEL_EXPORTER_OTLP_TRACES_ENDPOINT unchanged.
 	if !fullPath && !strings.HasSuffix(u.Path, "/v1/traces") {
 		u = u.JoinPath("v1/traces")
 	}

@@ -114,7 +114,8 @@ func TestInvalidEndpointIsReported(t *testing.T) {
 	}
 }
 
-// "The SDK must generate a warning and gracefully ignore the setting" (OpenTelemetry, environment variable specification).
+// "The SDK must generate a warning and gracefully ignore the setting" (OpenTelemetry, environment variable
+// specification).
 func TestInvalidVariablesAreLoggedAndIgnored(t *testing.T) {
 	for _, tc := range []struct {
 		env  env

@@ -47,7 +47,8 @@ func (f *Family[H]) fill(m *Metric, newHandle func(values []string, late bool) H
 	})
 }
 
-// flatIndex converts a combination of label value indexes to a position in Family.handles. The last label changes fastest.
+// flatIndex converts a combination of label value indexes to a position in Family.handles. The last label changes
+// fastest.
 func flatIndex(sizes, indexes []int) int {
 	i := 0
 	for n, size := range sizes {
@@ -59,8 +60,8 @@ func flatIndex(sizes, indexes []int) int {
 	return i
 }
 
-// forEachCombination calls the given function for every combination of label value indexes. The last label changes fastest.
-// If there are no labels, it calls the function once.
+// forEachCombination calls the given function for every combination of label value indexes. The last label changes
+// fastest. If there are no labels, it calls the function once.
 func forEachCombination(sizes []int, fn func(indexes []int)) {
 	indexes := make([]int, len(sizes))
 	for {

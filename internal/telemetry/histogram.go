@@ -51,8 +51,9 @@ func nativeIndex(v float64) int {
 }
 
 // A scale maps a value to a cell, which is one counter in a series' array. The i-th native bucket of the scale has two
-// cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell. All other values go to the first. Each native or classic bucket is therefore a sum of whole cells.
-// Classic bounds must be far enough apart that no native bucket contains two.
+// cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell. All
+// other values go to the first. Each native or classic bucket is therefore a sum of whole cells. Classic bounds must be
+// far enough apart that no native bucket contains two.
 type scale struct {
 	lowest int       // index of the first native bucket; it takes all lower values and is exported as the zero bucket
 	splits []float64 // the classic bound inside each native bucket, or +Inf
@@ -132,12 +133,13 @@ func (h Histogram) Observe(v float64, t Trace) {
 	}
 }
 
-// exemplarInterval is the minimum time between two exemplars of a series. It does not apply to a value that exceeds the latest exemplar's. Storing an
-// exemplar is slower than ten calls to Observe, and a scrape reports only one exemplar per bucket anyway.
+// exemplarInterval is the minimum time between two exemplars of a series. It does not apply to a value that exceeds the
+// latest exemplar's. Storing an exemplar is slower than ten calls to Observe, and a scrape reports only one exemplar
+// per bucket anyway.
 const exemplarInterval = time.Second
 
-// recordExemplar stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls may
-// each store an exemplar.
+// recordExemplar stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls
+// may each store an exemplar.
 func (s *series) recordExemplar(v float64, t Trace) {
 	if last := s.lastExemplar.Load(); last != nil && v <= last.Value && time.Since(last.Timestamp) < exemplarInterval {
 		return

@@ -104,8 +104,8 @@ func (w *logWriter) withPriorityPrefix(level hclog.Level, p []byte) []byte {
 	return text.Bytes()
 }
 
-// A timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks,
-// and so does a pipe that nobody reads.
+// A timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal
+// blocks, and so does a pipe that nobody reads.
 type timeoutGuard struct {
 	blocked   chan struct{}      // closed when the blocked message has been written; nil if none is blocked
 	dropped   int                // number of messages dropped while the output was blocked
@@ -114,8 +114,8 @@ type timeoutGuard struct {
 
 const logWriteTimeout = time.Second // longest wait for one message
 
-// runWithTimeout runs a function that writes one log message, and waits at most logWriteTimeout for it to return. While a
-// write remains blocked, all further messages are dropped. Calls must not overlap.
+// runWithTimeout runs a function that writes one log message, and waits at most logWriteTimeout for it to return. While
+// a write remains blocked, all further messages are dropped. Calls must not overlap.
 func (g *timeoutGuard) runWithTimeout(write func()) {
 	if g.blocked != nil {
 		select {

@@ -8,7 +8,8 @@ import (
 // Namespace is the prefix of all our metrics' names.
 const Namespace = "estorajed_"
 
-// A Metric is one row of the catalogue, the table of all metrics. It says what is measured, and what an operator does with it.
+// A Metric is one row of the catalogue, the table of all metrics. It says what is measured, and what an operator does
+// with it.
 type Metric struct {
 	Name      string // <area>_<thing>_<unit>, without the Namespace prefix; counters end in _total
 	Unit      string // unit of the value; for a count, the thing counted, such as requests
@@ -85,8 +86,8 @@ func (m *Metric) folded(indexes []int) []int {
 // IsPerPeer reports whether the metric has one series for each peer.
 func (m *Metric) IsPerPeer() bool { return len(m.Labels) == 1 && m.Labels[0].Values == nil }
 
-// SeriesCount returns how many time series the metric exports at startup. A classic histogram's buckets, sums and counts are
-// included. For a metric with the "peer" label, it returns the number per peer.
+// SeriesCount returns how many time series the metric exports at startup. A classic histogram's buckets, sums and
+// counts are included. For a metric with the "peer" label, it returns the number per peer.
 func (m *Metric) SeriesCount() int {
 	if m.IsPerPeer() {
 		return 1

@@ -61,8 +61,8 @@ const (
 	LevelError
 )
 
-// DurationBuckets returns the usual bucket bounds for latencies, in seconds. The lowest is about the duration of a cached
-// read. The highest is longer than clients are expected to wait.
+// DurationBuckets returns the usual bucket bounds for latencies, in seconds. The lowest is about the duration of a
+// cached read. The highest is longer than clients are expected to wait.
 func DurationBuckets() []float64 {
 	return []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 }

@@ -15,7 +15,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. OpenTelemetry's exporters would normally use the process-wide proxy settings, but the daemon disables those.
+// proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY.
+// OpenTelemetry's exporters would normally use the process-wide proxy settings, but the daemon disables those.
 func proxyFromEnv(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	_, httpProxy := firstEnv(getenv, "HTTP_PROXY", "http_proxy")
 	_, httpsProxy := firstEnv(getenv, "HTTPS_PROXY", "https_proxy")
@@ -23,8 +24,8 @@ func proxyFromEnv(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	return (&httpproxy.Config{HTTPProxy: httpProxy, HTTPSProxy: httpsProxy, NoProxy: noProxy}).ProxyFunc()
 }
 
-// grpcOptions returns the gRPC options for connecting to the collector, through a proxy if there is one. Like gRPC itself,
-// it always uses HTTPS_PROXY, even for a collector without TLS.
+// grpcOptions returns the gRPC options for connecting to the collector, through a proxy if there is one. Like gRPC
+// itself, it always uses HTTPS_PROXY, even for a collector without TLS.
 func grpcOptions(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc.Option {
 	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpointURL(u.String())}
 	proxyURL, err := proxy(&url.URL{Scheme: "https", Host: u.Host})

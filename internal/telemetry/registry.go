@@ -151,9 +151,9 @@ func (s scrapeCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// EtcdGatherer selects etcd's own metrics from a registry that etcd's code shares with other libraries. The metrics of the Go
-// runtime and the process are left out, because our registry serves them already. The etcd_debugging_ metrics are also
-// left out, because etcd does not keep them stable.
+// EtcdGatherer selects etcd's own metrics from a registry that etcd's code shares with other libraries. The metrics of
+// the Go runtime and the process are left out, because our registry serves them already. The etcd_debugging_ metrics
+// are also left out, because etcd does not keep them stable.
 func EtcdGatherer(shared prometheus.Gatherer) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		all, err := shared.Gather()

@@ -6,23 +6,23 @@ import (
 	"strings"
 )
 
-// A sampler decides which traces are sampled, which means recorded and exported. It decides once, when a request arrives, before any span is
-// built.
+// A sampler decides which traces are sampled, which means recorded and exported. It decides once, when a request
+// arrives, before any span is built.
 type sampler struct {
 	fraction    float64 // fraction of new traces to sample
 	bound       uint64  // a trace is sampled if 63 bits of its id, read as a number, are below this bound
 	parentBased bool    // whether to follow the remote caller's sampling decision
 }
 
-// ratioSampler returns a sampler that samples the given fraction of traces. As in the OpenTelemetry SDK, the choice depends on
-// the trace id, so services with the same fraction sample the same traces.
+// ratioSampler returns a sampler that samples the given fraction of traces. As in the OpenTelemetry SDK, the choice
+// depends on the trace id, so services with the same fraction sample the same traces.
 func ratioSampler(fraction float64, parentBased bool) sampler {
 	return sampler{fraction, uint64(fraction * (1 << 63)), parentBased}
 }
 
 // newSampler builds a sampler from OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG, as OpenTelemetry specifies. If the
-// sampler name is unset or unknown, newSampler returns the default sampler. The default samples the given fraction of new
-// traces, and follows the remote caller's decision for a trace that came with a request.
+// sampler name is unset or unknown, newSampler returns the default sampler. The default samples the given fraction of
+// new traces, and follows the remote caller's decision for a trace that came with a request.
 func newSampler(fraction float64, getenv func(string) string, warn warnFunc) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
 	fallback := ratioSampler(fraction, true)

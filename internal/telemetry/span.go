@@ -18,7 +18,8 @@ type Span struct {
 }
 
 // A record holds a span's data until the span ends and is encoded. Records replace the OpenTelemetry SDK's spans, which
-// cost several times as much. Once a span has ended, another span reuses its record. So access a record only through Span.lock, which returns nil for an ended span.
+// cost several times as much. Once a span has ended, another span reuses its record. So access a record only through
+// Span.lock, which returns nil for an ended span.
 type record struct {
 	tracer              *Tracer
 	spanContext, parent trace.SpanContext

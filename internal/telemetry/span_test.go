@@ -67,7 +67,8 @@ func TestSpanDoesNotChangeAfterItsEnd(t *testing.T) {
 	wantSpans(t, m, map[int]float64{SpansEnded: 1, SpansExported: 1})
 }
 
-// A few new spans arrive while a slow export is in progress. They must wait for the next flush interval, or the collector would get an endless series of tiny batches.
+// A few new spans arrive while a slow export is in progress. They must wait for the next flush interval, or the
+// collector would get an endless series of tiny batches.
 func TestPartialBatchesAreRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowClient{}
@@ -99,7 +100,8 @@ func (c *slowClient) UploadTraces(context.Context, []*otlp.ResourceSpans) error 
 	return nil
 }
 
-// The SDK's client also reads OTEL_EXPORTER_OTLP_PROTOCOL. If it switched to JSON, our spans would be lost. They are attached as unknown protobuf fields (see encode.go), which JSON omits.
+// The SDK's client also reads OTEL_EXPORTER_OTLP_PROTOCOL. If it switched to JSON, our spans would be lost. They are
+// attached as unknown protobuf fields (see encode.go), which JSON omits.
 func TestSpansAreSentDespiteJSONProtocol(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json")
 	s := newSink(t, "http/protobuf")

@@ -46,13 +46,14 @@ type Tracer struct {
 	limits sdktrace.SpanLimits // per-span limits, from OpenTelemetry's environment variables
 }
 
-// maxClientSampleRate limits how many traces per second are sampled because a client set the sampled flag in its traceparent header.
+// maxClientSampleRate limits how many traces per second are sampled because a client set the sampled flag in its
+// traceparent header.
 const maxClientSampleRate = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
 // invalid -otlp-endpoint is an error, but an unreachable collector is not. OpenTelemetry's internal errors are logged,
-// with a rate limit (see errorLogInterval). Unknown values in OTEL_* environment variables are logged and ignored, as the
-// OpenTelemetry specification requires.
+// with a rate limit (see errorLogInterval). Unknown values in OTEL_* environment variables are logged and ignored, as
+// the OpenTelemetry specification requires.
 func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Logger) (*Tracer, error) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = os.Getenv
@@ -95,7 +96,8 @@ func (t *Tracer) startExport(client otlptrace.Client, cfg TraceConfig, m *Metric
 	return nil
 }
 
-// spanLimitsFromEnv reads the limits of a span from OpenTelemetry's environment variables. A negative number means no limit.
+// spanLimitsFromEnv reads the limits of a span from OpenTelemetry's environment variables. A negative number means no
+// limit.
 func spanLimitsFromEnv() sdktrace.SpanLimits {
 	l := sdktrace.NewSpanLimits()
 	for _, limit := range []*int{&l.AttributeValueLengthLimit, &l.AttributeCountLimit, &l.EventCountLimit, &l.LinkCountLimit, &l.AttributePerEventCountLimit} {
@@ -131,7 +133,8 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 
 // Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is sampled.
 // traceparent and tracestate are the request's header values, or "" if a header is missing. A client's sampled flag is
-// honored for at most maxClientSampleRate traces a second. Above that rate, the flag is ignored, and the sampler decides as it does for a new trace. For an unsampled trace, Begin allocates only the context.
+// honored for at most maxClientSampleRate traces a second. Above that rate, the flag is ignored, and the sampler
+// decides as it does for a new trace. For an unsampled trace, Begin allocates only the context.
 func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) context.Context {
 	return t.begin(ctx, traceparent, tracestate, t.clientSampleLimiter.Allow)
 }
@@ -159,8 +162,8 @@ func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, allo
 	return c
 }
 
-// NewRoot starts a new trace for work that belongs to no single request. The trace is always sampled. If no export endpoint
-// is configured, NewRoot returns ctx unchanged.
+// NewRoot starts a new trace for work that belongs to no single request. The trace is always sampled. If no export
+// endpoint is configured, NewRoot returns ctx unchanged.
 func (t *Tracer) NewRoot(ctx context.Context) context.Context {
 	if t.queue == nil {
 		return ctx

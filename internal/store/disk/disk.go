@@ -34,8 +34,8 @@ type FS struct {
 	syncEach bool
 }
 
-// hasReliableSyncfs reports whether a file system's syncfs writes everything and reports errors. The magic argument is the file
-// system's type number from statfs.
+// hasReliableSyncfs reports whether a file system's syncfs writes everything and reports errors. The magic argument is
+// the file system's type number from statfs.
 func hasReliableSyncfs(magic int64) (kind string, ok bool) {
 	switch magic {
 	case unix.EXT4_SUPER_MAGIC:
@@ -74,9 +74,9 @@ func Open(root string) (*FS, error) {
 	return &FS{root: root, fd: fd, kind: kind, syncEach: !ok}, nil
 }
 
-// syncfsReportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback errors
-// since 5.8, and errors of the file system's journal since 5.17. If release cannot be parsed, syncfsReportsErrors returns
-// false.
+// syncfsReportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback
+// errors since 5.8, and errors of the file system's journal since 5.17. If release cannot be parsed,
+// syncfsReportsErrors returns false.
 func syncfsReportsErrors(release string) bool {
 	var major, minor int
 	if n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor); n < 2 {

@@ -95,7 +95,8 @@ func (f *file) writeZeros(size int64) error {
 	return nil
 }
 
-// Sync makes the file's bytes and size durable. A failed sync is not retried, because the kernel may have dropped what it could not write. A retry would then succeed although data was lost.
+// Sync makes the file's bytes and size durable. A failed sync is not retried, because the kernel may have dropped what
+// it could not write. A retry would then succeed although data was lost.
 func (f *file) Sync() error {
 	for {
 		err := unix.Fdatasync(f.fd)

@@ -203,8 +203,8 @@ func (d *Disk) checkFault(op, name string) error {
 	return err
 }
 
-// beginCall works like checkFault, but also reports whether the host crashes during this file system call. A call interrupted by
-// the crash may take partial effect; later calls have no effect. The caller holds mu.
+// beginCall works like checkFault, but also reports whether the host crashes during this file system call. A call
+// interrupted by the crash may take partial effect; later calls have no effect. The caller holds mu.
 func (d *Disk) beginCall(op, name string) (crashesNow bool, err error) {
 	d.calls++
 	if d.callsUntilCrash > 0 && !d.crashed {

@@ -21,7 +21,8 @@ type inode struct {
 	durableSize int64             // the size as of the last sync
 	durable     map[int64]*sector // the sectors as they are on the disk
 	dirty       map[int64]bool    // sectors written since the last sync
-	// lost holds the sectors that a sync failed to write. The page cache treats them as already written, so no later sync retries them. Until they are evicted, reads return data that is not on the disk.
+	// lost holds the sectors that a sync failed to write. The page cache treats them as already written, so no later
+	// sync retries them. Until they are evicted, reads return data that is not on the disk.
 	lost map[int64]bool
 }
 

@@ -27,8 +27,8 @@ func (d *Disk) Corrupt(name string, off int64) bool {
 	return true
 }
 
-// CorruptOnDisk changes one byte on the disk only. Reads return the old byte while the file is in the page cache. CorruptOnDisk returns
-// false if that byte does not exist or has not been synced.
+// CorruptOnDisk changes one byte on the disk only. Reads return the old byte while the file is in the page cache.
+// CorruptOnDisk returns false if that byte does not exist or has not been synced.
 func (d *Disk) CorruptOnDisk(name string, off int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -60,8 +60,8 @@ func (d *Disk) DeleteFile(name string) bool {
 	return true
 }
 
-// WriteFile durably writes a file without going through the store, as an operator might by hand. It returns false if the
-// parent folder does not exist.
+// WriteFile durably writes a file without going through the store, as an operator might by hand. It returns false if
+// the parent folder does not exist.
 func (d *Disk) WriteFile(name string, b []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -82,8 +82,8 @@ func (d *Disk) WriteFile(name string, b []byte) bool {
 	return true
 }
 
-// DropUnsynced makes the disk silently drop what was written to a file since its last sync. Reads return the new contents until
-// the file leaves the page cache.
+// DropUnsynced makes the disk silently drop what was written to a file since its last sync. Reads return the new
+// contents until the file leaves the page cache.
 func (d *Disk) DropUnsynced(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

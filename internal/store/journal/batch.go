@@ -13,7 +13,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 const (
 	batchMagic      = 0x316a6265 // "ebj1"
 	batchHeaderSize = 72
-	// Batches begin at sector boundaries, so that a new batch never shares a sector with a durable one. Otherwise a torn write of the new batch could damage the durable one.
+	// Batches begin at sector boundaries, so that a new batch never shares a sector with a durable one. Otherwise a
+	// torn write of the new batch could damage the durable one.
 	sectorSize = 512
 )
 
@@ -43,7 +44,8 @@ type Header struct {
 }
 
 // EncodeBatch writes a batch of entries into buf[:0]. The checksum is seeded with the store's random salt and covers
-// the batch's position. Clients do not know the salt, so they cannot store a value that recovery would mistake for a batch.
+// the batch's position. Clients do not know the salt, so they cannot store a value that recovery would mistake for a
+// batch.
 func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []byte {
 	var zero [sectorSize]byte
 	b := append(buf[:0], zero[:batchHeaderSize]...)

@@ -8,7 +8,8 @@ import (
 	"strconv"
 )
 
-// An Error means that the journal lost entries that had been durable. Acknowledged writes may be lost, and the store cannot tell which.
+// An Error means that the journal lost entries that had been durable. Acknowledged writes may be lost, and the store
+// cannot tell which.
 type Error struct {
 	File    string // path of the segment, relative to the data directory
 	Offset  int64  // offset of the first byte that cannot be trusted
@@ -45,7 +46,9 @@ type Segment struct {
 	TrailingBytes int64 // length of the leftover data after the chain, up to the last non-zero sector; 0 if none
 }
 
-// Parse follows the chain of batches from the start of a segment. Then it searches the rest of the file for remains of other batches. Their headers may show that the chain was broken by damage, not by a crash (see Trim). Only the chain's entries stay in memory.
+// Parse follows the chain of batches from the start of a segment. Then it searches the rest of the file for remains of
+// other batches. Their headers may show that the chain was broken by damage, not by a crash (see Trim). Only the
+// chain's entries stay in memory.
 func Parse(id uint64, salt uint32, r io.ReaderAt, size int64) (Segment, error) {
 	s := Segment{ID: id, salt: salt, size: size}
 	for {
@@ -122,8 +125,10 @@ func (s *Segment) updateMaxDurable(h Header) {
 	}
 }
 
-// Trim decides where each segment ends. An incomplete batch is normally a write torn by a crash, and is discarded. But a later batch's header may show that the incomplete batch had been synced. In that case, Trim reports the journal as damaged. Each header also records where the previous segment ended. Trim drops any batches beyond that point, because an earlier recovery has already discarded
-// them.
+// Trim decides where each segment ends. An incomplete batch is normally a write torn by a crash, and is discarded. But
+// a later batch's header may show that the incomplete batch had been synced. In that case, Trim reports the journal as
+// damaged. Each header also records where the previous segment ended. Trim drops any batches beyond that point, because
+// an earlier recovery has already discarded them.
 func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]
@@ -142,7 +147,8 @@ func Trim(segments []Segment) error {
 	return nil
 }
 
-// trimEarlier truncates the earlier segments at the given position. The position comes from Header.PrevSegmentEnd of the following segment's first batch.
+// trimEarlier truncates the earlier segments at the given position. The position comes from Header.PrevSegmentEnd of
+// the following segment's first batch.
 func trimEarlier(earlier []Segment, end Position) error {
 	for i := range earlier {
 		s := &earlier[i]

@@ -18,8 +18,8 @@ import (
 const BlockSize = 64 << 10
 
 // A key file consists of the value's bytes, a trailer and a footer. The trailer holds the full key, the record's fields
-// and a checksum for each block. The footer is one fixed-width line of text that repeats the most important fields. So both programs and people can find
-// the ballot and the version by reading just the end of the file:
+// and a checksum for each block. The footer is one fixed-width line of text that repeats the most important fields. So
+// both programs and people can find the ballot and the version by reading just the end of the file:
 //
 //	estoraje1 value     length 00000000000000001024 trailer 00000096 ballot TIME-NODE version TIME-NODE crc 1a2b3c4d
 //
@@ -103,7 +103,8 @@ type File interface {
 	Size() (int64, error)
 }
 
-// initialTailSize is the number of bytes that ReadTrailer first reads from the end of a file. Most trailers are shorter.
+// initialTailSize is the number of bytes that ReadTrailer first reads from the end of a file. Most trailers are
+// shorter.
 const initialTailSize = 1 << 10
 
 // ReadTrailer reads and checks the end of a file.

@@ -1,6 +1,6 @@
 // Package vfs defines what the store needs from a file system. The interface is small, so that a simulated disk can
-// replace a real one. The simulated disk can tear, reorder or lose writes. It can also fill up or fail. Implementations:
-// store/disk (real) and store/disktest (simulated).
+// replace a real one. The simulated disk can tear, reorder or lose writes. It can also fill up or fail.
+// Implementations: store/disk (real) and store/disktest (simulated).
 package vfs
 
 import "io"

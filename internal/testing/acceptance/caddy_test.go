@@ -127,7 +127,8 @@ func unusedAddress(t testing.TB) string {
 
 func TestCaddyfileIsValidAndFormatted(t *testing.T) {
 	t.Parallel()
-	// Validation makes Caddy probe the nodes, and unrelated servers may listen on the Caddyfile's default addresses. So the default configuration is only parsed. The other configurations point at fake nodes, and are also validated.
+	// Validation makes Caddy probe the nodes, and unrelated servers may listen on the Caddyfile's default addresses. So
+	// the default configuration is only parsed. The other configurations point at fake nodes, and are also validated.
 	nodes := "BALANCER_NODES=" + newFakeNode(t, respondOK).address + " " + newFakeNode(t, respondOK).address
 	for _, env := range [][]string{nil, {nodes}, {nodes, "BALANCER_TRACING=on", "BALANCER_ADMIN=localhost:2019", "BALANCER_BIND=127.0.0.1"}} {
 		adapt := []string{"adapt", "--config", caddyfile}

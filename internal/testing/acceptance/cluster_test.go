@@ -23,8 +23,8 @@ type testCluster struct {
 	t testing.TB
 }
 
-// portFlag returns the -port flag that points a subcommand at this cluster's API. Without the flag, an unrelated node on
-// this machine might answer.
+// portFlag returns the -port flag that points a subcommand at this cluster's API. Without the flag, an unrelated node
+// on this machine might answer.
 func (c testCluster) portFlag() string { return fmt.Sprint("-port=", c.Nodes[0].Ports.API) }
 
 // initialClusterEntry returns the i-th node's entry for -initialCluster.

@@ -84,7 +84,9 @@ func logHasField(s testNode, field, value string) bool {
 	return false
 }
 
-// TestKeyWithTwoOfThreeCopiesDamaged checks that error responses report the damage and the remedy, which is to overwrite or delete the key. The third copy can still be read with eventual consistency. The test then overwrites one damaged key and deletes another.
+// TestKeyWithTwoOfThreeCopiesDamaged checks that error responses report the damage and the remedy, which is to
+// overwrite or delete the key. The third copy can still be read with eventual consistency. The test then overwrites one
+// damaged key and deletes another.
 func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)

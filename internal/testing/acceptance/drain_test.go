@@ -96,7 +96,8 @@ func testDrainUnderLoad(t *testing.T) {
 	})
 }
 
-// awaitRebalanced waits until no partitions are moving and the i-th node's status satisfies cond. It queries the first node.
+// awaitRebalanced waits until no partitions are moving and the i-th node's status satisfies cond. It queries the first
+// node.
 func (c testCluster) awaitRebalanced(t *testing.T, i int, cond func(m node.Member) bool) {
 	t.Helper()
 	eventually(t, drainTimeout, func() error {

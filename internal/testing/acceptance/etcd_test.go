@@ -21,7 +21,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// readyProblem returns the problem that the i-th node reports in /_ready, or "" if there is none. The node must be serving.
+// readyProblem returns the problem that the i-th node reports in /_ready, or "" if there is none. The node must be
+// serving.
 func (c testCluster) readyProblem(i int) (string, error) {
 	var ready struct{ Status, Trouble string }
 	err := c.getJSON(c.t.Context(), i, "_ready", &ready)
@@ -178,7 +179,8 @@ func (c testCluster) writeUntilEtcdFails() {
 	})
 }
 
-// TestNodeSurvivesDamagedEtcdDatabase damages etcd's database. The damage could make etcd panic in one of its own goroutines, which would crash the whole node. So the node must find the damage before it starts etcd.
+// TestNodeSurvivesDamagedEtcdDatabase damages etcd's database. The damage could make etcd panic in one of its own
+// goroutines, which would crash the whole node. So the node must find the damage before it starts etcd.
 func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
@@ -203,7 +205,8 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 	}
 }
 
-// TestHangingVoterDelaysNoLease checks that a hanging voter does not stop other nodes from renewing their etcd leases. Some renewal requests go to the hanging voter, but they must not delay renewal through a healthy voter.
+// TestHangingVoterDelaysNoLease checks that a hanging voter does not stop other nodes from renewing their etcd leases.
+// Some renewal requests go to the hanging voter, but they must not delay renewal through a healthy voter.
 func TestHangingVoterDelaysNoLease(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)

@@ -77,9 +77,9 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 	c.writeBursts()
 }
 
-// writeBursts sends repeated bursts of writes. In each burst, many clients write the same new key through all nodes at once.
-// No node fails, so every client must learn whether its write was applied. On a slow disk, writes at the back of the
-// queue may get 429.
+// writeBursts sends repeated bursts of writes. In each burst, many clients write the same new key through all nodes at
+// once. No node fails, so every client must learn whether its write was applied. On a slow disk, writes at the back of
+// the queue may get 429.
 func (c testCluster) writeBursts() {
 	c.t.Helper()
 	var clients []harness.Client
@@ -100,7 +100,8 @@ func (c testCluster) writeBursts() {
 }
 
 // TestOneTraceCoversAForwardedWrite writes through the balancer to a node without a copy. One trace must lead from the
-// client through the balancer, entry node and coordinator down to the journal sync of each replica in the write's quorum.
+// client through the balancer, entry node and coordinator down to the journal sync of each replica in the write's
+// quorum.
 func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	sink := newSpanSink(t)
 	c := startTestCluster(t, 5, "-otlp-endpoint="+sink.url, "-trace-sample=0")
@@ -127,9 +128,9 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	t.Logf("the spans of one write:\n%s", spans)
 }
 
-// checkForwardedWrite returns an error if the trace of a forwarded write is incomplete. The root is the client, which exports no
-// span. All spans must descend from clientSpanID. They must include the journal syncs at the coordinator and at another
-// replica.
+// checkForwardedWrite returns an error if the trace of a forwarded write is incomplete. The root is the client, which
+// exports no span. All spans must descend from clientSpanID. They must include the journal syncs at the coordinator and
+// at another replica.
 func (t spanTree) checkForwardedWrite(clientSpanID string) error {
 	const forwardPath, syncPath = "balance > PUT /{key} > coordinate put > peer carry > peer carry > ", "store put > journal sync"
 	roots := 0

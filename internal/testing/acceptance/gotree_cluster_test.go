@@ -14,7 +14,8 @@ import (
 const maxTreeFailures = 4 * treeConns
 
 // TestGoSourceTreeThroughTheBalancer uploads Go's source tree through the balancer into three nodes. One node is
-// killed after a third of the files, and started again after two thirds. Then the test verifies half of the files at each node, and deletes that half. Each node must then return 404 for the deleted files and still serve the rest.
+// killed after a third of the files, and started again after two thirds. Then the test verifies half of the files at
+// each node, and deletes that half. Each node must then return 404 for the deleted files and still serve the rest.
 func TestGoSourceTreeThroughTheBalancer(t *testing.T) {
 	root := goSource(t)
 	files := readTree(t, root)
@@ -34,7 +35,8 @@ func TestGoSourceTreeThroughTheBalancer(t *testing.T) {
 	forEachNodeAndFile(t, c, deleted, verifyDeleted)
 }
 
-// uploadDuringOutage writes all files. It kills c.Nodes[victim] when a third of the files are acknowledged, and restarts that node at two thirds. Failed writes are sent again, and counted by cause.
+// uploadDuringOutage writes all files. It kills c.Nodes[victim] when a third of the files are acknowledged, and
+// restarts that node at two thirds. Failed writes are sent again, and counted by cause.
 func uploadDuringOutage(t *testing.T, c testCluster, client harness.Client, root string, files []*sourceFile, victim int) map[string]int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), treeTimeout)

@@ -34,8 +34,8 @@ type sourceFile struct {
 }
 
 // TestGoSourceTree uploads Go's source tree over 16 connections, while the daemon is killed three times. It
-// deletes half of the files and kills the daemon once more. Then it compares the remaining values with the original files: first over HTTP, then with
-// standard tools in the stopped daemon's data directory.
+// deletes half of the files and kills the daemon once more. Then it compares the remaining values with the original
+// files: first over HTTP, then with standard tools in the stopped daemon's data directory.
 func TestGoSourceTree(t *testing.T) {
 	root := goSource(t)
 	files := readTree(t, root)
@@ -182,7 +182,8 @@ func uploadFile(ctx context.Context, c harness.Client, root string, f *sourceFil
 	return nil
 }
 
-// verifyFile compares a key's value with its source file. Set maybeAbsent if the write was never acknowledged; a 404 is then accepted, too.
+// verifyFile compares a key's value with its source file. Set maybeAbsent if the write was never acknowledged; a 404 is
+// then accepted, too.
 func verifyFile(ctx context.Context, c harness.Client, f *sourceFile, maybeAbsent bool) error {
 	got, err := c.Get(ctx, f.key)
 	if err != nil {

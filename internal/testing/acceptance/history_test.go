@@ -33,8 +33,8 @@ func TestHistoriesAreLinearizableUnderKillsAndStalls(t *testing.T) {
 	startTestCluster(t, 3).checkHistoriesUnderFaults(eras)
 }
 
-// checkHistoriesUnderFaults runs and checks the given number of eras. On a slow machine it runs up to twice that number,
-// until there are enough operations for a meaningful result.
+// checkHistoriesUnderFaults runs and checks the given number of eras. On a slow machine it runs up to twice that
+// number, until there are enough operations for a meaningful result.
 func (c testCluster) checkHistoriesUnderFaults(eras int) {
 	c.t.Helper()
 	seed := newSeed(c.t)
@@ -70,8 +70,8 @@ func repeatServer(server harness.Server, n int) (list []harness.Server) {
 	return list
 }
 
-// runEra runs one client per server for the duration of event(). It then reads all keys at each node and checks that the
-// history is linearizable. Each era uses its own keys, so that histories stay short.
+// runEra runs one client per server for the duration of event(). It then reads all keys at each node and checks that
+// the history is linearizable. Each era uses its own keys, so that histories stay short.
 func (c testCluster) runEra(name string, servers []harness.Server, rng *rand.Rand, onRequest func(harness.Request), event func()) *harness.Recorder {
 	c.t.Helper()
 	rec := harness.NewRecorder(name, eraKeys, harness.RequestTimeout)

@@ -103,8 +103,8 @@ func concurrently(t *testing.T, n int, fn func(i int) error) {
 	}
 }
 
-// startConcurrently runs the given function in n goroutines and returns immediately. The returned function waits for the goroutines
-// and returns their errors.
+// startConcurrently runs the given function in n goroutines and returns immediately. The returned function waits for
+// the goroutines and returns their errors.
 func startConcurrently(n int, fn func(i int) error) (wait func() error) {
 	errs := make([]error, n)
 	var wg sync.WaitGroup

@@ -73,8 +73,8 @@ func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 	}
 }
 
-// checkNoStaleReads checks that a node returning from an outage never serves a stale value, not even in its first response.
-// Its reads must reflect the writes that the other nodes have acknowledged.
+// checkNoStaleReads checks that a node returning from an outage never serves a stale value, not even in its first
+// response. Its reads must reflect the writes that the other nodes have acknowledged.
 func (c testCluster) checkNoStaleReads(i int) {
 	c.t.Helper()
 	peerClient, recoveredClient := c.client((i+1)%3, 1), c.client(i, 1)
@@ -151,8 +151,8 @@ func (tr *traffic) count() int {
 	return len(tr.requests)
 }
 
-// work sends requests in a loop. Stopping the traffic does not cancel the request in flight, because that request would then
-// count as failed.
+// work sends requests in a loop. Stopping the traffic does not cancel the request in flight, because that request would
+// then count as failed.
 func (tr *traffic) work(client harness.Client, first int) {
 	for n := first; tr.ctx.Err() == nil; n++ {
 		r := requestResult{began: time.Now()}
@@ -164,7 +164,8 @@ func (tr *traffic) work(client harness.Client, first int) {
 	}
 }
 
-// mixedOperation sends the n-th request of a fixed sequence of GETs, PUTs and DELETEs. It returns an error if the request fails.
+// mixedOperation sends the n-th request of a fixed sequence of GETs, PUTs and DELETEs. It returns an error if the
+// request fails.
 func mixedOperation(ctx context.Context, client harness.Client, n int) error {
 	key := fmt.Sprint("load/", n*7%outageKeys)
 	method, want, body := http.MethodGet, []int{http.StatusOK, http.StatusNotFound}, io.Reader(nil)

@@ -212,7 +212,8 @@ func (c testCluster) checkLocalCopy(node, i int) error {
 	return nil
 }
 
-// checkNoRepairTraffic waits until all nodes have compared their copies. It checks that the comparison exchanges only digests.
+// checkNoRepairTraffic waits until all nodes have compared their copies. It checks that the comparison exchanges only
+// digests.
 func (c testCluster) checkNoRepairTraffic() {
 	c.t.Helper()
 	traffic := func() string {

@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// TestOneDiskIsLeft wipes the disks of two of three nodes. After 'estorajed rescue', the survivor runs alone with all keys, and
-// the other two rejoin it.
+// TestOneDiskIsLeft wipes the disks of two of three nodes. After 'estorajed rescue', the survivor runs alone with all
+// keys, and the other two rejoin it.
 func TestOneDiskIsLeft(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
@@ -128,7 +128,8 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 }
 
 // TestFirstNodeDoesNotServeAnEmptyStore wipes the disk of a node that started alone and was later joined by a second
-// node. With its usual flags, the wiped node would create a new, empty store at the same address, and clients would find their keys missing. So the node must refuse to start. After a rescue, the second node can continue alone.
+// node. With its usual flags, the wiped node would create a new, empty store at the same address, and clients would
+// find their keys missing. So the node must refuse to start. After a rescue, the second node can continue alone.
 func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2)

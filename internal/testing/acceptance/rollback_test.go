@@ -30,7 +30,8 @@ func (c testCluster) copyDataDir(i int) string {
 	return dst
 }
 
-// snapshotDataDir copies the data directory while the process is frozen by SIGSTOP, as a snapshot of a running machine's disk would.
+// snapshotDataDir copies the data directory while the process is frozen by SIGSTOP, as a snapshot of a running
+// machine's disk would.
 func (c testCluster) snapshotDataDir(i int) string {
 	c.t.Helper()
 	c.signal(i, syscall.SIGSTOP)
@@ -38,7 +39,9 @@ func (c testCluster) snapshotDataDir(i int) string {
 	return c.copyDataDir(i)
 }
 
-// awaitProgressSaved waits until the i-th node has updated its file "heard". That file records how far the other nodes' journals have advanced, so the node can tell if one of them returns with older data. The node saves any changes every two seconds, so a file that stays untouched for longer is already up to date.
+// awaitProgressSaved waits until the i-th node has updated its file "heard". That file records how far the other nodes'
+// journals have advanced, so the node can tell if one of them returns with older data. The node saves any changes every
+// two seconds, so a file that stays untouched for longer is already up to date.
 func (c testCluster) awaitProgressSaved(i int) {
 	c.t.Helper()
 	const quietPeriod = 5 * time.Second
@@ -52,8 +55,8 @@ func (c testCluster) awaitProgressSaved(i int) {
 	})
 }
 
-// checkRefusesDataDir launches the i-th node three times with dataPath as its data directory. The node must be down before the call. Each time, the
-// node must refuse to start, explain why, and serve no client.
+// checkRefusesDataDir launches the i-th node three times with dataPath as its data directory. The node must be down
+// before the call. Each time, the node must refuse to start, explain why, and serve no client.
 func (c testCluster) checkRefusesDataDir(t *testing.T, i int, dataPath string, want ...string) {
 	t.Helper()
 	d := c.Nodes[i]

@@ -9,11 +9,13 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// rollingDrainDelay is how long a stopping node keeps serving after it reports that it is not ready. The balancer probes once a second, so it has time to stop sending requests there.
+// rollingDrainDelay is how long a stopping node keeps serving after it reports that it is not ready. The balancer
+// probes once a second, so it has time to stop sending requests there.
 const rollingDrainDelay = 2 * time.Second
 
 // TestReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for timers.
-// They tolerate no failed request, and the package's other parallel tests overload the machine. So this test does not call t.Parallel.
+// They tolerate no failed request, and the package's other parallel tests overload the machine. So this test does not
+// call t.Parallel.
 func TestReconfigurationFailsNoRequest(t *testing.T) {
 	t.Run("drain", testDrainUnderLoad)
 	t.Run("join", testOneNodeBecomesFour)

@@ -54,8 +54,8 @@ func TestFailedStartIsExplainedInOneLine(t *testing.T) {
 	}
 }
 
-// checkRefusesToStart launches a daemon and checks that it refuses to start. The daemon must serve no client and exit with a
-// non-zero code. Its last line of output must give the reason and contain all given fragments.
+// checkRefusesToStart launches a daemon and checks that it refuses to start. The daemon must serve no client and exit
+// with a non-zero code. Its last line of output must give the reason and contain all given fragments.
 func checkRefusesToStart(n testNode, want []string) error {
 	logBefore := len(n.Log())
 	if _, err := os.Stat(n.LogPath); err != nil {
@@ -93,7 +93,8 @@ func checkRefusesToStart(n testNode, want []string) error {
 	return nil
 }
 
-// checkServesNoReads reads a key repeatedly until the process exits. It returns an error if a read gets any answer but 503.
+// checkServesNoReads reads a key repeatedly until the process exits. It returns an error if a read gets any answer but
+// 503.
 func (n testNode) checkServesNoReads() error {
 	for {
 		resp, err := http.Get(n.URL("key?consistency=eventual"))

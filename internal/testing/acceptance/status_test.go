@@ -17,7 +17,8 @@ const (
 	noticeRetries  = 4           // retries of a slow measurement; busy nodes take longer to declare a peer dead
 )
 
-// eventuallyWithin is like eventually, but checks a time limit that the product promises. If the condition is met too late, the test fails and reports how long it took.
+// eventuallyWithin is like eventually, but checks a time limit that the product promises. If the condition is met too
+// late, the test fails and reports how long it took.
 func eventuallyWithin(t testing.TB, limit time.Duration, try func() error) {
 	t.Helper()
 	began := time.Now()
@@ -27,7 +28,8 @@ func eventuallyWithin(t testing.TB, limit time.Duration, try func() error) {
 	}
 }
 
-// checkListed checks whether the i-th node's two discovery endpoints (JSON and plain text) list d as serving. It returns nil if both match wantListed.
+// checkListed checks whether the i-th node's two discovery endpoints (JSON and plain text) list d as serving. It
+// returns nil if both match wantListed.
 func (c testCluster) checkListed(i int, d *harness.Daemon, wantListed bool) error {
 	addresses, err := c.discoveredAddresses(c.t.Context(), i)
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// fakeSystemd stands in for systemd. It records a daemon's notifications. To connect a daemon, add the env field to the daemon's environment.
+// fakeSystemd stands in for systemd. It records a daemon's notifications. To connect a daemon, add the env field to the
+// daemon's environment.
 type fakeSystemd struct {
 	env []string
 

@@ -66,8 +66,8 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	}
 }
 
-// runDespiteFailures runs the writers for shortageDuration despite failed requests, and returns how many of their writes were
-// acknowledged.
+// runDespiteFailures runs the writers for shortageDuration despite failed requests, and returns how many of their
+// writes were acknowledged.
 func runDespiteFailures(t *testing.T, load *writers) int64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), shortageDuration)

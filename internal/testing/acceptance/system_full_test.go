@@ -107,8 +107,8 @@ func writeFillerFiles(t *testing.T, dir string, files, size int) {
 // errDiskFull stands for a write that was answered with 507.
 var errDiskFull = errors.New("507")
 
-// writeUntilFull writes new keys until a write is refused. It returns a ledger (the expected state) for each key, including
-// the refused key.
+// writeUntilFull writes new keys until a write is refused. It returns a ledger (the expected state) for each key,
+// including the refused key.
 func writeUntilFull(t *testing.T, c harness.Client, prefix string, size int) []*harness.KeyLedger {
 	t.Helper()
 	var ledgers []*harness.KeyLedger

@@ -71,7 +71,8 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 				return
 			}
 			// Here the machine keeps running without its disk, as if a cable had been pulled. The daemon must notice
-			// that. If an fdatasync is in progress at the cut, ext4 may report success although the data is lost. So the writers must ignore acknowledgements from here on.
+			// that. If an fdatasync is in progress at the cut, ext4 may report success although the data is lost. So
+			// the writers must ignore acknowledgements from here on.
 			load.ignoreResponses.Store(true)
 			disk.must(disk.CutPower())
 			var readyText string

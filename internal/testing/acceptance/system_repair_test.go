@@ -49,8 +49,8 @@ func TestSystemDeletedKeysArePurged(t *testing.T) {
 	}
 }
 
-// missingFileTimeout is the time allowed for a scrub to notice a missing file, and for the repair of the file's leaf (its
-// part of the partition's digest).
+// missingFileTimeout is the time allowed for a scrub to notice a missing file, and for the repair of the file's leaf
+// (its part of the partition's digest).
 const missingFileTimeout = 3 * time.Minute
 
 func TestSystemVanishedFileIsRestored(t *testing.T) {

@@ -42,8 +42,8 @@ func TestTraceOfARequestReachesTheSync(t *testing.T) {
 	}
 }
 
-// checkPutTrace returns an error if the trace of a put is incomplete. The trace needs one root, which is a server span. All
-// other spans must be below the root, and one of them must be the journal's sync.
+// checkPutTrace returns an error if the trace of a put is incomplete. The trace needs one root, which is a server span.
+// All other spans must be below the root, and one of them must be the journal's sync.
 func checkPutTrace(spans spanTree) error {
 	roots, synced := 0, false
 	for _, span := range spans {

@@ -146,7 +146,8 @@ func (c testCluster) enableNodeTLS(i int, certs string, flags ...string) {
 	d.Flags = append(d.Flags, flags...)
 }
 
-// checkOnlyNodeCertsAccepted checks that each node-to-node port accepts only node certificates, and that rejections are logged.
+// checkOnlyNodeCertsAccepted checks that each node-to-node port accepts only node certificates, and that rejections are
+// logged.
 func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 	c.t.Helper()
 	issueCerts(c.t, certs, "-client", "alice")
@@ -196,8 +197,8 @@ func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 	}
 }
 
-// acceptsConnection sends the HTTP/2 preface to a server. It returns true if the server responds or waits for more input. If config
-// is nil, the connection does not use TLS.
+// acceptsConnection sends the HTTP/2 preface to a server. It returns true if the server responds or waits for more
+// input. If config is nil, the connection does not use TLS.
 func acceptsConnection(address string, config *tls.Config) bool {
 	c, err := net.DialTimeout("tcp", address, time.Second)
 	if err != nil {

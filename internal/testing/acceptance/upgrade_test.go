@@ -148,7 +148,8 @@ func (c testCluster) versions() (all []string) {
 	return all
 }
 
-// TestUpgradeMixedFromTheStart forms clusters that mix a released version with the current build. It kills and pauses nodes under load, checks that nodes catch up on missed writes, and finally restarts the whole cluster.
+// TestUpgradeMixedFromTheStart forms clusters that mix a released version with the current build. It kills and pauses
+// nodes under load, checks that nodes catch up on missed writes, and finally restarts the whole cluster.
 func TestUpgradeMixedFromTheStart(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, released string) {
 		for upgraded := 1; upgraded < 3; upgraded++ {

@@ -235,8 +235,8 @@ func (s *stack) checkNodeFailure() {
 	}
 }
 
-// checkBalancerFailure kills Caddy. Its name then vanishes from the DNS, and Prometheus drops the target. The alert EstorajedBalancerDown
-// must become pending nevertheless.
+// checkBalancerFailure kills Caddy. Its name then vanishes from the DNS, and Prometheus drops the target. The alert
+// EstorajedBalancerDown must become pending nevertheless.
 func (s *stack) checkBalancerFailure() {
 	s.t.Helper()
 	s.run("docker-compose", "kill", "caddy")

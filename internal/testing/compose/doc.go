@@ -1,4 +1,6 @@
-// Package compose tests the services in docker-compose.yml. `make test-compose` runs the main test, which starts them in Docker. Like `make start`, that test uses packaging/stack.sh. The other tests need no Docker: they check that the services' configuration files agree with each other.
+// Package compose tests the services in docker-compose.yml. `make test-compose` runs the main test, which starts them
+// in Docker. Like `make start`, that test uses packaging/stack.sh. The other tests need no Docker: they check that the
+// services' configuration files agree with each other.
 //
 // The Docker test replaces the images of Caddy, Prometheus and Jaeger with stand-ins. These contain the programs built
 // by the Makefile, but have the users, paths and commands of the official images. Grafana's stand-in only answers its

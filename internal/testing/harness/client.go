@@ -104,8 +104,9 @@ func (r Response) TraceID() string {
 	return fields[1]
 }
 
-// NothingChanged reports whether the answer to a failed write says that nothing was changed. Tests then verify that claim.
-// An 'outcome unknown' answer may quote the same claim from a single replica. NothingChanged returns false for such an answer.
+// NothingChanged reports whether the answer to a failed write says that nothing was changed. Tests then verify that
+// claim. An 'outcome unknown' answer may quote the same claim from a single replica. NothingChanged returns false for
+// such an answer.
 func (r Response) NothingChanged() bool {
 	return bytes.Contains(r.Body, []byte("; nothing was ")) && !bytes.Contains(r.Body, []byte("outcome unknown"))
 }

@@ -10,7 +10,8 @@
 // operations. It finds every lost write, torn value and deleted key that reappears. A LedgerClient keeps such ledgers,
 // and continues after failed requests.
 //
-// Second, several clients read and write the same keys (see [HistoryClient]). A Recorder collects their requests and answers, and the porcupine library checks that this history is linearizable.
+// Second, several clients read and write the same keys (see [HistoryClient]). A Recorder collects their requests and
+// answers, and the porcupine library checks that this history is linearizable.
 package harness
 
 import (
@@ -118,7 +119,8 @@ func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa
 const (
 	minPollInterval = 5 * time.Millisecond // Await's initial pause between two attempts
 	maxPollInterval = 50 * time.Millisecond
-	// Await pauses for the elapsed time divided by pollDivisor, within the limits above. It notices a success up to one pause late, which adds about 2 % to a measured duration.
+	// Await pauses for the elapsed time divided by pollDivisor, within the limits above. It notices a success up to one
+	// pause late, which adds about 2 % to a measured duration.
 	pollDivisor = 50
 )
 

@@ -46,8 +46,8 @@ type Request struct {
 	Cause        string // why it failed, see CauseOf
 }
 
-// maxUnknownPerKey is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome doubles
-// the number of cases that porcupine, the linearizability checker, may have to try.
+// maxUnknownPerKey is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown
+// outcome doubles the number of cases that porcupine, the linearizability checker, may have to try.
 const maxUnknownPerKey = 10
 
 // A Recorder records the requests and answers of all clients during one era. An era is a phase of a test that uses its
@@ -70,14 +70,15 @@ func NewRecorder(era string, keys int, timeout time.Duration) *Recorder {
 	return &Recorder{era: era, began: time.Now(), timeout: timeout, unknownCounts: make([]atomic.Int64, keys), Causes: map[string]int{}}
 }
 
-// CheckLinearizable returns an error if the history is not linearizable, or if the check times out. It then writes a visualization to dir.
-// All clients must have stopped.
+// CheckLinearizable returns an error if the history is not linearizable, or if the check times out. It then writes a
+// visualization to dir. All clients must have stopped.
 func (rec *Recorder) CheckLinearizable(dir string) error {
 	ops, _ := rec.Operations()
 	return CheckLinearizable(ops, dir)
 }
 
-// Operations returns the history. An operation with an unknown outcome may still take effect, so it gets an end time after all other operations.
+// Operations returns the history. An operation with an unknown outcome may still take effect, so it gets an end time
+// after all other operations.
 func (rec *Recorder) Operations() (ops []porcupine.Operation, unknown int) {
 	end := time.Since(rec.began).Nanoseconds() + 1
 	for _, op := range rec.ops {
@@ -90,7 +91,8 @@ func (rec *Recorder) Operations() (ops []porcupine.Operation, unknown int) {
 	return ops, unknown
 }
 
-// HistoryClient returns a new client, for use by one goroutine. If onRequest is not nil, it is called after each request.
+// HistoryClient returns a new client, for use by one goroutine. If onRequest is not nil, it is called after each
+// request.
 func (rec *Recorder) HistoryClient(server Server, rng *rand.Rand, onRequest func(Request)) *HistoryClient {
 	rec.Clients++
 	c := NewClient(server, 1)
@@ -172,8 +174,8 @@ func kindName(k history.Kind) string {
 	return [...]string{history.Get: "get", history.Put: "put", history.Delete: "delete", history.PutIfMatch: "if-match", history.PutIfAbsent: "if-absent"}[k]
 }
 
-// do sends one request and adds it to the history. A request that is known to have had no effect is left out. The method returns false if the request failed
-// or its outcome is unknown. An unmet condition does not count as a failure.
+// do sends one request and adds it to the history. A request that is known to have had no effect is left out. The
+// method returns false if the request failed or its outcome is unknown. An unmet condition does not count as a failure.
 func (c *HistoryClient) do(ctx context.Context, kind history.Kind, n, generation int) bool {
 	rec := c.recorder
 	op := history.Operation{Key: rec.key(n, generation), Kind: kind}
@@ -235,8 +237,8 @@ func resultOf(op *history.Operation, inHistory bool) Result {
 	return OK
 }
 
-// recordResponse records an answer in op. It returns false if op is not part of the history: a write that is known to have
-// had no effect, or a read without an answer.
+// recordResponse records an answer in op. It returns false if op is not part of the history: a write that is known to
+// have had no effect, or a read without an answer.
 func (c *HistoryClient) recordResponse(op *history.Operation, resp Response, err error) (inHistory bool) {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -269,7 +271,8 @@ const (
 	visualizeTimeout = 20 * time.Second
 )
 
-// CheckLinearizable returns an error if a history is not linearizable, or if the check times out. It then writes a visualization to dir.
+// CheckLinearizable returns an error if a history is not linearizable, or if the check times out. It then writes a
+// visualization to dir.
 func CheckLinearizable(ops []porcupine.Operation, dir string) error {
 	err := history.Check(ops, checkTimeout)
 	if err == nil {

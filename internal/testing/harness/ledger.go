@@ -34,8 +34,8 @@ type KeyLedger struct {
 	Tried uint64 // sequence number of the last write that was tried
 	Acked state  // the newest state that was acknowledged or read
 	ETag  string // the ETag that belongs to Acked; "" if unknown
-	// openWrites holds the writes whose outcome is unknown, called open writes. Each may still take effect while the daemon
-	// runs.
+	// openWrites holds the writes whose outcome is unknown, called open writes. Each may still take effect while the
+	// daemon runs.
 	openWrites   []state
 	recentEvents []string // the last events, for error messages
 }
@@ -56,7 +56,8 @@ type Violation string
 func (v Violation) Error() string { return string(v) }
 
 // Check compares the answer to a GET with the allowed states: the acknowledged state and the open writes. If the answer
-// shows an open write, that write counts as acknowledged from now on: a state that was read must be durable. For a status other than 200 or 404, Check returns an ordinary error instead of a Violation.
+// shows an open write, that write counts as acknowledged from now on: a state that was read must be durable. For a
+// status other than 200 or 404, Check returns an ordinary error instead of a Violation.
 func (l *KeyLedger) Check(got Response) error {
 	seen, err := l.observedState(got)
 	if err != nil {
@@ -74,13 +75,16 @@ func (l *KeyLedger) Check(got Response) error {
 	return nil
 }
 
-// DropOpenWrites declares that the open writes can no longer take effect. Call it only after the daemon that received them has died, and a later read has shown none of them.
+// DropOpenWrites declares that the open writes can no longer take effect. Call it only after the daemon that received
+// them has died, and a later read has shown none of them.
 func (l *KeyLedger) DropOpenWrites() {
 	l.openWrites = nil
 	l.Note("restart")
 }
 
-// observedState returns the state that an answer shows. A 404 carries no sequence number, so it could stand for any state without a value. observedState picks the first that fits: the acknowledged state, an open delete, or 'never written'.
+// observedState returns the state that an answer shows. A 404 carries no sequence number, so it could stand for any
+// state without a value. observedState picks the first that fits: the acknowledged state, an open delete, or 'never
+// written'.
 func (l *KeyLedger) observedState(got Response) (state, error) {
 	switch got.Status {
 	case http.StatusNotFound:
@@ -123,8 +127,8 @@ func (l *KeyLedger) describeViolation(seen state) string {
 // IsCertain reports whether there are no open writes, so that a read must show the acknowledged state.
 func (l *KeyLedger) IsCertain() bool { return len(l.openWrites) == 0 }
 
-// BeginWrite records the start of a put, or of a delete if present is false. The write is open until AckWrite or RejectWrite is
-// called.
+// BeginWrite records the start of a put, or of a delete if present is false. The write is open until AckWrite or
+// RejectWrite is called.
 func (l *KeyLedger) BeginWrite(present bool) state {
 	l.Tried++
 	s := state{l.Tried, present}

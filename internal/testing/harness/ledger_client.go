@@ -40,7 +40,8 @@ func NewLedgerClient(servers []Server, prefix string, maxKeys int, timeout time.
 // Keys returns how many keys the client has written.
 func (lc *LedgerClient) Keys() int { return int(lc.keyCount.Load()) }
 
-// These are the percentages of requests that read, overwrite or delete an existing key. The other requests write a new key, until keyLimit is reached.
+// These are the percentages of requests that read, overwrite or delete an existing key. The other requests write a new
+// key, until keyLimit is reached.
 const (
 	ledgerReadPercent      = 35
 	ledgerOverwritePercent = 10

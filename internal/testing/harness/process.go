@@ -195,8 +195,8 @@ func (p *Process) LogTail() string {
 // A SyscallInjector runs strace to inject errors into another process.
 type SyscallInjector struct{ cmd *exec.Cmd }
 
-// FailSyncs attaches strace to a process to make system calls fail. The second argument is a comma-separated list of system calls. In each
-// thread, the first use of such a call fails with EIO, and later calls are not affected.
+// FailSyncs attaches strace to a process to make system calls fail. The second argument is a comma-separated list of
+// system calls. In each thread, the first use of such a call fails with EIO, and later calls are not affected.
 func FailSyncs(pid int, calls string) (*SyscallInjector, error) {
 	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}

@@ -83,7 +83,8 @@ func TestUninstallableModuleIsDetected(t *testing.T) {
 	}
 }
 
-// clone clones this repository without its tags, because the test expects a pseudo-version. Go would use a commit's tag as its version.
+// clone clones this repository without its tags, because the test expects a pseudo-version. Go would use a commit's tag
+// as its version.
 func clone(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()

@@ -1,8 +1,8 @@
 // Package mutation injects deliberate bugs, to check that a test would catch them.
 //
 // A mutant is a test binary built from the product's code with one or a few small changes. The go command takes the
-// changed files from an overlay (its -overlay flag), so the bug never appears in the product's source. If the source no longer contains the text
-// to replace, the mutant's test fails.
+// changed files from an overlay (its -overlay flag), so the bug never appears in the product's source. If the source no
+// longer contains the text to replace, the mutant's test fails.
 package mutation
 
 import (

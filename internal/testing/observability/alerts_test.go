@@ -23,13 +23,14 @@ const (
 	// 2 hours, which becomes 2 minutes.
 	fireTimeout    = 3 * time.Minute
 	resolveTimeout = 3 * time.Minute
-	// healthyPeriod is how long the healthy cluster is watched for false alerts. It is longer than every shortened 'for' clause, except those that were originally an hour or more.
+	// healthyPeriod is how long the healthy cluster is watched for false alerts. It is longer than every shortened
+	// 'for' clause, except those that were originally an hour or more.
 	healthyPeriod = 35 * time.Second
 )
 
 // firingAlertsQuery leaves out the two alerts that depend on how full the test machine's
-// disk is. It also leaves out the latency alert. Even when shortened, that alert's three-day window covers the whole test, including all faults and
-// the slow start of the nodes.
+// disk is. It also leaves out the latency alert. Even when shortened, that alert's three-day window covers the whole
+// test, including all faults and the slow start of the nodes.
 const firingAlertsQuery = `count by (alertname) (ALERTS{alertstate="firing",alertname!~"EstorajedDiskLow|EstorajedInodesLow|EstorajedLatencyAboveTarget"})`
 
 // firingAlerts returns the alerts that fire now.
@@ -150,7 +151,8 @@ func (r *rig) launch(t *testing.T, node int) {
 	}
 }
 
-// damageCopy flips a bit in a node's file for the key "damaged". It stops the node first, so that all key files are written.
+// damageCopy flips a bit in a node's file for the key "damaged". It stops the node first, so that all key files are
+// written.
 func (r *rig) damageCopy(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]
@@ -173,8 +175,8 @@ func (r *rig) damageCopy(t *testing.T, node int) {
 	}
 }
 
-// readDamagedKey waits until a node serves, and then reads the node's own copy of the damaged key. This makes the node detect the
-// damage.
+// readDamagedKey waits until a node serves, and then reads the node's own copy of the damaged key. This makes the node
+// detect the damage.
 func (r *rig) readDamagedKey(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]

@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// writeTestConfig writes test versions of the shipped Prometheus configuration and rules to dir, and returns the path of the
-// configuration. It changes only the targets and the durations. Labels and relabelling rules stay the same.
+// writeTestConfig writes test versions of the shipped Prometheus configuration and rules to dir, and returns the path
+// of the configuration. It changes only the targets and the durations. Labels and relabelling rules stay the same.
 //
 // The argument 'targets' holds the addresses to scrape, indexed by job name and then by target name.
 func writeTestConfig(shippedDir, dir string, targets map[string]map[string]string) (string, error) {

@@ -49,8 +49,8 @@ var requestMix = []request{
 	{percent: 1, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"Content-Digest", "nonsense"}},
 }
 
-// startLoad starts the given number of clients. They send requests to the balancer until stop is called, or the test ends.
-// Responses are ignored, because the injected faults make some requests fail.
+// startLoad starts the given number of clients. They send requests to the balancer until stop is called, or the test
+// ends. Responses are ignored, because the injected faults make some requests fail.
 func startLoad(t *testing.T, address string, clients int) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -87,7 +87,8 @@ func pick(rng *rand.Rand) request {
 	return requestMix[0]
 }
 
-// sendRequest sends a request for the key with the given number. It discards the response body and returns the response.
+// sendRequest sends a request for the key with the given number. It discards the response body and returns the
+// response.
 func sendRequest(ctx context.Context, address string, r request, keyNumber int) (*http.Response, error) {
 	path := r.path
 	if bytes.Contains([]byte(path), []byte("%d")) {

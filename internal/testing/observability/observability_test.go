@@ -45,7 +45,8 @@ func queriesWithoutData() map[string]exemption {
 	return exemptions
 }
 
-// checkQueries expects data for every query of every dashboard and rule, unless queriesWithoutData says why there is none.
+// checkQueries expects data for every query of every dashboard and rule, unless queriesWithoutData says why there is
+// none.
 func (r *rig) checkQueries(t *testing.T) {
 	queries := append(r.panelQueries(t), r.ruleQueries(t)...)
 	exemptions := queriesWithoutData()

@@ -62,8 +62,8 @@ func (r *rig) checkRangeData(ctx context.Context, expr string) error {
 	return fmt.Errorf("no data: %s returned %d series, and none has a numeric value", expr, len(streams))
 }
 
-// checkInstantData returns nil if each series of an expression currently has a value other than NaN. Panels that show a single
-// number require such a value.
+// checkInstantData returns nil if each series of an expression currently has a value other than NaN. Panels that show a
+// single number require such a value.
 func (r *rig) checkInstantData(ctx context.Context, expr string) error {
 	vector, err := r.queryInstant(ctx, expr)
 	if err != nil {

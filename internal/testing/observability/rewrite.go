@@ -85,8 +85,8 @@ func parse(expr string) (parser.Expr, error) {
 	return tree, nil
 }
 
-// conditions splits an alert's expression into its conditions. A PromQL comparison normally drops the series for which it is false.
-// Here comparisons are rewritten to return 0 or 1, so each condition yields data even when it is false.
+// conditions splits an alert's expression into its conditions. A PromQL comparison normally drops the series for which
+// it is false. Here comparisons are rewritten to return 0 or 1, so each condition yields data even when it is false.
 func conditions(expr string) ([]string, error) {
 	tree, err := parse(expr)
 	if err != nil {

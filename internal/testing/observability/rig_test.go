@@ -198,7 +198,8 @@ func eventually(t *testing.T, timeout time.Duration, check func(context.Context)
 
 const pollInterval = 200 * time.Millisecond
 
-// await calls check until it returns nil, or ctx ends. If ctx ends first, await returns the last error from before that moment, if there is one. A later error might only say that ctx has ended.
+// await calls check until it returns nil, or ctx ends. If ctx ends first, await returns the last error from before that
+// moment, if there is one. A later error might only say that ctx has ended.
 func await(ctx context.Context, check func() error) error {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()

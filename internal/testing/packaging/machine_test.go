@@ -150,7 +150,8 @@ func (m *machine) boot() {
 	})
 }
 
-// cutPower simulates a power failure. The network link goes down first, because a machine without power sends no TCP resets to its peers.
+// cutPower simulates a power failure. The network link goes down first, because a machine without power sends no TCP
+// resets to its peers.
 func (m *machine) cutPower() {
 	if m.initPID == 0 {
 		return

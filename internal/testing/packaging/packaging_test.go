@@ -103,7 +103,8 @@ func (c cluster) testInstall() {
 	}
 }
 
-// enable enables and starts a node's unit. The command runs in the background, because without --no-block it returns only when the node is ready.
+// enable enables and starts a node's unit. The command runs in the background, because without --no-block it returns
+// only when the node is ready.
 func (m *machine) enable() {
 	m.background.Go(func() {
 		if out, err := m.tryRun("systemctl", "enable", "--now", "estorajed"); err != nil {
@@ -317,7 +318,9 @@ func (c cluster) testUpgrade() {
 	}
 }
 
-// testUpgradeWithoutMajority upgrades a node that cannot reach a majority, so apt waits a minute for it to become ready. The test uses that minute for two more checks. On the second machine, systemd's watchdog must restart a node that hangs. On the third machine, the removed package is installed again.
+// testUpgradeWithoutMajority upgrades a node that cannot reach a majority, so apt waits a minute for it to become
+// ready. The test uses that minute for two more checks. On the second machine, systemd's watchdog must restart a node
+// that hangs. On the third machine, the removed package is installed again.
 func (c cluster) testUpgradeWithoutMajority() {
 	upgraded, hanging, removed := c.machines[0], c.machines[1], c.machines[2]
 	removed.run("apt-get", "remove", "-q", "-y", "estorajed")

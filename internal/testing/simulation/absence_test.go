@@ -27,7 +27,8 @@ type firstContact struct {
 }
 
 // TestDeletedKeysStayDeletedAfterAYearsAbsence checks that a node cannot bring back keys that were deleted
-// while it was away. Each tombstone must stay until the node is back. After that, all traces of the deleted key must disappear from every disk.
+// while it was away. Each tombstone must stay until the node is back. After that, all traces of the deleted key must
+// disappear from every disk.
 func TestDeletedKeysStayDeletedAfterAYearsAbsence(t *testing.T) {
 	absences := []absence{
 		{name: "crashed", crashes: true},
@@ -250,7 +251,9 @@ func (s *script) checkListings() {
 	}
 }
 
-// purgeAll purges all tombstones, which can take hours on the wall clocks. A purge waits for the nodes' hybrid clocks to advance. But a wall clock that was ahead has pulled all hybrid clocks forward, and they stand still until the other wall clocks catch up.
+// purgeAll purges all tombstones, which can take hours on the wall clocks. A purge waits for the nodes' hybrid clocks
+// to advance. But a wall clock that was ahead has pulled all hybrid clocks forward, and they stand still until the
+// other wall clocks catch up.
 func (s *script) purgeAll() {
 	s.t.Helper()
 	const rounds = 10

@@ -44,9 +44,10 @@ func (w *world) replaceDisk(n *node) {
 	n.image = diskImage{}
 }
 
-// excludeIfOutdated reports whether a starting node must be kept out of the cluster. A node counts its starts, and both its disk
-// and its peers record that number. If the peers know a higher number than the disk does, the disk may lack writes that
-// the node has acknowledged. With such an outdated disk, the node must not rejoin under its old ID. It could only join as a new member.
+// excludeIfOutdated reports whether a starting node must be kept out of the cluster. A node counts its starts, and both
+// its disk and its peers record that number. If the peers know a higher number than the disk does, the disk may lack
+// writes that the node has acknowledged. With such an outdated disk, the node must not rejoin under its old ID. It
+// could only join as a new member.
 func (w *world) excludeIfOutdated(n *node) bool {
 	if n.diskLife >= n.life {
 		return false

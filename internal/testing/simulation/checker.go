@@ -41,8 +41,8 @@ type checker struct {
 	blindWrites    map[register.Stamp]bool           // versions that replaced a state that could not be read
 }
 
-// An epochBallot identifies a ballot within one epoch of the key's replica set. The ballot's record is chosen once a quorum
-// of that set holds it.
+// An epochBallot identifies a ballot within one epoch of the key's replica set. The ballot's record is chosen once a
+// quorum of that set holds it.
 type epochBallot struct {
 	ballot register.Stamp
 	epoch  uint64
@@ -79,7 +79,8 @@ func valueOf(content string) register.Value {
 	return register.Value{Length: int64(len(content)), Sum: xxhash.Sum64String(content)}
 }
 
-// namedParent returns the version that a record names as its predecessor. It returns zero if the key had no record before.
+// namedParent returns the version that a record names as its predecessor. It returns zero if the key had no record
+// before.
 func namedParent(r *register.Record) register.Stamp {
 	if len(r.History) == 0 || r.History[0].Operation.IsZero() {
 		return register.Stamp{}
@@ -186,7 +187,8 @@ func (w *world) checkStoreValue(n *node, c *checker, r *register.Record, bytes [
 	}
 }
 
-// noteProof notes that a replica accepted a tombstone as proven. The tombstone may now be purged, so a later answer of 'no record' may really mean this tombstone.
+// noteProof notes that a replica accepted a tombstone as proven. The tombstone may now be purged, so a later answer of
+// 'no record' may really mean this tombstone.
 func (w *world) noteProof(n *node, c *checker, req *register.Request, a *register.Answer) {
 	if req.Message.Phase != register.Purge || a.Reply != register.Accepted {
 		return
@@ -215,10 +217,10 @@ func (c *checker) realParent(r *register.Record) (version register.Stamp) {
 	return version
 }
 
-// resolveVersion maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands for.
-// Other versions are returned unchanged. newestSeen is the newest version returned to any client before the operation
-// began. The answer cannot be older than newestSeen, so resolveVersion picks the first proven tombstone that equals newestSeen or
-// descends from it.
+// resolveVersion maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands
+// for. Other versions are returned unchanged. newestSeen is the newest version returned to any client before the
+// operation began. The answer cannot be older than newestSeen, so resolveVersion picks the first proven tombstone that
+// equals newestSeen or descends from it.
 func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.Stamp {
 	if !version.IsZero() || newestSeen.IsZero() {
 		return version
@@ -231,7 +233,8 @@ func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.St
 	return version
 }
 
-// newestTombstone returns the version that r stands for, normally r.Version. But 'no record' stands for the newest proven tombstone, if there is one.
+// newestTombstone returns the version that r stands for, normally r.Version. But 'no record' stands for the newest
+// proven tombstone, if there is one.
 func (c *checker) newestTombstone(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version
@@ -259,7 +262,8 @@ func (w *world) checkRecovered(n *node) {
 	}
 }
 
-// noteCopyLost notes that a node has lost its copy, which then no longer counts towards a quorum. Records that were already chosen stay chosen.
+// noteCopyLost notes that a node has lost its copy, which then no longer counts towards a quorum. Records that were
+// already chosen stay chosen.
 func (w *world) noteCopyLost(n *node, c *checker) {
 	for eb, nodes := range c.holders {
 		if !w.isQuorum(c, eb.epoch, nodes) {
@@ -268,7 +272,8 @@ func (w *world) noteCopyLost(n *node, c *checker) {
 	}
 }
 
-// checkStillChosen fails the run if a majority of the replicas lack the chosen state. Holding a successor counts as holding that state.
+// checkStillChosen fails the run if a majority of the replicas lack the chosen state. Holding a successor counts as
+// holding that state.
 func (w *world) checkStillChosen(c *checker) {
 	missing := 0
 	for _, id := range c.members {
@@ -324,7 +329,8 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 	return true
 }
 
-// isConsistentWith reports whether rec, a record from a node's store, has the given version or descends from it. It also returns true if a blind write has replaced that version, even if the blind write is not chosen yet.
+// isConsistentWith reports whether rec, a record from a node's store, has the given version or descends from it. It
+// also returns true if a blind write has replaced that version, even if the blind write is not chosen yet.
 func (c *checker) isConsistentWith(version, ballot register.Stamp, rec *register.Record) bool {
 	newest := c.newestTombstone(rec)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)

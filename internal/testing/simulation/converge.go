@@ -63,8 +63,8 @@ func (w *world) convergeStep() {
 	}
 }
 
-// availableReplicas returns the replicas of a partition that can still serve requests. It leaves out nodes that lost their
-// disk, and nodes whose clock is too far ahead.
+// availableReplicas returns the replicas of a partition that can still serve requests. It leaves out nodes that lost
+// their disk, and nodes whose clock is too far ahead.
 func (w *world) availableReplicas(part int) []ring.NodeID {
 	return slices.DeleteFunc(slices.Clone(w.newestTable().Sets[part].Current), func(id ring.NodeID) bool { return w.node(id).excluded || w.node(id).skewed })
 }

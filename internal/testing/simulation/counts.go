@@ -9,8 +9,8 @@ import (
 type Counts struct {
 	Seeds, Events                                                       int
 	Operations, Reads, Writes, Done, Absent, Refused, NoEffect, Unknown int
-	// FaultlessWrites counts the writes in runs without faults. FaultlessUnknown counts how many of these writes had an unknown
-	// outcome.
+	// FaultlessWrites counts the writes in runs without faults. FaultlessUnknown counts how many of these writes had an
+	// unknown outcome.
 	FaultlessWrites, FaultlessUnknown int
 	// FinalReads counts the reads made after fault injection has ended, and FinalRetries counts their retries.
 	FinalReads, FinalRetries int

@@ -10,15 +10,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
-// once, and ignores hand-overs that were sent before its last restart.
+// A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator starts each
+// hand-over at most once, and ignores hand-overs that were sent before its last restart.
 type handOverID struct {
 	operation  register.Stamp
 	assignment int
 	life       int
 }
 
-// An entryWrite tracks a write at its entry node, the node that the client contacted. Tracking starts when the write gets its ID, and ends when the client gets its answer.
+// An entryWrite tracks a write at its entry node, the node that the client contacted. Tracking starts when the write
+// gets its ID, and ends when the client gets its answer.
 type entryWrite struct {
 	*world
 	n             *node

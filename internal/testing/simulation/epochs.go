@@ -51,8 +51,8 @@ func (w *world) publishTable(t *ring.Table) {
 	}
 }
 
-// fetchTable makes a node fetch the newest table. The node saves the table to disk before it answers requests in the new
-// epoch.
+// fetchTable makes a node fetch the newest table. The node saves the table to disk before it answers requests in the
+// new epoch.
 func (w *world) fetchTable(n *node) {
 	if n.fetchingTable || n.tableEpoch == len(w.tables) {
 		return

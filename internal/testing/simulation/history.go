@@ -107,9 +107,12 @@ func (w *world) checkHistory() {
 // historyOf returns what the clients of a key saw. It leaves out operations that surely had no effect, and reads
 // without an answer.
 //
-// A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search too slow. So historyOf looks up each unanswered write in the checker's sequence of chosen states.
+// A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
+// too slow. So historyOf looks up each unanswered write in the checker's sequence of chosen states.
 //
-// A write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw. For a chosen write, the call and return times are both set to the earliest moment at which it can have taken effect. By that moment the write itself must have started, and so must every operation that saw an earlier state.
+// A write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw. For a chosen
+// write, the call and return times are both set to the earliest moment at which it can have taken effect. By that
+// moment the write itself must have started, and so must every operation that saw an earlier state.
 func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	earliest := w.earliestEffectTimes(c)
 	for i, op := range w.history {
@@ -130,8 +133,8 @@ func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	return ops
 }
 
-// clockScale is the factor by which the clients' clock is scaled for porcupine. A key goes through fewer than clockScale
-// states in one run, so each state can get its own time between two ticks.
+// clockScale is the factor by which the clients' clock is scaled for porcupine. A key goes through fewer than
+// clockScale states in one run, so each state can get its own time between two ticks.
 const clockScale = 1 << 12
 
 // earliestEffectTimes maps each chosen write to the earliest moment at which it may have taken effect.

@@ -130,8 +130,8 @@ func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
 	}
 }
 
-// serveListing makes a node list the keys in the requested leaves. The node does not answer while one of the leaves has a
-// tampered file that no scrub has checked yet.
+// serveListing makes a node list the keys in the requested leaves. The node does not answer while one of the leaves has
+// a tampered file that no scrub has checked yet.
 func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {
@@ -264,7 +264,9 @@ func (w *world) noteClearedBeforeCrash(n *node) {
 	}
 }
 
-// checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect could be too late. The store runs the callbacks of one journal batch in any order, so another callback may read the leaf first.
+// checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect
+// could be too late. The store runs the callbacks of one journal batch in any order, so another callback may read the
+// leaf first.
 func (w *world) checkCleared(n *node, suspect inventory.Suspect) {
 	if n.clearing[suspect] && !n.store.IsSuspect(suspect) {
 		n.clearing[suspect] = false

@@ -32,8 +32,8 @@ func (w *world) newTarget() {
 	w.logf("the target sets are %v", w.target.Sets)
 }
 
-// advanceRing makes a node collect the progress reports of all nodes and publish the next table. Several nodes may do so at
-// the same time.
+// advanceRing makes a node collect the progress reports of all nodes and publish the next table. Several nodes may do
+// so at the same time.
 func (w *world) advanceRing(n *node) {
 	current, target, reported, assumeGone := w.tableOf(n), w.target, map[ring.NodeID]bool{}, w.percent(20)
 	p := &ring.Progress{Up: func(id ring.NodeID) bool { return reported[id] }, Gone: func(id ring.NodeID) bool { return !reported[id] && assumeGone }}
@@ -72,8 +72,9 @@ func (w *world) advanceRing(n *node) {
 	})
 }
 
-// checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. A majority of s.Next must hold the
-// newest chosen record of each key. Also, each new holder must have discarded any copies that it had before it joined.
+// checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. A majority of s.Next must hold
+// the newest chosen record of each key. Also, each new holder must have discarded any copies that it had before it
+// joined.
 func (w *world) checkMoveCompletion(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {

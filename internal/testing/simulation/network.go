@@ -66,7 +66,8 @@ func (w *world) deliver(from, to *node, fn func()) {
 	if w.profile.gossipClocks {
 		senderTime, onArrival := from.clock.Time(w.wallClock(from)), fn
 		fn = func() {
-			// The sender's time is an extra that the protocol does not need. If that time is too far ahead, ignore it and deliver the message anyway. Only the protocol's own timestamps can cause a message to be refused.
+			// The sender's time is an extra that the protocol does not need. If that time is too far ahead, ignore it
+			// and deliver the message anyway. Only the protocol's own timestamps can cause a message to be refused.
 			_ = to.clock.Merge(senderTime, w.wallClock(to))
 			onArrival()
 		}

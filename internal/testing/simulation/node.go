@@ -75,8 +75,8 @@ type node struct {
 	purgeRetries   repair.PurgeRetries
 }
 
-// A raise represents a caller that waits for the node's ceiling to exceed the given time. The ceiling is a durable upper bound
-// on the stamps that the node issues, promises or accepts.
+// A raise represents a caller that waits for the node's ceiling to exceed the given time. The ceiling is a durable
+// upper bound on the stamps that the node issues, promises or accepts.
 type raise struct {
 	time   register.Time
 	onDone func(error)

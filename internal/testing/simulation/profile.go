@@ -12,8 +12,8 @@ import (
 type profile struct {
 	name string
 
-	// keys is the number of keys that the clients use. coldKeys is the number of extra keys, which are written only once,
-	// before the faults start.
+	// keys is the number of keys that the clients use. coldKeys is the number of extra keys, which are written only
+	// once, before the faults start.
 	nodes, replicas, keys, coldKeys int
 	clients, operations             int           // the number of clients; the number of operations per client
 	thinkTime                       time.Duration // the longest pause between two operations of a client
@@ -31,8 +31,8 @@ type profile struct {
 	segmentEntries int64 // entries in a journal segment
 	// stageRate is the rate of values that are staged at the replicas instead of being sent with the accept.
 	stageRate int
-	// maxAssignments is the maximum number of coordinators that one write is offered to. randomCoordinatorPct is the chance, in
-	// percent, that a random node is picked as coordinator instead of the first live replica.
+	// maxAssignments is the maximum number of coordinators that one write is offered to. randomCoordinatorPct is the
+	// chance, in percent, that a random node is picked as coordinator instead of the first live replica.
 	maxAssignments, randomCoordinatorPct int
 	handOverTimeout                      time.Duration // the longest wait for the report on a forwarded write
 	interruptRate                        int           // rate of proposals during which the coordinator crashes or stalls
@@ -43,8 +43,8 @@ type profile struct {
 	maxClockJump                         time.Duration // the largest jump of a wall clock
 	skewedClocks                         bool          // some clocks jump so far ahead that other nodes reject their timestamps
 	repairInterval                       time.Duration // average time between two repairs of stale copies; 0 disables them
-	// purgeInterval is the average time between two attempts to purge a tombstone. mendInterval is the average time between two
-	// repairs of damaged copies. A value of 0 disables that activity.
+	// purgeInterval is the average time between two attempts to purge a tombstone. mendInterval is the average time
+	// between two repairs of damaged copies. A value of 0 disables that activity.
 	purgeInterval, mendInterval time.Duration
 	repairStallRate             int // rate of repairs and purges that stall before they act
 	// floorLag is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor.

@@ -107,8 +107,8 @@ func (w *world) repairCopy(n *node, c *checker, holder ring.NodeID) {
 	w.stepCopyRepair(n, c, repair.NewCopyRepair(holder, last), func(repair.Result) {})
 }
 
-// stepCopyRepair takes the repair of a copy through its steps. If an answer never comes, the repair ends there, without a
-// result.
+// stepCopyRepair takes the repair of a copy through its steps. If an answer never comes, the repair ends there, without
+// a result.
 func (w *world) stepCopyRepair(n *node, c *checker, r *repair.CopyRepair, onDone func(repair.Result)) {
 	next := func() { w.stepCopyRepair(n, c, r, onDone) }
 	switch r.Step(w.monotonicNow()) {
@@ -158,7 +158,8 @@ func (w *world) stepCopyRepair(n *node, c *checker, r *repair.CopyRepair, onDone
 	}
 }
 
-// proveTombstone checks whether every replica holds the key's tombstone. If so, it tells the replicas that they may purge it.
+// proveTombstone checks whether every replica holds the key's tombstone. If so, it tells the replicas that they may
+// purge it.
 func (w *world) proveTombstone(n *node, c *checker) {
 	s := register.NewSurvey(w.setOf(n, c), n.clock.Time(w.wallClock(n)))
 	w.askAll(n, c, s.Outbox(), func(from ring.NodeID, a register.Answer) { s.Deliver(from, a) }, func() {

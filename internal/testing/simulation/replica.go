@@ -18,7 +18,8 @@ const (
 	waitingMax   = 16                     // maximum number of requests that wait for a key's turn (its lock)
 )
 
-// handleMessage makes a node answer a message. The reply callback might never run. In particular, it does not run after the node has crashed.
+// handleMessage makes a node answer a message. The reply callback might never run. In particular, it does not run after
+// the node has crashed.
 func (w *world) handleMessage(n *node, c *checker, m register.Message, reply func(register.Answer, error)) {
 	if w.answerStale(n, c, m.Epoch, reply) {
 		return
@@ -163,7 +164,8 @@ func (w *world) loadRecord(n *node, c *checker, req *register.Request, reply fun
 	w.failRequest(n, c, req, &register.NotWrittenError{Cause: err}, reply)
 }
 
-// storeRecord gives a record to the store. If the value's bytes are missing at this node, storeRecord fetches them and tries again.
+// storeRecord gives a record to the store. If the value's bytes are missing at this node, storeRecord fetches them and
+// tries again.
 func (w *world) storeRecord(n *node, c *checker, req *register.Request, rec register.Record, reply func(register.Answer, error)) {
 	w.checkSubmitted(n, c, &rec)
 	n.store.Put(c.key, req.Message.Epoch, rec, func(err error) {

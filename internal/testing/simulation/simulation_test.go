@@ -57,7 +57,8 @@ func profileArgument() string {
 	return " PROFILE='" + *simProfile + "'"
 }
 
-// searchSeeds runs seeds on all processors until the deadline, or until one fails. It returns the seed that failed, or 0.
+// searchSeeds runs seeds on all processors until the deadline, or until one fails. It returns the seed that failed, or
+// 0.
 func searchSeeds(base uint64, deadline time.Time) (*Counts, uint64) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // runs are short and leave much garbage
 	var (

@@ -121,7 +121,8 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 	n.maybeSuspect[n.store.Leaf(c.key)] = true
 }
 
-// tamperWhileDown tampers with files of a node that is down. The restart may undo the tampering, because the node rewrites the file of each record that is still in its journal.
+// tamperWhileDown tampers with files of a node that is down. The restart may undo the tampering, because the node
+// rewrites the file of each record that is still in its journal.
 func (w *world) tamperWhileDown(n *node) {
 	if n.excluded || !w.chance(w.profile.tamperRate) {
 		return
@@ -204,8 +205,8 @@ func (w *world) scrub(n *node) {
 		return
 	}
 	n.scrubbing, n.scrubAgain = true, false
-	// startBallots holds the ballot of each tampered key at the moment when the scrub reaches its partition. A key that is
-	// written after that moment has to wait for the next scrub.
+	// startBallots holds the ballot of each tampered key at the moment when the scrub reaches its partition. A key that
+	// is written after that moment has to wait for the next scrub.
 	var startBallots map[*checker]register.Stamp
 	w.runTask(n, n.store.Scrub(func(part int) {
 		startBallots = make(map[*checker]register.Stamp)
@@ -233,8 +234,8 @@ func (w *world) scrub(n *node) {
 	}))
 }
 
-// noteScrubbed notes that a scrub has checked a tampered copy, and resumes the requests that were waiting for the scrub.
-// From now on the node must not present that copy as valid.
+// noteScrubbed notes that a scrub has checked a tampered copy, and resumes the requests that were waiting for the
+// scrub. From now on the node must not present that copy as valid.
 func (w *world) noteScrubbed(n *node, c *checker) {
 	w.logf("%v: a scrub has checked %s", n.id, c.key)
 	delete(n.unscrubbed, c)

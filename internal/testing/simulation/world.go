@@ -186,8 +186,8 @@ func (w *world) describe() string {
 	return fmt.Sprintf("profile %q, %d nodes, %d keys (%d of them cold), partitions at %v\n%+v", p.name, p.nodes, p.keys+p.coldKeys, p.coldKeys, w.tables[0].Sets, *p)
 }
 
-// schedulePeriodicWork schedules on every node the periodic work that Replica.Run does in the product. Each node raises its ceiling ahead of
-// time. It also raises its floor, the time up to which it refuses all ballots.
+// schedulePeriodicWork schedules on every node the periodic work that Replica.Run does in the product. Each node raises
+// its ceiling ahead of time. It also raises its floor, the time up to which it refuses all ballots.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
 		w.scheduleOn(n, 0, func() { w.periodicWork(n) })

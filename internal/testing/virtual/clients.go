@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 
-// maxUnknownOutcomes is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome
-// doubles the number of cases that porcupine, the linearizability checker, may have to try.
+// maxUnknownOutcomes is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown
+// outcome doubles the number of cases that porcupine, the linearizability checker, may have to try.
 const maxUnknownOutcomes = 6
 
 // A client does one operation after the other.
@@ -137,7 +137,8 @@ func isUnknownOutcome(err error) bool {
 	return ok
 }
 
-// recordOutcome updates op with the node's response to a write. The argument 'answered' is false if the node died before responding.
+// recordOutcome updates op with the node's response to a write. The argument 'answered' is false if the node died
+// before responding.
 func (c *client) recordOutcome(op *history.Operation, n *life, out register.Outcome, answered bool, err error) {
 	c.counts.inc("operations")
 	switch {
@@ -225,8 +226,8 @@ func (c *client) newValue(number uint64) []byte {
 	return valueBytes(number, size)
 }
 
-// valueBytes returns the value with the given number and size. The first 8 bytes hold the number; the rest depends on the
-// number and the size.
+// valueBytes returns the value with the given number and size. The first 8 bytes hold the number; the rest depends on
+// the number and the size.
 func valueBytes(number uint64, size int) []byte {
 	b := make([]byte, 0, size+8)
 	for x := number; len(b) < size; x = x*0x9e3779b97f4a7c15 + uint64(size) {

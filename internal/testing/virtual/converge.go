@@ -36,7 +36,8 @@ func (w *world) checkConvergence() {
 	w.waitUntilResolved(convergeTimeout, w.describeBusy)
 }
 
-// waitUntilResolved polls problem() until it returns "". Any other result describes what is still wrong. The run fails if the timeout expires first.
+// waitUntilResolved polls problem() until it returns "". Any other result describes what is still wrong. The run fails
+// if the timeout expires first.
 func (w *world) waitUntilResolved(timeout time.Duration, problem func() string) {
 	began := time.Now()
 	for {
@@ -52,7 +53,8 @@ func (w *world) waitUntilResolved(timeout time.Duration, problem func() string) 
 	}
 }
 
-// describeDivergence describes a node that is down or a partition whose copies differ. It returns "" if there is neither.
+// describeDivergence describes a node that is down or a partition whose copies differ. It returns "" if there is
+// neither.
 func (w *world) describeDivergence() string {
 	for _, m := range w.machines {
 		if m.life.Load() == nil {

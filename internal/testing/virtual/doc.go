@@ -13,15 +13,15 @@
 // timeouts (clients.go, faults.go).
 //
 // Porcupine checks that the clients' history is linearizable. When the faults are over, the cluster must converge:
-// every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle (converge.go). No
-// goroutine may leak.
+// every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle
+// (converge.go). No goroutine may leak.
 //
 // The random seed determines each client's load, the faults and their times, and each network path's sequence of random
 // numbers. It does not determine the order in which goroutines run and draw these numbers. So a seed that failed once
 // is likely, but not certain, to fail again.
 //
-// Two things differ from a real node. First, a goroutine of a frozen node blocks only when it uses the disk, clock, network or
-// clients. Until then it keeps running, and the node's timers still fire. Second, a starting node does not ask a
-// majority whether its data directory is up to date. That check, made by package node, is not needed here, because no
-// disk is ever replaced by an older one.
+// Two things differ from a real node. First, a goroutine of a frozen node blocks only when it uses the disk, clock,
+// network or clients. Until then it keeps running, and the node's timers still fire. Second, a starting node does not
+// ask a majority whether its data directory is up to date. That check, made by package node, is not needed here,
+// because no disk is ever replaced by an older one.
 package virtual

@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// checkedStore wraps a store and checks an invariant on every Put. Records with the same key and ballot must have the same
-// version at all replicas.
+// checkedStore wraps a store and checks an invariant on every Put. Records with the same key and ballot must have the
+// same version at all replicas.
 type checkedStore struct {
 	*store.Store
 	machine *machine

@@ -32,7 +32,9 @@ func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
 
-// exchange runs handler at the other node and waits for the answer. The result 'sent' reports whether the request left this node. If it did, handler may have started even when err is not nil. If mayDuplicate is true, the request may arrive twice. An answer that is lost or no longer awaited is passed to the optional discard function.
+// exchange runs handler at the other node and waits for the answer. The result 'sent' reports whether the request left
+// this node. If it did, handler may have started even when err is not nil. If mayDuplicate is true, the request may
+// arrive twice. An answer that is lost or no longer awaited is passed to the optional discard function.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.waitWhileFrozen(ctx)
 	s := l.currentSession()
@@ -140,8 +142,8 @@ func (l *life) handleAsk(ctx context.Context, k key.Key, m register.Message) (re
 	return l.replica.Ask(ctx, k, m)
 }
 
-// stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes and
-// staging ID. For a Look that is not part of a survey, it also removes the record's history and metadata.
+// stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes
+// and staging ID. For a Look that is not part of a survey, it also removes the record's history and metadata.
 func stripForWire(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {
@@ -150,8 +152,9 @@ func stripForWire(a register.Answer) register.Answer {
 	return a
 }
 
-// toWireError converts a remote node's error to the form in which the real network would deliver it. The result no longer
-// matches register.ErrUnreachable. That error would suggest that the caller cannot reach a node. In fact the remote node could not reach a third node, which the caller may still be able to reach.
+// toWireError converts a remote node's error to the form in which the real network would deliver it. The result no
+// longer matches register.ErrUnreachable. That error would suggest that the caller cannot reach a node. In fact the
+// remote node could not reach a third node, which the caller may still be able to reach.
 func toWireError(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err

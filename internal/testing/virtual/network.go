@@ -126,8 +126,8 @@ func (s *session) transmit(path *netPath, lossEvent string) bool {
 	return true
 }
 
-// transmitChunk simulates the network delay for one chunk of a stream. The chunk is never lost, but waits while the path is
-// cut. The result is false if the session ends.
+// transmitChunk simulates the network delay for one chunk of a stream. The chunk is never lost, but waits while the
+// path is cut. The result is false if the session ends.
 func (s *session) transmitChunk(path *netPath) bool {
 	delay, _ := path.pickDelayAndLoss()
 	for s.wait(delay) {

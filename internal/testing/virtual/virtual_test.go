@@ -27,11 +27,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // checkTimeout is the timeout for the linearizability check of one run. The check normally takes milliseconds.
 const checkTimeout = 20 * time.Second
 
-// TestVirtual keeps running beyond the time given by -seconds, until each event listed by RequiredEvents has occurred. The total time is limited
-// to -seconds multiplied by overtimeFactor.
+// TestVirtual keeps running beyond the time given by -seconds, until each event listed by RequiredEvents has occurred.
+// The total time is limited to -seconds multiplied by overtimeFactor.
 const overtimeFactor = 10
 
-// TestVirtual checks that each key behaves like a single copy while faults hit the nodes' real goroutines. Once the faults end, the cluster must recover completely.
+// TestVirtual checks that each key behaves like a single copy while faults hit the nodes' real goroutines. Once the
+// faults end, the cluster must recover completely.
 func TestVirtual(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // runs are short and leave much garbage
 	counts := NewCounts()

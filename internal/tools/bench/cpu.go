@@ -22,7 +22,9 @@ type cpuComparison struct {
 //     work fall into the same rounds on every side.
 //   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
 //
-// A side also uses some CPU time while it merely waits for its next load. That time is subtracted, because it would add the same amount to every side and so pull all ratios towards 1. The parameter idle gives it in milliseconds per second; see idleCost.
+// A side also uses some CPU time while it merely waits for its next load. That time is subtracted, because it would add
+// the same amount to every side and so pull all ratios towards 1. The parameter idle gives it in milliseconds per
+// second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
@@ -61,7 +63,8 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idl
 	return c, nil
 }
 
-// idleSeconds is how long idleCost observes a side. idleCost takes one sample per second and returns the median. Work left over from a load affects fewer than half of the samples, so it does not distort the result.
+// idleSeconds is how long idleCost observes a side. idleCost takes one sample per second and returns the median. Work
+// left over from a load affects fewer than half of the samples, so it does not distort the result.
 const idleSeconds = 9
 
 // idleCost returns the CPU time that a side uses without requests, in milliseconds per second.
@@ -96,8 +99,9 @@ func (c *cpuComparison) add(other cpuComparison) {
 	}
 }
 
-// formatRatio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval, and then
-// the ratio of the totals. The median ignores outliers, but also misses real costs that occur in only a few rounds. The totals include those costs.
+// formatRatio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval,
+// and then the ratio of the totals. The median ignores outliers, but also misses real costs that occur in only a few
+// rounds. The totals include those costs.
 func (c cpuComparison) formatRatio(side int) string {
 	ratios := make([]float64, len(c.costs[side]))
 	var total, baselineTotal float64

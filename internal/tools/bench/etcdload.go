@@ -10,8 +10,8 @@ import (
 )
 
 // runEtcd runs the load with etcd's own client. By default, all goroutines that call the same etcd member share one
-// client, as they would within one program. If l.SeparateConns is set, each goroutine has its own client, as separate programs
-// would.
+// client, as they would within one program. If l.SeparateConns is set, each goroutine has its own client, as separate
+// programs would.
 func (l load) runEtcd() (result, error) {
 	ctx := context.Background()
 	if l.Duration > 0 {

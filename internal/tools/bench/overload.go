@@ -16,12 +16,12 @@ const (
 	optimalConns        = 128              // clients that bring three nodes on one core close to their peak rate
 )
 
-// overloadConns returns the connection counts that overload the cluster. The larger one exceeds the number of requests that
-// the nodes admit at a time.
+// overloadConns returns the connection counts that overload the cluster. The larger one exceeds the number of requests
+// that the nodes admit at a time.
 func overloadConns() []int { return []int{10 * optimalConns, 75 * optimalConns} }
 
-// measureOverloads overloads three nodes, and measures the throughput and latency of the requests that they still admit. It
-// uses at least ten times the optimal number of clients. A refused client tries again at once.
+// measureOverloads overloads three nodes, and measures the throughput and latency of the requests that they still
+// admit. It uses at least ten times the optimal number of clients. A refused client tries again at once.
 func (b *bench) measureOverloads(ctx context.Context) error {
 	s, stop, err := b.startWatchedCluster(ctx, "overload")
 	if err != nil {

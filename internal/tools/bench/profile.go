@@ -18,7 +18,9 @@ const (
 	profileTimeout      = 10 * time.Second
 )
 
-// recordProfile makes three nodes write CPU profiles while they serve the same operations as in the 'cluster' benchmark. The first SIGUSR1 starts a node's profile, and the second ends it. recordProfile merges the profiles into one file for profile-guided optimization.
+// recordProfile makes three nodes write CPU profiles while they serve the same operations as in the 'cluster'
+// benchmark. The first SIGUSR1 starts a node's profile, and the second ends it. recordProfile merges the profiles into
+// one file for profile-guided optimization.
 func (b *bench) recordProfile(ctx context.Context) error {
 	s, stop, err := b.startWatchedCluster(ctx, "profile", "-trace-sample=0.5") // optimize both traced and untraced requests
 	if err != nil {

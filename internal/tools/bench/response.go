@@ -9,11 +9,12 @@ import (
 // statusOffset is the offset of the status code in a response.
 const statusOffset = len("HTTP/1.1 ")
 
-// anyMethod can be passed to [responseComplete] in place of an HTTP method. It disables the checks of status and value size.
+// anyMethod can be passed to [responseComplete] in place of an HTTP method. It disables the checks of status and value
+// size.
 const anyMethod = ""
 
-// isOverloadResponse reports whether buf holds the start of a response that refuses a request for overload: 429 or 503 with
-// Retry-After. While the header is incomplete, isOverloadResponse assumes that Retry-After will come.
+// isOverloadResponse reports whether buf holds the start of a response that refuses a request for overload: 429 or 503
+// with Retry-After. While the header is incomplete, isOverloadResponse assumes that Retry-After will come.
 func isOverloadResponse(buf []byte) bool {
 	if len(buf) < statusOffset+3 || string(buf[statusOffset:statusOffset+3]) != "429" && string(buf[statusOffset:statusOffset+3]) != "503" {
 		return false
@@ -22,9 +23,9 @@ func isOverloadResponse(buf []byte) bool {
 	return !headerComplete || bytes.Contains(header, []byte("\r\nRetry-After: "))
 }
 
-// responseComplete reports whether buf is one whole HTTP/1.1 response with a Content-Length. The status must be 2xx, and a GET
-// must return a value of valueSize bytes; anything else is an error. The function allocates nothing unless it returns
-// an error.
+// responseComplete reports whether buf is one whole HTTP/1.1 response with a Content-Length. The status must be 2xx,
+// and a GET must return a value of valueSize bytes; anything else is an error. The function allocates nothing unless it
+// returns an error.
 func responseComplete(buf []byte, method string, valueSize int) (bool, error) {
 	headerEnd := bytes.Index(buf, []byte("\r\n\r\n"))
 	if headerEnd < 0 {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// scrapeMetric scrapes a server and returns the sum of all series that have the given name and label. The label is written as
-// in the Prometheus text format, such as result="ok". An empty label matches all series.
+// scrapeMetric scrapes a server and returns the sum of all series that have the given name and label. The label is
+// written as in the Prometheus text format, such as result="ok". An empty label matches all series.
 func scrapeMetric(url, name, label string) (float64, error) {
 	text, err := scrape(url)
 	if err != nil {

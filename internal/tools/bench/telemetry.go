@@ -12,11 +12,11 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// measureTelemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn. The first
-// is built without telemetry, the second samples no traces, and the third samples all traces.
+// measureTelemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn.
+// The first is built without telemetry, the second samples no traces, and the third samples all traces.
 //
-// Two clusters of the same build can differ in speed by a few percent, and the difference lasts as long as they run. So the measurement is repeated
-// with new clusters, and the rounds of all repetitions are pooled.
+// Two clusters of the same build can differ in speed by a few percent, and the difference lasts as long as they run. So
+// the measurement is repeated with new clusters, and the rounds of all repetitions are pooled.
 func (b *bench) measureTelemetry(ctx context.Context) error {
 	dir, err := b.makeFolder("unobserved")
 	if err != nil {
@@ -135,7 +135,8 @@ func (s *side) checkSpans() error {
 
 const scrapeSamples = 20
 
-// measureScrapes prints the duration and response size of a metrics scrape, both for an idle node and for a node under load.
+// measureScrapes prints the duration and response size of a metrics scrape, both for an idle node and for a node under
+// load.
 func (b *bench) measureScrapes(ctx context.Context, s *side) error {
 	for _, format := range []struct{ name, accept string }{{"text", "text/plain"}, {"OpenMetrics", "application/openmetrics-text; version=1.0.0"}} {
 		for _, loaded := range []bool{false, true} {

@@ -16,8 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// measureTLS measures what TLS costs, between nodes and with clients. It runs two clusters, one with TLS on every port and one
-// without TLS. The same HTTP client puts them under load in turn.
+// measureTLS measures what TLS costs, between nodes and with clients. It runs two clusters, one with TLS on every port
+// and one without TLS. The same HTTP client puts them under load in turn.
 func (b *bench) measureTLS(ctx context.Context) error {
 	collector, err := b.startWatch(ctx)
 	if err != nil {

@@ -33,8 +33,8 @@ const (
 	clientBackoff   = time.Second
 	ledgerPause     = 100 * time.Millisecond
 	clientTimeout   = 10 * time.Second
-	// stepPause is the pause between two steps. It lets the nodes write their journaled records to key files. An idle node
-	// does this within a second.
+	// stepPause is the pause between two steps. It lets the nodes write their journaled records to key files. An idle
+	// node does this within a second.
 	stepPause = 1200 * time.Millisecond
 )
 
@@ -122,7 +122,8 @@ func (c *campaign) start(ctx context.Context) error {
 	return nil
 }
 
-// filterViolation separates failures of the product from failures of this tool. If err is a [violation], filterViolation adds it to the report and returns nil. Any other error is returned unchanged.
+// filterViolation separates failures of the product from failures of this tool. If err is a [violation],
+// filterViolation adds it to the report and returns nil. Any other error is returned unchanged.
 func (c *campaign) filterViolation(err error) error {
 	if v := (violation{}); errors.As(err, &v) {
 		c.recordViolation(err)
@@ -153,7 +154,8 @@ func (c *campaign) printf(format string, args ...any) {
 }
 
 // requestRecorder returns a callback that counts a client's requests in the report. If the client uses the hot keys,
-// the callback also appends the requests to c.requests. The parameter unaffected says that the step's faults spare the client's server.
+// the callback also appends the requests to c.requests. The parameter unaffected says that the step's faults spare the
+// client's server.
 func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 	return func(r harness.Request) {
 		c.mu.Lock()
@@ -226,8 +228,8 @@ func (c *campaign) checkLinearizable(h stepHistory) {
 	}
 }
 
-// dumpRequests writes all requests of step n to a file, including failed ones. It returns the file's name, or the reason why no
-// file was written.
+// dumpRequests writes all requests of step n to a file, including failed ones. It returns the file's name, or the
+// reason why no file was written.
 func (c *campaign) dumpRequests(n int, requests []clientRequest) string {
 	if len(requests) == 0 {
 		return "no longer available"

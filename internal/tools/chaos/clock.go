@@ -29,7 +29,8 @@ const (
 	skewVariable = "\n// Skew is the offset of the wall clock, in seconds.\nvar Skew atomic.Int64\n"
 )
 
-// skewPollerSource is the source file that the overlay adds to the daemon. Its code keeps the clock's offset up to date.
+// skewPollerSource is the source file that the overlay adds to the daemon. Its code keeps the clock's offset up to
+// date.
 //
 //go:embed testdata/follow.go
 var skewPollerSource []byte

@@ -31,7 +31,8 @@ type keyFile struct {
 // keepDamageAtOneNode makes sure that only one node has damaged files at a time. While a node has unrepaired damage,
 // any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable,
 // even if it hits different keys. One missing file makes a node distrust its copies of all keys in the same digest
-// leaf. So two nodes that lose different files of one leaf distrust the same keys. With only one trusted copy out of three, those keys cannot be served.
+// leaf. So two nodes that lose different files of one leaf distrust the same keys. With only one trusted copy out of
+// three, those keys cannot be served.
 func (t *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := t.damage.lastNode; (f.kind == filesDamaged || f.kind == diskLost) && last != noNode && f.nodes[0] != last && t.checkAllRepaired(ctx) != nil {
@@ -155,7 +156,8 @@ func flipBit(path string, offset int64, rng *rand.Rand) (desc string, err error)
 	return fmt.Sprintf("a bit of byte %d flipped", offset), err
 }
 
-// examineAll verifies all key files of a data directory. It returns the intact files, and an error for each damaged one. It skips files that are deleted during the scan.
+// examineAll verifies all key files of a data directory. It returns the intact files, and an error for each damaged
+// one. It skips files that are deleted during the scan.
 func examineAll(dataPath string) (intact []keyFile, bad map[string]error, err error) {
 	bad = map[string]error{}
 	fsys, err := disk.Open(dataPath)

@@ -47,8 +47,8 @@ func (l *damageLog) add(node int, f keyFile, desc string, damagedAt time.Time) {
 	l.files[fileLocation{node, f.name}] = &fileDamage{desc: desc, ballot: f.ballot, damagedAt: damagedAt}
 }
 
-// damagedOn returns a predicate that reports whether a file of the given node was damaged. Given a partition's folder instead
-// of a file, the predicate reports whether any file in the folder was damaged.
+// damagedOn returns a predicate that reports whether a file of the given node was damaged. Given a partition's folder
+// instead of a file, the predicate reports whether any file in the folder was damaged.
 func (l *damageLog) damagedOn(node int) func(name string) bool {
 	return func(name string) bool {
 		for loc := range l.files {
@@ -72,9 +72,9 @@ func (l *damageLog) nodes() []int {
 // maxScrubDuration is how long a scrub may take to read everything.
 const maxScrubDuration = 3 * time.Minute
 
-// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition. After
-// a key file is deleted, the digest leaf that covers the key no longer matches the files on disk. Writing the key again
-// does not fix the mismatch, and only a scrub detects it. Damage is therefore treated as undetected until
+// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition.
+// After a key file is deleted, the digest leaf that covers the key no longer matches the files on disk. Writing the key
+// again does not fix the mismatch, and only a scrub detects it. Damage is therefore treated as undetected until
 // maxScrubDuration has passed.
 func (l *damageLog) undetectedElsewhere(node int, name string) bool {
 	for loc, d := range l.files {

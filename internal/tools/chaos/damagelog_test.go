@@ -26,8 +26,8 @@ type testRecord struct {
 
 const damagedKey = key.Key("cold/0")
 
-// newMemberWithRecord returns a node that stores the record f for damagedKey. The node's metrics report *suspects as the number of
-// suspect leaves.
+// newMemberWithRecord returns a node that stores the record f for damagedKey. The node's metrics report *suspects as
+// the number of suspect leaves.
 func newMemberWithRecord(t *testing.T, number int, f testRecord, suspects *int) *member {
 	t.Helper()
 	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

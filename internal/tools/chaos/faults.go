@@ -254,7 +254,8 @@ func (t *targets) restartIfAsked(ctx context.Context, m *member) error {
 	return m.Launch()
 }
 
-// checkRefusalAndRestore checks that a node refuses its wiped or rolled-back directory, and then restores the original directory.
+// checkRefusalAndRestore checks that a node refuses its wiped or rolled-back directory, and then restores the original
+// directory.
 func (t *targets) checkRefusalAndRestore(ctx context.Context, m *member, dirState string) error {
 	ctx, cancel := context.WithTimeout(ctx, refuseTimeout)
 	defer cancel()

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// runFinalChecks makes the final checks: all damage is repaired, every key can be read through every node, and every key file
-// is intact.
+// runFinalChecks makes the final checks: all damage is repaired, every key can be read through every node, and every
+// key file is intact.
 func (c *campaign) runFinalChecks(ctx context.Context) error {
 	if err := c.awaitRecovery(ctx); err != nil {
 		return err

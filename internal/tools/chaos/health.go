@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// awaitRecovery waits until the cluster is healthy. It returns a violation (a product failure) if that takes longer than
-// recoveryTimeout.
+// awaitRecovery waits until the cluster is healthy. It returns a violation (a product failure) if that takes longer
+// than recoveryTimeout.
 func (c *campaign) awaitRecovery(ctx context.Context) error {
 	recoveryCtx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()

@@ -14,8 +14,10 @@ import (
 )
 
 // A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost.
-// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut. The node then drops the batch. The other nodes detect the loss, because they remember how far the node's journal had advanced. A flipped bit can also
-// be harmless: it may lie in the padding after an entry, or in a segment that a checkpoint has made obsolete.
+// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut. The
+// node then drops the batch. The other nodes detect the loss, because they remember how far the node's journal had
+// advanced. A flipped bit can also be harmless: it may lie in the padding after an entry, or in a segment that a
+// checkpoint has made obsolete.
 
 // A journalDamage records how this tool last damaged a journal, and how nodes have reacted to such damage.
 type journalDamage struct {
@@ -54,12 +56,12 @@ func (t *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) 
 	return nil
 }
 
-// sectorSize is the sector size in bytes. Batches are padded to whole sectors, so the last written sector belongs to the
-// last batch.
+// sectorSize is the sector size in bytes. Batches are padded to whole sectors, so the last written sector belongs to
+// the last batch.
 const sectorSize = 512
 
-// startWithDamagedJournal starts a node whose journal is damaged. If the node refuses to serve, it is restarted from the backup of
-// its directory.
+// startWithDamagedJournal starts a node whose journal is damaged. If the node refuses to serve, it is restarted from
+// the backup of its directory.
 func (t *targets) startWithDamagedJournal(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, refuseTimeout)
 	defer cancel()
@@ -85,7 +87,8 @@ type segment struct {
 
 var errEmptyJournal = errors.New("no journal segment contains data")
 
-// writtenSegments returns the journal segments that contain data, in order. It returns errEmptyJournal if there are none.
+// writtenSegments returns the journal segments that contain data, in order. It returns errEmptyJournal if there are
+// none.
 func writtenSegments(dataPath string) (segs []segment, err error) {
 	files, err := os.ReadDir(filepath.Join(dataPath, "journal"))
 	if err != nil {

@@ -18,8 +18,9 @@ type clientRequest struct {
 	unaffected bool // sent to a server (a node or the balancer) that the fault did not affect
 }
 
-// longestOutage returns the longest time within [from, to] that any one key went without a successful request. A failed precondition (412) counts as a success. Requests to servers that the fault affected are ignored. The clients request all keys continuously, so a long gap means that the key was
-// unavailable.
+// longestOutage returns the longest time within [from, to] that any one key went without a successful request. A failed
+// precondition (412) counts as a success. Requests to servers that the fault affected are ignored. The clients request
+// all keys continuously, so a long gap means that the key was unavailable.
 func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
 	lastSuccess := map[string]time.Time{} // time of each key's last success, indexed by path.Dir(key); see below
 	var longest time.Duration

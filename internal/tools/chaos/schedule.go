@@ -59,14 +59,14 @@ func commonKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, diskFull, syncFailed, filesDamaged, wiped, skewed}
 }
 
-// safetyOnlyKinds returns the kinds that exceed the promise of availability. For these, only safety (no wrong answers) is
-// checked.
+// safetyOnlyKinds returns the kinds that exceed the promise of availability. For these, only safety (no wrong answers)
+// is checked.
 func safetyOnlyKinds() []faultKind {
 	return []faultKind{majorityKilled, majorityPaused, split, allIsolated, clusterPowerCut}
 }
 
-// combinableKinds returns the kinds that can be combined with a second fault at another node. If the second fault is clock
-// skew, the cluster must stay available. If both faults are from this list, only safety is checked.
+// combinableKinds returns the kinds that can be combined with a second fault at another node. If the second fault is
+// clock skew, the cluster must stay available. If both faults are from this list, only safety is checked.
 func combinableKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, outboundCut, linkCut, diskFull, powerCut}
 }
@@ -143,7 +143,8 @@ const (
 	minFaultDuration = 2 * time.Second
 	maxFaultDuration = 5 * time.Second
 	maxCooldown      = time.Second
-	// maxSkew is the largest clock skew, forwards or backwards. Nodes refuse each other's messages if their clocks are a day apart. Two clocks that are skewed in opposite directions must stay within that limit.
+	// maxSkew is the largest clock skew, forwards or backwards. Nodes refuse each other's messages if their clocks are
+	// a day apart. Two clocks that are skewed in opposite directions must stay within that limit.
 	maxSkew = 10 * time.Hour
 )
 

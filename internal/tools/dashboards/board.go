@@ -58,8 +58,8 @@ func (b board) build() dashboard.Dashboard {
 	return built
 }
 
-// layoutPanels lays the panels out from left to right, section by section. Panels that are side by side must have the same
-// height.
+// layoutPanels lays the panels out from left to right, section by section. Panels that are side by side must have the
+// same height.
 func (b board) layoutPanels() []dashboard.PanelOrRowPanel {
 	var all []dashboard.PanelOrRowPanel
 	y := uint32(0)
@@ -97,7 +97,8 @@ func (b board) layoutPanels() []dashboard.PanelOrRowPanel {
 	return all
 }
 
-// finalizePanel fills in the fields that Grafana's editor would set: the names of the panel's queries, and its data source. It also expands $nodes and $cluster in the queries.
+// finalizePanel fills in the fields that Grafana's editor would set: the names of the panel's queries, and its data
+// source. It also expands $nodes and $cluster in the queries.
 func finalizePanel(p dashboard.Panel) dashboard.Panel {
 	source := datasourceRef()
 	p.Datasource = &source
@@ -137,8 +138,8 @@ func sharedVariables() []cog.Builder[dashboard.VariableModel] {
 	}
 }
 
-// labelValuesVariable returns a variable whose values come from Prometheus. Grafana reads them again when the time range
-// changes.
+// labelValuesVariable returns a variable whose values come from Prometheus. Grafana reads them again when the time
+// range changes.
 func labelValuesVariable(name, title, metric, label string) *dashboard.QueryVariableBuilder {
 	query := "label_values(" + metric + ", " + label + ")"
 	return dashboard.NewQueryVariableBuilder(name).Label(title).Datasource(datasourceRef()).

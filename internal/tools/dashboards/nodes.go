@@ -21,8 +21,9 @@ const (
 	stateNoMetrics = 99 // other nodes can reach the node, but Prometheus cannot
 )
 
-// nodeStateExpr returns an expression that encodes the state of each node as a number. A node that is down reports nothing,
-// so its state comes from the other nodes: the expression maps their estorajed_peer_up of 0 to stateDown, and 1 to stateNoMetrics.
+// nodeStateExpr returns an expression that encodes the state of each node as a number. A node that is down reports
+// nothing, so its state comes from the other nodes: the expression maps their estorajed_peer_up of 0 to stateDown, and
+// 1 to stateNoMetrics.
 func nodeStateExpr() string {
 	var selfReported []string
 	for i, state := range observe.States.Values {

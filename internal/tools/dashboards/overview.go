@@ -8,8 +8,8 @@ import (
 // keyRequests selects client requests for keys, and excludes status and other operator endpoints.
 const keyRequests = `$nodes,route="/{key}"`
 
-// failureCodes selects the responses that count as failures for the service level objective. The alert rules use the same
-// definition. Status 501 is excluded, because it means that the client asked for something unsupported.
+// failureCodes selects the responses that count as failures for the service level objective. The alert rules use the
+// same definition. Status 501 is excluded, because it means that the client asked for something unsupported.
 const failureCodes = `code=~"5..",code!="501"`
 
 func overviewBoard() board {

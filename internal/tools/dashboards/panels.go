@@ -36,8 +36,8 @@ const byNode = "{{instance}}"
 // metrics, because the value is then unknown rather than 0.
 const orZero = ` or 0 * max(estorajed_ready{$cluster})`
 
-// firingAlerts selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus server
-// may also have unrelated alerts.
+// firingAlerts selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus
+// server may also have unrelated alerts.
 const firingAlerts = `ALERTS{alertstate="firing",alertname=~"Estorajed.+"}`
 
 // query returns a range query, evaluated over the dashboard's time range. The legend may contain labels, such as
@@ -65,8 +65,8 @@ func p99(histogram, matchers string, by ...string) string {
 	return quantile("0.99", histogram, matchers, by...)
 }
 
-// recentP99 is p99 over the last 5 minutes, for panels that show only the current value. It has no result if nothing was
-// observed.
+// recentP99 is p99 over the last 5 minutes, for panels that show only the current value. It has no result if nothing
+// was observed.
 func recentP99(histogram, matchers string, by ...string) string {
 	return recentQuantile("0.99", histogram, matchers, by...)
 }
@@ -93,7 +93,8 @@ func sumBy(labels []string) string {
 	return "sum by (" + strings.Join(labels, ", ") + ") "
 }
 
-// statPanel returns a panel that shows a single value in large type. The panel has no colour unless thresholds are added.
+// statPanel returns a panel that shows a single value in large type. The panel has no colour unless thresholds are
+// added.
 func statPanel(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
 	return stat.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).WithTarget(t).
 		Span(sixth).Height(4).

@@ -5,7 +5,8 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
-// moveStuckSeconds is how long a partition must have been moving, in seconds, before the alert EstorajedMoveStuck can fire.
+// moveStuckSeconds is how long a partition must have been moving, in seconds, before the alert EstorajedMoveStuck can
+// fire.
 const moveStuckSeconds = 900
 
 func ringBoard() board {

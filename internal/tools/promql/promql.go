@@ -24,12 +24,12 @@ func targetLabels() []string { return []string{"instance", "job"} }
 // collector, Caddy, and Prometheus itself.
 var externalMetricRE = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prometheus)_.+|up|ALERTS)$`)
 
-// grafanaVariableRE matches Grafana's variables: $name, ${name} and ${name:format}. It does not match a reference to a capture
-// group, such as $1.
+// grafanaVariableRE matches Grafana's variables: $name, ${name} and ${name:format}. It does not match a reference to a
+// capture group, such as $1.
 var grafanaVariableRE = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
 
-// ExpandVariables replaces Grafana's variables, so that Prometheus accepts the expression. Duration variables become the given
-// window, such as "1m". All other variables become the pattern ".+".
+// ExpandVariables replaces Grafana's variables, so that Prometheus accepts the expression. Duration variables become
+// the given window, such as "1m". All other variables become the pattern ".+".
 func ExpandVariables(expr, window string) string {
 	return grafanaVariableRE.ReplaceAllStringFunc(expr, func(name string) string {
 		if strings.HasPrefix(name, "$__") || strings.HasPrefix(name, "${__") {
@@ -100,8 +100,8 @@ func selectors(tree parser.Node) (list []*parser.VectorSelector) {
 	return list
 }
 
-// lookupMetric finds the catalogue entry for a series name. If the series belongs to a histogram, it also returns the suffix:
-// _bucket, _sum or _count.
+// lookupMetric finds the catalogue entry for a series name. If the series belongs to a histogram, it also returns the
+// suffix: _bucket, _sum or _count.
 func lookupMetric(name string) (m telemetry.Metric, suffix string, known bool) {
 	for _, m := range observe.Catalogue() {
 		suffix, hasPrefix := strings.CutPrefix(name, m.FullName())
@@ -160,7 +160,8 @@ func alternatives(m *labels.Matcher) []*labels.Matcher {
 }
 
 // checkBound checks a matcher on the "le" label: its value must be the upper bound of one of the histogram's classic
-// buckets. The check refuses whole numbers: Prometheus 2 stores "1" where Prometheus 3 stores "1.0", so the matcher would work with only one of them.
+// buckets. The check refuses whole numbers: Prometheus 2 stores "1" where Prometheus 3 stores "1.0", so the matcher
+// would work with only one of them.
 func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 	if matcher.Value == "+Inf" {
 		return nil
@@ -198,7 +199,8 @@ func checkGrouping(tree parser.Expr, ruleNames []string) (err error) {
 	return err
 }
 
-// mayHaveLabel reports whether a metric in the syntax tree may have the label, or a function in the tree creates the label.
+// mayHaveLabel reports whether a metric in the syntax tree may have the label, or a function in the tree creates the
+// label.
 func mayHaveLabel(tree parser.Node, label string, ruleNames []string) (found bool) {
 	if slices.Contains(targetLabels(), label) {
 		return true
