@@ -68,7 +68,7 @@ type Config struct {
 	Wanted     Settings
 	StoredView *View  // the view stored in the data directory; nil on a first start
 	Self       Member // this node's registration; Self.Node is 0 until a number is assigned
-	// CheckDatabase verifies etcd's database file in a separate process before etcd opens it. If Check is nil, the file
+	// CheckDatabase verifies etcd's database file in a separate process before etcd opens it. If it is nil, the file
 	// is not verified.
 	CheckDatabase func(database string) error
 	OnViewChange  func(View) // called by Run with each new view, one call at a time; may be nil

@@ -35,7 +35,7 @@ type Message struct {
 	// Unconditional is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy
 	// is damaged, so that the key can be overwritten.
 	Unconditional bool
-	// If Now is set, the request does not block. If the replica would have to wait for the key's lock or for a
+	// If NoWait is set, the request does not block. If the replica would have to wait for the key's lock or for a
 	// RaiseCeiling step, the request ends without an answer. The field is never sent to another node.
 	NoWait bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)

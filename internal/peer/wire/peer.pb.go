@@ -1604,7 +1604,7 @@ func (x *Ask) GetSources() []uint32 {
 type Answer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Reply uint32                 `protobuf:"varint,1,opt,name=reply,proto3" json:"reply,omitempty"` // a register.Reply: Refused, Stale, Shown, Promised or Accepted
-	// The two "rests" fields form a ballot (register.Answer.Rests). After a Refused reply, the requester's next ballot
+	// The two "rests" fields form a ballot (register.Answer.Bound). After a Refused reply, the requester's next ballot
 	// must exceed this one. If the copy is damaged, this ballot is an upper bound of those that the replica has accepted.
 	RestsTime     uint64 `protobuf:"fixed64,2,opt,name=rests_time,json=restsTime,proto3" json:"rests_time,omitempty"`
 	RestsNode     uint32 `protobuf:"varint,3,opt,name=rests_node,json=restsNode,proto3" json:"rests_node,omitempty"`
@@ -1717,7 +1717,7 @@ type Order struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Start uint64                 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"` // start number that the receiver must have, so that a restarted receiver refuses the write
 	Clock uint64                 `protobuf:"fixed64,2,opt,name=clock,proto3" json:"clock,omitempty"` // the sender's time; the receiver's ballots must lie above it
-	// The two "last" fields form the highest ballot that the receiver may use (register.Entry.Last). Higher ballots are
+	// The two "last" fields form the highest ballot that the receiver may use (register.Entry.MaxBallot). Higher ballots are
 	// reserved for a coordinator that takes over later.
 	LastTime uint64 `protobuf:"fixed64,3,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	LastNode uint32 `protobuf:"varint,4,opt,name=last_node,json=lastNode,proto3" json:"last_node,omitempty"`

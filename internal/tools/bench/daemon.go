@@ -20,8 +20,8 @@ const (
 	readyTimeout = 2 * time.Minute // generous: even with a million keys, a start should take only seconds
 	stopTimeout  = 2 * time.Minute
 	fillConns    = 64
-	loadSlack    = time.Minute // how far a load may overrun its Length before it is killed
-	loadTimeout  = time.Hour   // timeout for a load with a Count but no Length
+	loadSlack    = time.Minute // how far a load may overrun its Duration before it is killed
+	loadTimeout  = time.Hour   // timeout for a load with a Count but no Duration
 )
 
 // newDaemon configures a daemon that is pinned to serverCore, but does not start it. Its flags have their defaults,

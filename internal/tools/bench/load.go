@@ -18,7 +18,7 @@ import (
 )
 
 // A load describes one run of the load generator. Each connection sends a request, waits for the whole response, and
-// sends the next request, until Length has elapsed or Count requests have been sent.
+// sends the next request, until Duration has elapsed or Count requests have been sent.
 type load struct {
 	Port          int
 	Hosts         int    // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
@@ -31,7 +31,7 @@ type load struct {
 	Conns         int
 	Keys          int           // if set, key numbers are drawn at random from [0, Keys)
 	First         int           // if Keys is 0, the key numbers are First, First+1, ...
-	Count         int           // number of requests; 0 means as many as fit into Length
+	Count         int           // number of requests; 0 means as many as fit into Duration
 	Duration      time.Duration // duration of the load; 0 means until Count is reached
 	ValueSize     int           // value size in bytes, sent by a POST and expected by a GET
 	AllLatencies  bool          // return every latency in result.All
