@@ -170,7 +170,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 		Quorum: func(ctx context.Context, p register.Phase, took time.Duration) {
 			m.QuorumDuration.At(phaseIndex(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
 			if p == register.Look {
-				return // a read ends with this quorum, so an event would only repeat the span's duration
+				return // a read needs no span event for its quorum, because the span ends at the same moment
 			}
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("quorum", phaseKey.String(p.String()), millisKey.Float64(millis(took)))

@@ -101,8 +101,7 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// checkProgress checks that the handshake h comes from the sender's newest life. That life must not run from an old
-// copy of the data directory. If h passes, checkProgress records that life and returns "". Otherwise it returns the
+// checkProgress checks that the handshake h comes from the sender's newest life. It also checks that the sender was not started from an old copy of its data directory. If h passes, checkProgress records that life and returns "". Otherwise it returns the
 // reason for refusal. knownStart is the sender's highest known start number, from Config.HighestStart. The caller holds
 // mu.
 func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) {

@@ -9,8 +9,7 @@ import (
 // receives its share: its ideal number of partitions, rounded up or down.
 //
 // This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
-// 'Network Flows', 1993, section 9.7). A partition has one place to fill per replica, and supplies one unit of flow for
-// each place. A unit flows through a zone to a node. The field assignment.maxPerZone limits how many units of one
+// 'Network Flows', 1993, section 9.7). With three replicas, a partition has three places, each of which needs a node. A unit of flow from a partition to a node gives one place to that node. A unit flows through a zone to a node. The field assignment.maxPerZone limits how many units of one
 // partition may pass through the same zone. Each node receives the integer part of its share (share.low), plus one unit
 // if the share is rounded up. The field assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0
 // if the node held the partition before, else 1.
@@ -71,8 +70,7 @@ func (a *assignment) solve() [][]int {
 
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
 // its replica count and the limit per zone. Then each node gives up partitions beyond its share, preferring partitions
-// that have lost the fewest nodes. The empty places must be spread over many partitions, because the few nodes with
-// spare capacity cannot take the same partition twice.
+// that have lost the fewest nodes. Giving up a partition leaves one of its places empty. Two empty places in one partition need two different nodes, but perhaps only one node has spare capacity. So the empty places must be spread over many partitions.
 func (a *assignment) keepExisting() {
 	for i, list := range a.old {
 		for _, n := range list {
@@ -147,8 +145,7 @@ func (a *assignment) roundedUp(n int) int {
 }
 
 // fill gives each empty place to the node that is furthest below its target. It compares the shortfalls of the zones
-// first, then those of the nodes. A node or zone that needs many places must be served early, or too few partitions
-// will be left for it (Gale and Ryser). A hash breaks ties, so that a node has partitions in common with many other
+// first, then those of the nodes. A node or zone far below its share still needs many different partitions. It must be served early, while enough partitions are left (Gale and Ryser). A hash breaks ties, so that a node has partitions in common with many other
 // nodes rather than always the same few. That way, if the node fails, many nodes take over its load and rebuild its
 // replicas.
 func (a *assignment) fill() {

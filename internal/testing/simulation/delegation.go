@@ -201,7 +201,7 @@ func (e *entryWrite) handOverTo(to *node) {
 	assignment, regEntry := e.delegation.BeginAssignment(register.LastBallot(now.Add(timeout)))
 	order := register.Order{Entry: regEntry, Change: e.change, Value: e.value, Clock: now}
 	id := handOverID{e.id, assignment, to.life}
-	e.logf("%v hands %v to %v, assignment %d, last ballot %v, sent before: %v", e.n.id, e.id, to.id, assignment, regEntry.MaxBallot.Time, regEntry.SentBefore)
+	e.logf("%v hands %v to %v, assignment %d, highest allowed ballot %v, accept already sent: %v", e.n.id, e.id, to.id, assignment, regEntry.MaxBallot.Time, regEntry.SentBefore)
 	reply := e.replyTo(e.n)
 	report := func(r register.Report) { reply(to, func() { e.handleReport(assignment, r) }) }
 	e.send(e.n, to, func() { e.beginHandedOver(to, e.checker, id, order, report) }, func() {
@@ -222,7 +222,7 @@ func (e *entryWrite) handleReport(assignment int, r register.Report) {
 	if e.delegation.Decided() {
 		return
 	}
-	e.logf("%v gets the report on %v, assignment %d: changed %v, sent %v, lost %v, version %v, %v", e.n.id, e.id, assignment, r.Changed, r.Sent, r.Undeterminable, r.Outcome.Version, r.Err)
+	e.logf("%v gets the report on %v, assignment %d: changed %v, accept sent %v, undeterminable %v, version %v, %v", e.n.id, e.id, assignment, r.Changed, r.Sent, r.Undeterminable, r.Outcome.Version, r.Err)
 	e.delegation.HandleReport(assignment, r)
 	if e.delegation.Decided() {
 		e.finish()

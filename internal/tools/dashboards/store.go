@@ -125,7 +125,7 @@ func storeBoard() board {
 					"Number of journal segments. Normal: a few. Many segments mean that checkpoints are not completing.",
 					query(byNode, `estorajed_journal_segments{$nodes}`)),
 				graph(55, "Journal write throughput", units.BytesPerSecondIEC,
-					"Bytes written to each node's journal. Normal: follows the bytes that clients write to the keys of which this node holds a copy. Traffic far beyond that comes from repair.",
+					"Bytes written to each node's journal. Normal: close to the rate at which clients write to that node's keys. Traffic far beyond that comes from repair.",
 					query(byNode, rate("estorajed_journal_written_bytes_total", "$nodes", "instance"))),
 				graph(56, "Last replay duration", units.Seconds,
 					"Duration of the journal replay at the node's last start. Normal: below a second after a clean stop. A longer replay is expected after a crash.",
