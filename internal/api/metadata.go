@@ -12,7 +12,7 @@ import (
 )
 
 // metadataOf returns the headers that are stored with a value and sent back with it. It ignores the type
-// application/x-www-form-urlencoded, because `curl -d` sends it by default, regardless of the content.
+// application/x-www-form-urlencoded, because `curl -d` sends that type by default, regardless of the content.
 func metadataOf(h http.Header) ([]register.Field, error) {
 	var fields []register.Field
 	for _, header := range [...]struct{ name, field string }{

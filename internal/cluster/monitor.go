@@ -102,7 +102,7 @@ func (m *voterMonitor) close() {
 	}
 }
 
-// setVoters sets the voters to poll. A later poll replaces them with etcd's member list.
+// setVoters sets which voters the monitor polls. A later poll replaces them with etcd's member list.
 func (m *voterMonitor) setVoters(voters []Voter) {
 	slices.SortFunc(voters, func(a, b Voter) int { return cmp.Compare(a.Name+a.URL, b.Name+b.URL) })
 	m.mu.Lock()

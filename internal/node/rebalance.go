@@ -30,7 +30,7 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 	}
 	for i, m := range wishes.RingMembers(view.Members) {
 		member := view.Members[i]
-		// A member whose release cannot move partitions normally blocks all moves. Make an exception for a dead node
+		// Normally, all moves are blocked while any member runs a release that cannot move partitions. Make an exception for a dead node
 		// that is being removed, because it cannot be upgraded.
 		lost := wishes.Nodes[member.Name].Remove && n.isLost(m.ID)
 		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], SupportsMoves: member.SupportsMoves || lost})

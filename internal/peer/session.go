@@ -15,8 +15,7 @@ import (
 )
 
 // A session connects this node to one run of another node's process, from the handshake to the first failure. A failed
-// session is never reused. It has two connections, so that heartbeats and small operations do not wait behind long
-// values in the kernel.
+// session is never reused. Each session has two connections, so that heartbeats and small operations do not queue behind long values in the kernel's buffers.
 type session struct {
 	peer       *Peer
 	handshake  *wire.Hello      // the peer's handshake
@@ -114,7 +113,7 @@ func (s *session) receiveAnswers() {
 }
 
 // awaitTransfers waits until no long value is in transfer. A peer that is shutting down still finishes these transfers.
-// This wait needs no timeout, because the peer ends them after drainTimeout.
+// This wait needs no timeout, because the peer ends any remaining transfers after drainTimeout.
 func (s *session) awaitTransfers() {
 	for {
 		if _, streams := s.countInFlight(); streams == 0 {

@@ -31,8 +31,7 @@ const HistoryDepth = 8
 // files of their own.
 const InlineMax = 64 << 10
 
-// StageTTL is how long a replica keeps a staged value while it waits for an accept that refers to the value. StageTTL
-// is longer than the time limit of any operation, which the coordinator sets. Safety does not depend on StageTTL: an
+// StageTTL is how long a staged value waits at a replica for its accept message. StageTTL is longer than the coordinator's time limit for any operation. Safety does not depend on StageTTL: an
 // accept that comes too late finds no bytes and is refused.
 const StageTTL = 2 * time.Minute
 

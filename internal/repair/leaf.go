@@ -123,7 +123,7 @@ func (l *LeafRepair) Repaired(failed int) {
 }
 
 // Floor returns the highest floor among the listings. The other nodes may have purged tombstones up to that time.
-// Without the tombstone, only the floor stops a delayed write from bringing a deleted value back. So this node must
+// Once a tombstone is purged, only the floor stops a delayed write from bringing a deleted value back. So this node must
 // raise its own floor to match before it reports that a key has no record. It then refuses ballots at or below that
 // time.
 func (l *LeafRepair) Floor() register.Time { return l.floor }

@@ -15,8 +15,7 @@
 // complete (verify.go).
 //
 // A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
-// state (copy.go). A state that a quorum holds is chosen, in the Paxos sense, and may be sent to any replica that lags
-// behind. The update carries the survey's start time (Message.Evidence), so that the receiver can refuse outdated
+// state (copy.go). If a quorum holds the same state, that state is chosen, in the Paxos sense. Repair may then send it as an update to any replica that lags behind. The update carries the survey's start time (Message.Evidence), so that the receiver can refuse outdated
 // updates. A state that is not known to be chosen is never copied. Instead, the coordinator settles the key: it runs a
 // Paxos round to choose a state.
 //
@@ -92,7 +91,7 @@ const (
 	maxPurgeRetries   = 10                     // retries before a purge is dropped
 	purgeRetryTimeout = 2 * time.Second        // time limit for one pass over the purge retries
 
-	entriesPerKeyToken = 16 // the rate limit charges one key for every entriesPerKeyToken entries in a listing
+	entriesPerKeyToken = 16 // for the rate limit, this many entries in a listing count as one key
 )
 
 // TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its

@@ -14,15 +14,13 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Some of
-// its methods report events to it (submit, batchDone, fileDone, stepDone, ...). Others ask it for work (nextBatch,
+// A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Callers report events to the machine (submit, batchDone, fileDone, stepDone, ...), and ask it for work (nextBatch,
 // nextFile, nextStep, nextSweep). A caller that takes work must report its completion. The machine is not safe for
 // concurrent use: the store's lock guards it.
 type machine struct {
 	limits limits
 	state  snapshot // covers all synced journal entries and no pending ones
-	// A partition's generation is a number that rises whenever its records are discarded. gens holds, per partition,
-	// the generation to put into new entries. While a discard is queued, this generation is higher than the durable one
+	// A partition's generation is a number that rises whenever its records are discarded. For each partition, gens holds the generation that new entries get. While a discard is queued, this generation is higher than the durable one
 	// in machine.state.
 	gens []uint32
 
@@ -218,7 +216,7 @@ func (m *machine) makeVisible(it *item) {
 	m.enqueueFile(it.Key, s)
 }
 
-// supersede records that the old item needs no key file any more, because a newer durable record has replaced it.
+// supersede notes that the old item needs no key file any more, because a newer durable record has replaced it.
 func (m *machine) supersede(s *slot, old *item) {
 	m.segmentOf(old).unwritten--
 	m.unwrittenBytes -= int64(len(old.Rec.Value.Inline))
@@ -275,8 +273,7 @@ func (m *machine) addSuspect(part, leaf int, segment uint64) {
 	m.state.doubts.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
-// unwrittenShares finds a leaf's durable records whose key files are not written yet, and returns what each contributes
-// to the digest.
+// unwrittenShares finds the records in a leaf that are durable but not yet in their key files. It returns what each record contributes to the digest.
 func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	t := make(trustedShares)
 	for _, s := range m.slots {

@@ -21,7 +21,7 @@ const (
 	Ceiling Kind = 4 // raises the ceiling: the highest ballot time that this node may promise or accept
 	Purge   Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
 	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
-	// Recheck lists keys in a suspect leaf that are no longer trusted, because their files changed after repair.
+	// Recheck makes some keys of a suspect leaf untrusted again, because their files changed after repair.
 	Recheck Kind = 9
 	// Suspect records that a digest leaf does not match the key files that it covers. Kind 7 belongs to an obsolete
 	// format and is not decoded.

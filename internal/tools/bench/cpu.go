@@ -18,8 +18,8 @@ type cpuComparison struct {
 // sources of error:
 //
 //   - The machine's speed drifts. So only measurements from the same round are compared.
-//   - A checkpoint is expensive, and follows a certain amount of writes. All sides get the same number of requests, so they reach their checkpoints in the same rounds.
-//   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
+//   - A checkpoint is expensive, and is triggered by the amount written. All sides get the same number of requests, so they reach their checkpoints in the same rounds.
+//   - Key files are written after the responses are sent, so this work outlasts the load. Therefore a side is charged for all its CPU time until its next load starts.
 //
 // A side also uses some CPU time while it merely waits for its next load. That time is subtracted, because it would add
 // the same amount to every side and so pull all ratios towards 1. The parameter idle is the idle CPU use in milliseconds per
