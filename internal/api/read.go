@@ -124,8 +124,8 @@ func rangeNotSatisfiable(length int64) error {
 	}
 }
 
-// stream sends length bytes of value. It reads the first chunk before sending the status, so that it can still send an
-// error response if the value is unreadable. On a later error the connection is cut, and the client notices the missing
+// stream sends length bytes of value. It reads the first chunk before sending the status. If that read fails, the
+// client can still get an error response. On a later error the connection is cut, and the client notices the missing
 // bytes.
 func (x *exchange) stream(status int, value io.Reader, length int64) error {
 	if length == 0 {

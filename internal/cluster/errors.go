@@ -46,8 +46,8 @@ func ExplainUnreachable(err error) string {
 	return err.Error()
 }
 
-// retryable reports whether etcd may start again after this error. Two conditions must hold: the cause may go away, and
-// etcd's files are known to be intact.
+// retryable reports whether the node should try to restart etcd after this error. It should if the cause can go away
+// and etcd's files are known to be intact.
 //
 // A failed sync is never retryable. An error that does not name its operation (see [failedOp]) counts as a failed sync,
 // because it may come from a sync of etcd's write-ahead log. An operation that changes no data is retryable after any

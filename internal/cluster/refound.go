@@ -21,8 +21,8 @@ import (
 
 const (
 	refoundTimeout = time.Minute
-	// RescueGap is how many node numbers and epochs a rescue skips. Skipping them avoids reusing values that the lost
-	// etcd assigned without this node's knowledge.
+	// RescueGap is how many node numbers and epochs a rescue skips. The lost etcd may have assigned numbers and epochs
+	// that this node never saw. The gap keeps them from being reused.
 	RescueGap = 1000
 )
 

@@ -45,7 +45,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	}
 	self := c.config.Self
 	self.Joined, self.VoterID = c.config.isJoining() || a.joinedLater(self.Name), c.voterID("")
-	if self.Node == 0 { // otherwise the node has run standalone before, and keeps its number; see Cluster.agree
+	if self.Node == 0 { // a node that has run standalone already has a number, and keeps it; see Cluster.agree
 		number++
 		self.Node = ring.NodeID(number)
 	}
@@ -62,7 +62,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	return true, err
 }
 
-// renewRegistration updates this node's registration: its address, its version and its number of starts.
+// renewRegistration updates this node's registration: its address, its version and its start number.
 func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, a agreement, old Member) (changed bool, err error) {
 	self, err := old.renewed(c.config.Self)
 	self.Joined, self.VoterID = old.Joined || a.joinedLater(self.Name), c.voterID(old.VoterID)

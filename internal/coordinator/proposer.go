@@ -23,8 +23,8 @@ type proposer struct {
 	fanout *fanout  // made when other nodes are first asked
 }
 
-// run drives the operation until it is decided. An error means that no accept was sent: ctx ended, no ballot could be
-// generated, or the ring table is outdated. All other failures are recorded in p.op.
+// run drives the operation until it is decided. It returns an error only if no accept was sent. The possible causes are
+// that ctx ended, no ballot could be generated, or the ring table is outdated. All other failures are recorded in p.op.
 func (p *proposer) run(ctx context.Context) error {
 	for !p.op.Decided() {
 		if err := p.beginRound(ctx); err != nil {

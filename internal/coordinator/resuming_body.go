@@ -12,8 +12,8 @@ import (
 )
 
 // A resumingBody reads a value from one replica, and switches to another replica if the stream fails. A damaged copy or
-// a lost connection can cause such a failure. The bytes of a version are the same everywhere, so the next replica
-// continues where the last one ended.
+// a lost connection can cause such a failure. A version has the same bytes on every replica, so the read continues at
+// the same offset.
 type resumingBody struct {
 	*Coordinator
 	ctx     context.Context

@@ -62,7 +62,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: o.Keys(readiness{n}), MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		Events: o.Requests(), Trace: observe.Trace, Hop: o.Hop,
+		Events: o.Requests(), Traceparent: observe.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
 		Nodes:  n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
@@ -138,7 +138,7 @@ func (n *Node) member(id ring.NodeID) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// startNumberOf returns a member's start count as etcd last reported it, or 0 for an unknown node.
+// startNumberOf returns a member's start number as etcd last reported it, or 0 for an unknown node.
 func (n *Node) startNumberOf(id ring.NodeID) uint64 {
 	m, _ := n.member(id)
 	return m.Start

@@ -169,8 +169,9 @@ func (n *Node) onPeerEpoch(epoch uint64) {
 
 var errNoTable = errors.New("no peer gave a newer table")
 
-// fetchTable adopts a ring table of at least the given epoch. If an earlier view could not be written to disk, it
-// retries that write first. If there is no such view, or its table is too old, it asks the peers.
+// fetchTable adopts a ring table of at least the given epoch. If the latest view could not be written to disk,
+// fetchTable first retries that write. It asks the peers if there was no unsaved view, or if that view's table is too
+// old.
 func (n *Node) fetchTable(epoch uint64) error {
 	var latest *cluster.View
 	unchanged := func(v *cluster.View) *cluster.View { latest = v; return v }

@@ -37,13 +37,14 @@
 //
 // # Takeover
 //
-// A coordinator may fail in the middle of a write. So when the entry node delegates a write to another node, it also
-// sets the highest ballot that this coordinator may use, called the last ballot. If the coordinator does not answer,
-// the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above
-// those of its predecessors. Once it has a majority of promises, the predecessors cannot change the state that it has
-// found. The later coordinator completes the write, or proves that the write was never applied and never will be, or
-// reports that the outcome is unknown. To recognize an earlier attempt, it searches the newest record and its history
-// for the write's unique ID (Record.Operation). So a write is applied at most once.
+// A coordinator may fail in the middle of a write. To make a takeover safe, the entry node sets a last ballot when it
+// delegates a write to another node. The last ballot is the highest ballot that this coordinator may use. If the
+// coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each later
+// coordinator uses ballots above those of its predecessors. Once the later coordinator has promises from a majority,
+// its predecessors cannot change the state that it has found. The later coordinator completes the write, or proves that
+// the write was never applied and never will be, or reports that the outcome is unknown. To recognize an earlier
+// attempt, it searches the newest record and its history for the write's unique ID (Record.Operation). So a write is
+// applied at most once.
 //
 // An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
 // fails, the next coordinator takes over by the same rules.
@@ -87,13 +88,13 @@
 // showed, never against an older state, even a chosen one.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
-// Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is
-// the stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. This
-// stamp is generated first, so it is lower than any version that the write can get. Suppose that a history reaches back
-// to a version below the stamp, but does not contain the stamp. Then the write was not applied. Nor will it be applied
-// later: no earlier coordinator prepares above its last ballot, and the later coordinator uses only higher ballots
-// (see [Delegation]). The predecessor of a chosen state never changes. So a coordinator may extend a history with what
-// it remembers of earlier chosen records (see [Lineage]).
+// Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is the
+// stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. This
+// stamp is drawn before any of the write's ballots, so it is lower than any version that the write can get. Suppose
+// that a history reaches back to a version below the stamp, but does not contain the stamp. Then the write was not
+// applied. Nor will it be applied later: no earlier coordinator prepares above its last ballot, and the later
+// coordinator uses only higher ballots (see [Delegation]). A coordinator may extend a history with earlier chosen
+// records that it remembers (see [Lineage]). This is safe, because the predecessor of a chosen state never changes.
 //
 // Teaching is safe. A replica may store a record that is known to be chosen, whatever the replica has promised. Any
 // round at a higher ballot has seen this record, or a descendant, at some replica of its majority. A record that is not
@@ -123,9 +124,9 @@
 //     the lesson after it had answered for the proof, and by then j had stored T. This is why evidence carries the
 //     survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
 //     their clock readings.
-//   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. This
-//     cannot happen, because messages and proofs are valid in one epoch only. That includes proofs that a replica has
-//     already recorded. Also, a partition must have finished moving before a proof starts.
+//   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. But such
+//     a message cannot bring V back, because messages and proofs are valid in one epoch only. That includes proofs that
+//     a replica has already recorded. Also, a partition must have finished moving before a proof starts.
 //   - From the store of i itself. The purge holds the key's lock, so it comes after all queued writes of that key. The
 //     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that
 //     entry only after the files are gone (package store). A staged value (bytes uploaded ahead of their record) is
@@ -148,9 +149,9 @@
 //
 // A replica does not answer from a damaged copy, since it may have acknowledged a newer record than any other replica
 // shows. Instead it runs a round among the other replicas and stores the outcome (NewMend). With n replicas, the round
-// needs a majority of the n-1 others, that is, ceil(n/2) replicas. Such a majority shares a replica with every majority
-// of n that the damaged copy was part of. That shared replica is never the damaged one. Consider any other round whose
-// majority included the damaged copy:
+// needs a majority of the n-1 others, that is, ceil(n/2) replicas. Consider any other round whose majority included the
+// damaged copy. That majority shares a replica with the mend's majority, and the shared replica is never the damaged
+// one. There are two cases:
 //
 //   - If that round's ballot is below the mend's, the shared replica either shows that round's record to the mend or
 //     refuses that round's remaining messages.
@@ -187,9 +188,9 @@
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below Acceptor.maxStored; everything stored earlier
-// lies below the ceiling that the node read at startup. When first asked, the damaged replica promises this bound
-// (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound. It behaves like
-// any other replica, except that it shows the bound instead of a record.
+// lies below the ceiling that the node read at startup. At the first request for the key, the damaged replica treats
+// this bound as a promised ballot (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot
+// above the bound. It behaves like any other replica, except that it shows the bound instead of a record.
 //
 // This is still Paxos. The replicas that promised the blind write's ballot accept nothing more from rounds at lower
 // ballots. A round at a higher ballot shares a replica with every majority that could accept the blind record. There
@@ -209,8 +210,8 @@
 //     after the old state, whether or not that state is known. An accept that is still on its way to the sound replicas
 //     may yet complete its write, and the client then receives a success response. That write then comes right before
 //     the blind one.
-//   - Other writes are applied at most once. If the ballots of a write's attempts lie at or below the bound, the blind
-//     write may or may not have replaced that write. The write's coordinator finds that the history does not reach back
+//   - Other writes are applied at most once. Suppose that all attempts of a write W used ballots at or below the bound.
+//     The blind write may or may not have replaced W. The coordinator of W finds that the history does not reach back
 //     far enough, and reports an unknown outcome. An attempt above the bound was not replaced.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry

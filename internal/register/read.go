@@ -23,7 +23,7 @@ func (o *Operation) awaitsRecord() bool {
 	return newest.Ballot.IsZero() && len(o.responses)+o.failed < o.replicaCount()
 }
 
-// compareLooks continues the read once the states seen so far form a quorum.
+// compareLooks continues the read once a quorum of replicas have shown their states.
 func (o *Operation) compareLooks() {
 	if o.stage == idle {
 		o.compareLateLook()

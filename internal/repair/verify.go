@@ -16,8 +16,8 @@ import (
 //
 // A complete copy has every record that was chosen before the move. A majority of the current set holds each such
 // record, and any two majorities share a node. Concurrent writes do not break this guarantee. During the move, a write
-// needs a majority of both sets (the joint set). A replica serves only requests for its current epoch. So once it has
-// answered a comparison for the joint set's epoch, it no longer acknowledges writes from earlier epochs.
+// needs a majority of both sets (the joint set). A replica serves only requests for its current epoch. So a replica
+// that has answered a comparison in the joint set's epoch acknowledges no more writes from earlier epochs.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
@@ -112,7 +112,8 @@ func (v *Verification) list() (moves []inventory.Move) {
 	return moves
 }
 
-// verifyLoop completes this node's copies of moving partitions by comparing them with those of the current holders.
+// verifyLoop completes this node's copies of moving partitions. It compares each partition with the current holders'
+// copies and pulls the missing records.
 func (r *Repairer) verifyLoop(ctx context.Context) {
 	for sleep(ctx, pollInterval) {
 		t := r.config.Table()

@@ -33,9 +33,9 @@ type checkpointer struct {
 	began     time.Time // when the first step began; used only for Events.Checkpointed
 	busy      bool      // the step of this phase is being carried out
 	requested bool      // a checkpoint was requested although the segment is not full
-	// fileFailed is true if a key file could not be written. Normally, nextFile hands out only the files that the
-	// checkpoint waits for. After a failure it hands out the others too, because they may include deletions that free
-	// space.
+	// fileFailed is true if a key file could not be written. During phaseWriteback, nextFile normally returns only the
+	// files that the checkpoint waits for. After a failure, nextFile returns the other files too, because they may
+	// include deletions that free space.
 	fileFailed  bool
 	nextSegment uint64           // ID of the segment being created
 	state       snapshot         // the state to save, as of when the journal switched to the new segment

@@ -11,8 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// The scrub reads every key file once per Pace.Period and compares the files with the digest. It reads from the disk,
-// not from the page cache. So it finds damaged and missing files early, while other nodes still have good copies.
+// The scrub reads every key file once per Pace.Period and compares the files with the digest. The aim is to find
+// damaged and missing files early, while other nodes still have good copies. The scrub reads from the disk, because the
+// page cache could hide damage.
 //
 // The scrub goes through the partitions one after the other, one range of leaves at a time. Such a range is called a
 // slice, and covers a few thousand files. Each slice is checked by one audit, which compares files with the digest
@@ -96,8 +97,8 @@ func (sc *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sli
 	return true, sc.advance(), nil
 }
 
-// beginSlice starts the next slice. It first syncs recently written files. The scrub must read from the disk, and their
-// contents may still be only in the page cache.
+// beginSlice starts the next slice. It first syncs recently written files. Their contents may still be only in the page
+// cache, but the scrub must read them from the disk.
 func (sc *scrubber) beginSlice() (err error) {
 	if err := sc.s.syncPartition(sc.part); err != nil {
 		return err

@@ -124,7 +124,8 @@ func (s *Store) reportOutdated(folder string, k key.Key) error {
 	return &register.DamageError{Where: s.keyPath(folder, k, register.Data), What: "the file is missing, or does not contain the latest write"}
 }
 
-// dirtyFolders are the folders whose entries a checkpoint must sync. They are tracked only if Config.SyncEach is set.
+// dirtyFolders are the folders whose directory entries a checkpoint must sync. They are tracked only if Config.SyncEach
+// is set.
 type dirtyFolders struct {
 	enabled bool
 	mu      sync.Mutex

@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 )
 
-// An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which the
+// An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which Go's
 // garbage collector need not scan. The counters satisfy ended = exported + failed + dropped + pending, except while
 // exportQueue.add or exportQueue.send is updating them.
 type exportQueue struct {

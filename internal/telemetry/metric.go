@@ -8,8 +8,8 @@ import (
 // Namespace is the prefix of all our metrics' names.
 const Namespace = "estorajed_"
 
-// A Metric is one row of the catalogue, the table of all metrics. It says what is measured, and what an operator does
-// with it.
+// A Metric is one row of the catalogue, the table of all metrics. The row says what is measured, and how an operator
+// uses the measurement.
 type Metric struct {
 	Name      string // <area>_<thing>_<unit>, without the Namespace prefix; counters end in _total
 	Unit      string // unit of the value; for a count, the thing counted, such as requests

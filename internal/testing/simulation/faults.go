@@ -152,8 +152,8 @@ func (w *world) resume(n *node) {
 // jumpClock moves a node's wall clock. In some runs a few nodes are 'skewed': their clocks are so far ahead that the
 // normal nodes refuse their messages. The skewed nodes must remain a minority.
 //
-// In these runs the normal clocks must stay close together. Each node judges a timestamp against its own clock. So a
-// normal node with a fast clock could accept a skewed timestamp, and pass it on to the rest.
+// In these runs the normal clocks must stay close together. Each node judges a timestamp against its own clock. If one
+// normal clock were far ahead, its node could accept a skewed timestamp and pass it on to the other nodes.
 func (w *world) jumpClock(n *node) fault {
 	skewed := 0
 	for _, n := range w.nodes {
@@ -175,9 +175,9 @@ func (w *world) jumpClock(n *node) fault {
 }
 
 // damageCopy damages a copy of a key on disk. Usually at most a minority of the copies is damaged, but some runs exceed
-// that limit. Runs with tampering (tamper.go) never exceed it. Damage can make the key's whole leaf suspect, and a leaf
-// is trusted again only once all its keys are repaired. So one key beyond repair would leave the leaf's other keys
-// untrusted forever.
+// that limit. Runs with tampering (tamper.go) never exceed it, for the following reason. Damage can make the key's
+// whole leaf suspect, and a leaf is trusted again only once all its keys are repaired. So one key beyond repair would
+// leave the leaf's other keys untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
 	tolerable := w.canLoseLeaf(n, c)
 	if !tolerable && (w.profile.tamperRate > 0 || !w.chance(w.profile.majorityDamageRate)) {

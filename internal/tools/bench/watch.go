@@ -77,8 +77,8 @@ func (b *bench) startWatch(ctx context.Context, apiPorts ...int) (*watcher, erro
 	return w, w.awaitServing(ctx, w.url+"/metrics")
 }
 
-// report prints the bytes of spans received and the number of scrapes. It returns an error if either is zero, because
-// that means that telemetry was off.
+// report prints the bytes of spans received and the number of scrapes. If either is zero, telemetry was off, and report
+// returns an error.
 func (w *watcher) report() error {
 	text, err := scrape(w.url + "/metrics")
 	if err != nil {

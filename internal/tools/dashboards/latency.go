@@ -86,7 +86,7 @@ func latencyBoard() board {
 					query("{{op}}: {{result}}", rate("estorajed_coordinator_ops_total", `$nodes,result!~"ok|not_found|precondition"`, "op", "result")+" > 0")).
 					NoValue("none"),
 				graph(31, "Slow or unresponsive nodes", units.OpsPerSecond,
-					"Hedges are messages to additional replicas, sent because the replicas that were asked first answered late. The series 'unanswered' count messages that got no response. Takeovers are operations that another coordinator had to continue. Normal: near 0. If not, a node is slow, stuck or down.",
+					"Hedges are messages to additional replicas, sent because the first replicas were slow to answer. Each 'unanswered' series counts messages that got no response. Takeovers are operations that another coordinator had to continue. Normal: near 0. If not, a node is slow, stuck or down.",
 					query("hedges", rate("estorajed_coordinator_hedges_total", "$nodes")),
 					query("unanswered in {{phase}}", rate("estorajed_coordinator_silences_total", "$nodes", "phase")),
 					query("takeovers, {{cause}}", rate("estorajed_coordinator_takeovers_total", "$nodes", "cause"))),
@@ -106,7 +106,7 @@ func latencyBoard() board {
 					"Requests that were slow enough to be logged. Normal: near 0. If not, look for 'slow request' in the log; the lines have trace ids.",
 					query(byNode, rate("estorajed_http_slow_requests_total", "$nodes", "instance"))),
 				graph(36, "Invalid token files", units.Short,
-					"1 while a node's token file is invalid. The node keeps using the last valid version of the file. Normal: 0. If not, revoked tokens may still work. The log names the invalid line.",
+					"1 while a node's token file is invalid. The node keeps using the last valid version of the file. Normal: 0. While the file is invalid, revoked tokens may still work. The log names the invalid line.",
 					query(byNode, "estorajed_http_token_file_refused{$nodes}")).Span(gridColumns),
 			}},
 			{title: "Value sizes and forwarding", collapsed: true, panels: panels{

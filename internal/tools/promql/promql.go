@@ -199,8 +199,8 @@ func checkGrouping(tree parser.Expr, ruleNames []string) (err error) {
 	return err
 }
 
-// mayHaveLabel reports whether a metric in the syntax tree may have the label, or a function in the tree creates the
-// label.
+// mayHaveLabel reports whether the label may occur in the syntax tree. The label can come from a metric, or from a
+// function that creates it.
 func mayHaveLabel(tree parser.Node, label string, ruleNames []string) (found bool) {
 	if slices.Contains(targetLabels(), label) {
 		return true
