@@ -89,7 +89,7 @@ func (b *body) receive(p []byte) (int, error) {
 	return n, err
 }
 
-// verify returns io.EOF if the body matches the digests that the client sent.
+// verify returns io.EOF if the body matches the checksums that the client sent.
 func (b *body) verify() error {
 	var trailer http.Header
 	if b.trailer != nil {

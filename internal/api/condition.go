@@ -32,9 +32,9 @@ func conditionOf(h http.Header) (c condition, err error) {
 	return c, nil
 }
 
-// writeConditionOf is conditionOf for writes. It also refuses an If-None-Match of "*" in quotes. Under the RFC, a
-// quoted star is an ordinary entity tag that no value has, so the condition would always hold. A client that meant to
-// create a key could then overwrite an existing value.
+// writeConditionOf is conditionOf for writes. It also refuses If-None-Match with a quoted star ("*"). Under the RFC, a
+// quoted star is an ordinary entity tag. No value has that tag, so the condition would always hold. A client that meant
+// to create a key could then overwrite an existing value.
 func writeConditionOf(h http.Header) (condition, error) {
 	const name = "If-None-Match"
 	if lines := h[name]; len(lines) == 1 && strings.Trim(lines[0], " \t") == `"*"` {
@@ -70,7 +70,7 @@ func (c *condition) checkWrite(current *register.Record) (register.Condition, er
 	pinned := c.Condition
 	switch {
 	case c.unmodifiedSince.IsZero():
-	case !current.Present(): // a missing key has no date to compare, so the write requires it to still be missing
+	case !current.Present(): // a missing key has no date to compare, so require that the key is still missing
 		pinned.IfNoneMatch = register.Tags{Sent: true, Any: true}
 	case !modTimeOf(current).unchangedSince(c.unmodifiedSince):
 		return c.Condition, register.ErrPrecondition

@@ -54,7 +54,7 @@ func (x *exchange) waitStalled(done <-chan struct{}) *stallError {
 		return &stallError{idleFor: stalledAfter, tooManyStalled: true}
 	}
 	if x.slot.CompareAndSwap(&x.server.requests, nil) {
-		<-x.server.requests // free the slot, so that the stalled request blocks no others
+		<-x.server.requests // free the slot in Server.requests, so that the stalled request blocks no others
 	}
 	timeout := x.server.limits.StallTimeout
 	timer := time.NewTimer(timeout - min(stalledAfter, timeout))

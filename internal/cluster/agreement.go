@@ -136,9 +136,9 @@ func mustMarshal(v any) string {
 	return string(b)
 }
 
-// keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. Transactions
-// that use such a condition also compare settingsKey, whose value contains the cluster id. That comparison makes the
-// write fail if a voter's address now belongs to another cluster's etcd.
+// keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. For
+// settingsKey, the condition compares the value, which contains the cluster id. Callers always include settingsKey, so
+// their write fails if a voter's address now belongs to another cluster's etcd.
 func (a agreement) keyUnchanged(key string) clientv3.Cmp {
 	kv := a[key]
 	switch {

@@ -161,8 +161,8 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (wai
 }
 
 // meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile,
-// this node's bootstrap server answers their requests. Waiting for all voters stops a node that has lost its etcd files
-// from posing as new. Any voter that remembers the node's earlier run reveals the loss (see checkAnswer).
+// this node's bootstrap server answers their requests. All voters must answer, because this node may look new after
+// losing its etcd files. Any one voter may remember the node's earlier run, and so reveal the loss (see checkAnswer).
 func (c *Cluster) meetVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	pending := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })

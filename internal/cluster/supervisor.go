@@ -63,8 +63,8 @@ type failure struct {
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
 	s := &supervisor{cluster: c, reserved: &p, done: make(chan struct{})}
-	// It is safe to ignore the error, which leaves s.files empty. If precheck later finds WAL files, it assumes that
-	// they were replaced and refuses to start etcd.
+	// An error leaves s.files empty, which is safe. Any WAL files that precheck finds later then count as replaced, and
+	// etcd is not started.
 	s.files, _ = walFiles(c.config.Dir)
 	s.runEtcd = s.runServer
 	s.ctx, s.cancel = context.WithCancel(context.Background())

@@ -22,8 +22,8 @@ import (
 const writeTimeout = 5 * time.Second
 
 type tlsProxy struct {
-	// folder is etcd's directory. A socket's path is limited to 107 bytes, so the directory stays open and the sockets
-	// use short paths under /proc/self/fd.
+	// folder is etcd's directory. A socket's path is limited to 107 bytes, and the directory's path may be too long. So
+	// the proxy keeps the directory open, and the sockets use short paths under /proc/self/fd.
 	folder       *os.File
 	peer, client string // paths of the unix sockets
 	ports        ports

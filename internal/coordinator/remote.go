@@ -12,9 +12,9 @@ import (
 )
 
 // Execute coordinates a write that another node delegated by Peer.Execute. The sender (the entry node) sets the highest
-// ballot that the write may use, o.Entry.MaxBallot. Ballots are timestamps, so this last ballot acts as a deadline. It
-// limits how long the write waits behind other writes of the key. Once Execute has sent an accept, it continues until
-// the write is decided, even if ctx ends.
+// ballot that the write may use, o.Entry.MaxBallot. Ballots are timestamps, so MaxBallot acts as a deadline. That
+// deadline limits how long the write waits behind other writes of the key. Once Execute has sent an accept, it
+// continues until the write is decided, even if ctx ends.
 func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {
 	report := c.execute(ctx, k, o)
 	if now, err := c.clock.Stamp(ctx, 0); err == nil {

@@ -24,7 +24,7 @@ import (
 // known progress of every other node (peer.KnownProgress). Progress includes the start number, the log sequence number
 // and the ring epoch. A starting node first asks its peers what progress they have recorded for it. It waits for
 // answers from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node
-// refuses to start. The wait costs little, since the node could not serve without a majority anyway.
+// refuses to start. Waiting for a majority costs little, since the node could not serve without one anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
@@ -32,9 +32,9 @@ import (
 // are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
 // Node.onRollbackReported).
 //
-// A node reports its progress with each answer and each heartbeat (peer.HeartbeatInterval). It may acknowledge a write
-// that it coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
-// undetected.
+// A node reports its progress with each answer and each heartbeat (peer.HeartbeatInterval). But a write that the node
+// coordinates itself needs no answer to a peer. The node may acknowledge such a write, and die before the next report.
+// A rollback that loses only these unreported writes goes undetected.
 
 // Timing of the rollback check, and of storing the peers' progress.
 const (
@@ -138,8 +138,8 @@ type viewResult struct {
 	err  error // non-nil if this node is no longer a member
 }
 
-// checkMembersChanged reads the members from etcd. It sends a result only if the members to ask (see Node.witnesses)
-// have changed, or if the cluster refuses this node.
+// checkMembersChanged reads the members from etcd. It sends a result only if Node.witnesses now returns different
+// members, or if the cluster refuses this node.
 func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
@@ -245,9 +245,8 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 	}
 }
 
-// candidateAddresses returns the peer addresses at which to look for m, whose address may have changed. The hosts come
-// from the stored view and from -initialCluster. Each host is combined with m's stored port and with this node's peer
-// port.
+// candidateAddresses returns the addresses to try for the peer m, which may have moved. The hosts come from the stored
+// view and from -initialCluster. Each host is combined with m's stored port and with this node's peer port.
 func (n *Node) candidateAddresses(m cluster.Member) (list []string) {
 	hosts := []string{m.Host}
 	for _, i := range n.config.InitialCluster {

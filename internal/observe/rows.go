@@ -115,7 +115,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_hedges_total", Unit: "messages", Target: &f.Hedges,
-			Help: "Messages sent to additional replicas because the replicas that were asked first answered late, failed or disagreed.",
+			Help: "Messages sent to additional replicas after a late answer, a failure or a disagreement.",
 			Use:  "A steady rate while no node is down means that a replica is slow.",
 		},
 		{
@@ -160,7 +160,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_overwrites_total", Unit: "writes", Target: &f.RegisterOverwrites,
-			Help: "Writes that replaced a value that had too many damaged copies to be read.",
+			Help: "Writes that replaced an unreadable value, one with too many damaged copies.",
 			Use:  "The old value is lost, unless it survives in quarantine/ or in an older copy. Check the disks.",
 		},
 	}
@@ -181,7 +181,7 @@ func (f *families) replica() []telemetry.Metric {
 		{
 			Name: "replica_promises", Unit: "keys", Target: &f.ReplicaPromises,
 			Help: "Keys for which the replica holds in-memory Paxos state, such as a promise.",
-			Use:  "Indicates memory use. The replica refuses all ballots older than a cutoff time, so it can drop the promises from before that time.",
+			Use:  "Indicates memory use. Promises older than a cutoff time are dropped, because the replica refuses all such old ballots anyway.",
 		},
 		{
 			Name: "replica_proven_tombstones", Unit: "keys", Target: &f.ReplicaProven,
@@ -196,7 +196,7 @@ func (f *families) replica() []telemetry.Metric {
 		{
 			Name: "replica_fetches_total", Unit: "values", Labels: []telemetry.Label{DoneFailed}, Target: &f.ReplicaFetches,
 			Help: "Attempts to fetch a value from another replica, because the local copy did not have the required version.",
-			Use:  "Rises after outages, and when register_settles_total rises. The result 'error' means that the replicas that have the value could not deliver it.",
+			Use:  "Rises after outages, and when register_settles_total rises. The result 'error' means that no replica with the value could deliver it.",
 		},
 		{
 			Name: "replica_ceiling_raises_total", Unit: "raises", Labels: []telemetry.Label{DoneFailed}, Target: &f.CeilingRaises,
@@ -205,7 +205,7 @@ func (f *families) replica() []telemetry.Metric {
 		},
 		{
 			Name: "replica_ceiling_raise_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.CeilingDuration,
-			Help: "Time to persist a new upper bound of all promised ballots.",
+			Help: "Time to persist a new ceiling, the upper bound of all promised ballots.",
 			Use:  "If it takes more than a few seconds, writes are delayed.",
 		},
 	}

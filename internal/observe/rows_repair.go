@@ -64,8 +64,8 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Target: &f.TombstonesProven,
-			Help: "Tombstones that are safe to purge because every replica holds them; the result 'error' means that some replicas have not yet been notified of this.",
-			Use:  "Lags behind deletes by a minute or more. It slows down while copies are being repaired, and stops while a node is down.",
+			Help: "Tombstones that are safe to purge because every replica holds them; the result 'error' means that some replicas have not yet been told that they may purge.",
+			Use:  "The count lags behind deletes by a minute or more. Purging slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{
 			Name: "repair_leaves_acquitted_total", Unit: "leaves", Labels: []telemetry.Label{DoneFailed}, Target: &f.LeavesCleared,

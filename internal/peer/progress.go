@@ -35,8 +35,9 @@ type KnownProgress struct {
 	ReportedAt int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
-// DescribeLead describes how k is ahead of a data directory with progress p. It returns "" if k is not ahead. A
-// directory that is behind is an old copy, and lacks writes that the node has acknowledged.
+// DescribeLead compares the known progress k with a data directory's progress p, and says in what way k is ahead. It
+// returns "" if k is not ahead. A directory that is behind is an old copy, and lacks writes that the node has
+// acknowledged.
 func (k KnownProgress) DescribeLead(p Progress) string {
 	switch {
 	case k.Start > p.Start:
@@ -101,9 +102,10 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// checkProgress checks that the handshake h comes from the sender's newest life. It also checks that the sender was not started from an old copy of its data directory. If h passes, checkProgress records that life and returns "". Otherwise it returns the
-// reason for refusal. knownStart is the sender's highest known start number, from Config.HighestStart. The caller holds
-// mu.
+// checkProgress checks that the handshake h comes from the sender's newest life. It also checks that the sender was not
+// started from an old copy of its data directory. If h passes both checks, checkProgress records the sender's life and
+// returns "". Otherwise it returns the reason for refusal. knownStart is the sender's highest known start number, from
+// Config.HighestStart. The caller holds mu.
 func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) {
 	past := h.GetPast()
 	prev := p.progress[ring.NodeID(h.GetNode())]

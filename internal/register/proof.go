@@ -6,8 +6,8 @@ import (
 )
 
 // MaxProven is how many proven tombstones an acceptor remembers. A tombstone is proven once every replica is known to
-// hold it. A proof is the Purge message that announces this. At the limit, the acceptor refuses proofs for other keys,
-// and repair sends them again later.
+// hold it. Repair announces that fact in a Purge message, called a proof. At the limit, the acceptor refuses proofs for
+// further keys, and repair sends those proofs again later.
 const MaxProven = 1 << 16
 
 // A tombstoneProof records that every replica of the key durably held a tombstone. The tombstone is due for removal
@@ -41,8 +41,8 @@ func (a *Acceptor) dropProof(k string, ballot Stamp) {
 func (a *Acceptor) Proven() int { return len(a.proofs) }
 
 // DueUnlinks returns up to maxCount Unlink requests, one for each tombstone that is due for removal. The caller must
-// carry out each request or call its Fail method. It calls Fail, for example, if the key's epoch no longer matches the
-// epoch in the request.
+// carry out each request or call its Fail method. One reason to call Fail is that the key's epoch no longer matches the
+// request's epoch.
 func (a *Acceptor) DueUnlinks(maxCount int) []Request {
 	var due []Request
 	if len(a.proofs) == 0 {

@@ -14,10 +14,10 @@ import (
 // start time, and the replica advances its clock to that time before it reads its copy.
 //
 // Suppose that a replica shows a state older than some tombstone. That replica can only store the tombstone later, when
-// its clock is past the survey's start. So any proof that all replicas hold the tombstone (see Proof) carries a time
-// past the survey's start. A replica purges the tombstone only after its floor (Acceptor.Floor) has passed the proof's
-// time. By then, its floor has also passed the survey's start. A replica refuses the result of any survey that started
-// below its floor, so the older state cannot come back.
+// its clock is past the survey's start. A proof of the tombstone (see Proof) needs an answer from that replica, and
+// carries the latest clock of all answers. So the proof's time is also past the survey's start. A replica purges the
+// tombstone only after its floor (Acceptor.Floor) has passed the proof's time. The survey's start is then below the
+// floor, so the replica refuses the survey's result. The older state cannot come back.
 type Survey struct {
 	set       ring.Set
 	began     Time

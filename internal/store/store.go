@@ -9,10 +9,10 @@
 //     otherwise a temporary file is renamed over the old one.
 //
 // A value that is too long for the journal is staged: it is written to a file in the staging folder. That file and its
-// folder are synced before the journal entry that refers to the value. Once the entry is durable, the staged file is
-// renamed to become the key file.
+// folder are synced before the value's journal entry is written. Once the entry is durable, the staged file is renamed
+// to become the key file.
 //
-// A checkpoint limits the size of the journal, which also limits memory use and recovery time. It starts a new journal
+// Checkpoints limit the journal's size, and thus memory use and recovery time. A checkpoint starts a new journal
 // segment and waits until every record of the old segments has been written to its key file. Then it syncs the whole
 // file system once, saves the partitions' digests and drops the old segments.
 //
@@ -185,7 +185,7 @@ func notify(c chan struct{}) {
 //
 // Entries are appended within a segment, and segment numbers rise and are never reused. A torn end of the journal was
 // never durable, so no LSN included it. A restart with an empty journal does not lower the LSN either. The LSN is then
-// the start of the oldest remaining segment, which lies after every entry that a checkpoint has dropped.
+// the start of the oldest remaining segment. All entries dropped by checkpoints lie before that position.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.

@@ -14,12 +14,12 @@ import (
 )
 
 // Put stores rec as the record of k, replacing any previous record. It returns when the journal entry is on stable
-// storage, and takes effect at that moment. Once the entry is queued, Put no longer gives up when ctx ends. The caller
-// must ensure that successive records of a key have increasing ballots.
+// storage, and takes effect at that moment. Once the entry is queued, Put waits for the result even if ctx ends. The
+// caller must ensure that successive records of a key have increasing ballots.
 //
-// If the value is neither inline nor staged, Put reuses the local copy's bytes. The local copy's Version must equal
-// rec.Version. The epoch argument is the epoch of the replica set that accepted the record. Put refuses the record if
-// the partition was discarded in a later epoch.
+// If the value is neither inline nor staged, Put reuses the local copy's bytes. In that case, the local copy's Version
+// must equal rec.Version. The epoch argument is the epoch of the replica set that accepted the record. Put refuses the
+// record if the partition was discarded in a later epoch.
 //
 // A *register.NotWrittenError means that nothing was written, and nothing will be. It wraps the cause:
 // register.ErrFull, ErrFailed, ErrStopped, ErrOverload, ctx.Err(), or a problem with the value's bytes. A
@@ -133,9 +133,9 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 // errStalePrior means that a newer record reached the key's file after the writer had read that file.
 var errStalePrior = errors.New("the prior state is out of date")
 
-// submit queues an item. The caller has read the key's previous state into item.Prior. Keys are hashed into buckets
-// called stripes, each with a counter of writes. seq is the counter's value at the time of that read. If the counter
-// has changed since, item.Prior may be out of date.
+// submit queues an item. The caller has read the key's previous state into item.Prior. The seq argument is the write
+// counter of the key's stripe (its hash bucket) at the time of that read. If the counter has changed since, item.Prior
+// may be out of date.
 func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -285,7 +285,7 @@ func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Sta
 }
 
 // unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. It handles both the
-// value file and the tombstone file. A value file still exists if the tombstone was purged before its own file was
+// value file and the tombstone file. The value file still exists if the purge came before the tombstone file was
 // written.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
@@ -339,7 +339,8 @@ func isResourceShortage(err error) bool {
 }
 
 // retryable reports whether an operation may succeed later, because the disk was full or the system lacked resources. A
-// failed sync may report a full disk too, but Store.fail has then already stopped all writes.
+// failed sync may also report a full disk, and so look retryable. That is harmless, because Store.fail has already
+// stopped all writes.
 func retryable(err error) bool { return isFull(err) || isResourceShortage(err) }
 
 // isCorruption reports whether err indicates corruption: the disk or the file system cannot return the file's contents.

@@ -36,7 +36,7 @@
 // allows a blind write to replace any state that was chosen at a lower ballot. After the faults, unreadable keys are
 // rewritten (unreadable.go).
 //
-// Rare events would hardly ever coincide by chance. Profiles (profile.go) are presets that make them coincide. In
+// Some bugs need several rare events at once. Profiles (profile.go) are presets that make such coincidences likely. In
 // addition, a scripted scenario keeps nodes offline for a year (absence_test.go). mutants_test.go injects deliberate
 // bugs and checks that the tests catch each one.
 //

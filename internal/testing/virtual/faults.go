@@ -33,7 +33,7 @@ const (
 
 func (f fault) String() string {
 	return [...]string{
-		"processes killed", "power cuts", "crashes at a call to the disk", "crashes of all", "one-way cuts", "nodes cut off", "slow ways", "slow disks",
+		"processes killed", "power cuts", "crashes at a call to the disk", "crashes of all nodes", "one-way cuts", "nodes cut off", "slow links", "slow disks",
 		"nodes that stand still", "clocks that jump", "full disks", "failing syncs", "connections reset", "rotten files", "crashes in recovery",
 	}[f]
 }

@@ -274,7 +274,7 @@ func (g *generator) send(c *connection, now time.Time) error {
 	return err
 }
 
-// receive reads what has arrived. If the response is complete, it sends the next request.
+// receive reads what has arrived. Once the response is complete, receive sends the next request.
 func (g *generator) receive(c *connection) error {
 	n, err := unix.Read(c.fd, c.buf[c.received:])
 	if err != nil {

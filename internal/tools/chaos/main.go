@@ -8,9 +8,9 @@
 // A second set of keys is written once or rarely. At the end, these keys are read from every node and compared with the
 // acknowledged writes. By then all damaged files must have been repaired, and every key file is verified.
 //
-// Most steps inject faults that the product promises to tolerate, so the cluster must keep answering. The other steps
-// inject worse faults, and the report marks them as 'beyond'. During such a step the cluster may refuse requests, but
-// must not give wrong answers.
+// Most steps inject faults that the product promises to tolerate, so the cluster must keep answering. The other steps,
+// marked 'beyond' in the report, inject worse faults. During such a step the cluster may refuse requests, but must not
+// give wrong answers.
 //
 // The campaign needs root, because each node runs in a network namespace and keeps its data on a mounted ext4 image.
 // The campaign itself also runs in private namespaces; see runInNamespaces.

@@ -67,7 +67,7 @@ func ringBoard() board {
 					"Partitions that are being copied to other nodes. Normal: 0, or a few dozen while there are partitions to move. If partitions should move but none does, 'estorajed status' says why.",
 					instantQuery("", `max(estorajed_ring_moving_partitions{$cluster})`)),
 				statPanel(32, "Time remaining", units.Seconds,
-					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: a dash, which means that nothing is moving or that no move has finished yet. If the estimate grows, the nodes are busy and are giving client requests priority over moves.",
+					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: a dash, which means that there is no estimate: nothing is moving, or no move has finished yet. If the estimate grows, the nodes are busy and serve clients before they move partitions.",
 					instantQuery("", `max(estorajed_ring_moves_expected_seconds{$cluster})`)).
 					Mappings([]dashboard.ValueMapping{textMapping(map[string]colouredText{"0": {"-", "transparent"}})}),
 				statPanel(33, "Oldest active move", units.Seconds,
@@ -108,7 +108,7 @@ func ringBoard() board {
 					"Bytes that nodes fetch for copies that are missing or outdated. Normal: 0, except while partitions move or after a node was down. Steady traffic at other times means that the copies are not converging.",
 					query(byNode, rate("estorajed_repair_value_bytes_total", "$nodes", "instance"))),
 				graph(25, "Forwarded operations", units.OpsPerSecond,
-					"Operations that the receiving node forwarded. The reason 'no_copy' means that the receiving node has no copy of the key. The reason 'preferred' means that the key was contended, so the write went to its first live replica. Normal: a low rate in a three-node cluster; 'no_copy' is more frequent in larger clusters. A high rate of 'preferred' indicates hot keys.",
+					"Operations that the receiving node forwarded. The reason 'no_copy' means that the receiving node has no copy of the key. The reason 'preferred' means that the key was contended, so the write went to the key's first live replica. Normal: a low rate in a three-node cluster; 'no_copy' is more frequent in larger clusters. A high rate of 'preferred' indicates hot keys.",
 					query("{{reason}}", rate("estorajed_coordinator_forwards_total", "$nodes", "reason"))),
 			}},
 		},
