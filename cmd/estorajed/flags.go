@@ -37,9 +37,9 @@ const (
 // Limits of flag values. Package ring defines the limits for partitions and replicas.
 const (
 	minValueSize = 1 << 10 // in bytes; a smaller number most likely means that the user forgot the unit
-	// Values are limited to 1 GiB for two reasons. First, a reader keeps a 4-byte checksum in memory for every 64 KiB,
-	// which adds up to 64 KiB for a 1 GiB value. Second, an interrupted upload must start over, and 1 GiB takes about
-	// ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
+	// Values are limited to 1 GiB for two reasons. First, a reader keeps a 4-byte checksum in memory for every 64 KiB
+	// of the value. A 1 GiB value has 16,384 checksums, which take 64 KiB. Second, an interrupted upload must start
+	// over, and 1 GiB takes about ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
 	maxValueSize  = 1 << 30
 	maxVoters     = 7 // as etcd recommends
 	day           = 24 * time.Hour

@@ -59,7 +59,7 @@ func takeSwitch(args *[]string, name string) bool {
 }
 
 // keyIndex returns the index of the KEY argument of 'estorajed explain'. The key is the first positional argument. If
-// there is none, the key may start with a dash, so the last argument is used.
+// there is none, keyIndex picks the last argument, because a key that starts with a dash looks like a flag.
 func keyIndex(args []string) int {
 	if i := positionalIndex(args); i >= 0 {
 		return i

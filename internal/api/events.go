@@ -39,7 +39,7 @@ type Summary struct {
 }
 
 // StatusClientGone is reported for a request whose client did not wait for the answer. This status is never sent to a
-// client. If the server itself aborts a response, it reports a different status: 408 if the client stalled, 503 if the
+// client. If the server itself aborts a response, Summary.Status is different: 408 if the client stalled, 503 if the
 // node stopped.
 const StatusClientGone = 499
 

@@ -27,9 +27,9 @@ const (
 
 var errNoVoter = errors.New("no voter is known yet")
 
-// etcdClient returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until it
-// times out or gRPC's keepalive fails. So the client uses only the voters that were healthy at the last poll, or all
-// voters if none was healthy.
+// etcdClient returns the etcd client, creating it if necessary. It returns errNoVoter until a voter is known. A request
+// to a hung voter blocks until it times out or gRPC's keepalive fails. So the client uses only the voters that were
+// healthy at the last poll, or all voters if none was healthy.
 func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()
@@ -74,8 +74,8 @@ func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }
 
-// readAgreement does a linearizable read of all cluster state in etcd. The header holds etcd's cluster id and the
-// revision.
+// readAgreement does a linearizable read of all cluster state in etcd. The returned header holds etcd's cluster id and
+// the revision.
 func (c *Cluster) readAgreement(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

@@ -67,7 +67,8 @@ func walFiles(dir string) ([]string, error) {
 	return list, nil
 }
 
-// findLocked returns a file in dir that a running or failed etcd has locked, or "" if there is none.
+// findLocked returns a locked file in dir, or "" if there is none. The lock may belong to a running etcd or to one that
+// has failed.
 func findLocked(dir string) (string, error) {
 	names, err := walNames(dir, "")
 	if err != nil {

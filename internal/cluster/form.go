@@ -57,8 +57,8 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	}
 }
 
-// findVoters gives c.monitor an initial list of voters to poll. A voter uses its own etcd; any other node asks the
-// nodes in Config.Initial.
+// findVoters gives c.monitor an initial list of voters to poll. If this node is a voter, the list holds only its own
+// etcd. Otherwise findVoters asks the nodes in Config.Initial.
 func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
 	if c.localEtcd() != nil {
 		c.monitor.setVoters([]Voter{{Name: c.config.Name, URL: c.ownURL()}})
@@ -124,9 +124,9 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 	return view, self, err
 }
 
-// agree proposes this node's settings if etcd holds none yet. If etcd has settings, it compares them with this node's
-// flags. A node that has previously run standalone already has a node number. Such a node initializes the node number
-// counter (numberKey) to its own number, so other nodes get higher numbers.
+// agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
+// node's flags. A node that has previously run standalone already has a node number. Such a node initializes the node
+// number counter (numberKey) to its own number, so other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, a)

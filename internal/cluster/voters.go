@@ -40,9 +40,9 @@ func oddAtMost(n int) int {
 }
 
 // voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters
-// from c.Initial. Later, Member.VoterID says who votes. Nodes that run estorajed's first release do not set that field.
-// Such a node counts as a voter if chooseVoters picks it from the cluster's founding members. An address in c.Initial
-// overrides the address that the node has registered.
+// from c.Initial. Later, Member.VoterID says who votes. A member that runs estorajed's first release does not set that
+// field. Such a member counts as a voter if chooseVoters picks it from the cluster's founding members. A voter's
+// address in c.Initial overrides its registered address.
 func (c Config) voters() []Initial {
 	if c.isJoining() { // a joining node does not know the voters yet, so it tries all other nodes
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })

@@ -18,8 +18,8 @@ type Events struct {
 	Waited func(ctx context.Context, took time.Duration)
 	// Forwarded: another node coordinates the operation. reason is ReasonNoCopy or ReasonPreferred.
 	Forwarded func(ctx context.Context, to ring.NodeID, reason string)
-	// TakenOver: a coordinator did not finish the operation, so the next node takes over. The next node may be this
-	// one.
+	// TakenOver: a coordinator did not finish the operation, so another coordinator takes over, possibly the local
+	// node.
 	TakenOver func(ctx context.Context, from, to ring.NodeID, cause error)
 	// Hedged: an additional replica is asked, because the majority that was asked first is slow or does not agree.
 	Hedged func(ctx context.Context, to ring.NodeID)
@@ -34,8 +34,8 @@ type Events struct {
 	Silent func(ctx context.Context, from ring.NodeID, phase register.Phase, cause error)
 	// Retry: the round failed, or a read found differing states. Another round begins after the pause.
 	Retry func(ctx context.Context, round int, pause time.Duration)
-	// Settle: the operation found a state that is not known to be chosen, and proposes it again. That state may come
-	// from its own earlier attempt or from another operation.
+	// Settle: the operation found a state that is not known to be chosen, and proposes it again. Either this operation
+	// or another one proposed that state before.
 	Settle func(ctx context.Context, version register.Stamp)
 	// Overwrote: a write replaces a state that nobody can read any more, because too many copies of the key are
 	// damaged.

@@ -70,16 +70,16 @@ func (p *proposer) handleReply(ctx context.Context, round uint32, resp reply) {
 		f.setTimer(phaseTimeout)
 	}
 	if p.op.HighestRefusal() != prevRefusal && p.op.Awaits(round) {
-		// A replica has refused this ballot, so a quorum may now need the answer of the slowest replica. Starting a new
-		// round is quicker, so shorten the timeout. The timeout grows with each round, so that one of the competing
-		// rounds eventually completes, even if all disks are slow.
+		// A replica has refused this ballot, so a quorum may now need the answer of the slowest replica. Shorten the
+		// timeout, because a new round is quicker than waiting for that answer. The timeout grows with each round, so
+		// that one of the competing rounds eventually completes, even if all disks are slow.
 		f.preempted = true
 		f.setTimer(min(p.latency.hedgeDelay()*time.Duration(p.op.Rounds()), phaseTimeout))
 	}
 }
 
-// markLateReplicas marks a replica as slow if it has not yet answered in the given round. Operations ask such a replica
-// last until roundStart + slowPenalty.
+// markLateReplicas marks a replica as slow if it has not yet answered in the given round. Slow replicas are asked last.
+// The mark expires at roundStart + slowPenalty.
 func (p *proposer) markLateReplicas(ctx context.Context, round uint32, roundStart time.Time) {
 	for i := range p.fanout.exchanges {
 		if ex := &p.fanout.exchanges[i]; ex.waiting && ex.round == round {

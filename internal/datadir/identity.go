@@ -19,8 +19,8 @@ import (
 const identityName = "identity"
 
 // identitySize is the length to which the identity is padded with spaces, in bytes. It equals one file system block.
-// The previous identity is kept as identity.new, and the next write reuses its block. So replacing the identity needs
-// no free space.
+// A write fills the file identity.new, and then swaps it with the file identity. The old file remains as identity.new,
+// and the next write reuses its block. So replacing the identity needs no free space.
 const identitySize = 4 << 10
 
 // identityFormat is the format version of the data directory as a whole.
@@ -83,7 +83,7 @@ func (d *Dir) RecordStart(s Settings) error {
 	id := d.Identity
 	if id.Node == 0 && !id.LaidOut { // the node has joined no cluster yet, so its settings may still change
 		id.Partitions, id.Replicas, id.MaxVoters = s.Partitions, s.Replicas, s.MaxVoters
-		// The name can change only until etcd has created its files, because they also contain the name.
+		// etcd's files also contain the name, so the name is fixed once these files exist.
 		if _, err := os.Stat(filepath.Join(d.Path, EtcdFolder)); errors.Is(err, fs.ErrNotExist) {
 			id.Name = s.Name
 		}

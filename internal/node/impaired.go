@@ -50,7 +50,7 @@ func (n *Node) unreachable() (list []ring.NodeID) {
 	return list
 }
 
-// problem describes in one line the problems of a serving node, and their remedies. It returns "" if there are none.
+// problem says in one line what is wrong with a serving node, and how to fix it. It returns "" if nothing is wrong.
 func (n *Node) problem() string {
 	msg := n.clusterProblem()
 	if !n.config.Tokens.Refused() {

@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// localHandler implements peer.Local. It serves requests from peers using this node's replica, coordinator and ring
-// table.
+// localHandler implements peer.Local. It uses this node's replica, coordinator and ring table to serve requests from
+// peers.
 type localHandler struct {
 	*replica.Replica
 	coord *coordinator.Coordinator

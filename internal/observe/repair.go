@@ -77,8 +77,8 @@ func (o *Observer) RepairEvents() repair.Events {
 	}
 }
 
-// blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. It applies to each
-// cause separately. Such keys are retried repeatedly, and would otherwise flood the log.
+// blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. Such keys are
+// retried repeatedly, and would otherwise flood the log. The interval applies to each repair.Obstacle separately.
 const blockedLogInterval = time.Minute
 
 // blockedLogger returns a function that logs a key whose repair is blocked. The log line includes advice for the

@@ -95,7 +95,7 @@ func encodePart(err error, depth int, parts *int) *wire.Fault {
 }
 
 // hasCode reports whether any cause, or an error that it wraps, has an error code. Causes without a code need not be
-// sent, because the outermost error's text already includes theirs.
+// sent, because their text is already part of the outermost error's text.
 func hasCode(causes []*wire.Fault) bool {
 	for _, c := range causes {
 		if c.GetCode() != wire.Fault_TEXT || len(c.GetCauses()) > 0 {

@@ -9,12 +9,12 @@ import (
 // A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from
 // the client.
 type Report struct {
-	// Outcome is the result for the client. A failed optimistic attempt (Entry.Optimistic) may also set Outcome. The
-	// value is then provisional: it applies only if a later round completes the attempt's proposal.
+	// Outcome is the result for the client. A failed optimistic attempt (Entry.Optimistic) may also set Outcome. That
+	// outcome is provisional: it applies only if a later round completes the attempt's proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
-	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
-	// proposal does not set Sent, because the Delegation already tracks that proposal.
+	// Sent says that this coordinator's own proposal may have reached a replica. Sent stays false if this coordinator
+	// only completes an earlier coordinator's proposal, which the Delegation already tracks.
 	Sent           bool
 	Undeterminable bool  // Err is an *UnknownError, and no other coordinator could determine the outcome
 	Err            error // the error of Operation.Outcome, or why the write was not started
@@ -74,8 +74,8 @@ func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: 
 
 // BeginAssignment begins the next assignment and returns what its coordinator must know. lastBallot is the highest
 // ballot that the coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero
-// if the entry node itself coordinates. That attempt needs no limit, because the entry node starts no other assignment
-// until the attempt has finished.
+// if the entry node itself coordinates. Such an assignment needs no limit, because it always finishes before the next
+// one begins.
 func (d *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
 	d.assignment++
 	d.lastBallot = lastBallot
@@ -114,8 +114,8 @@ func (d *Delegation) HandleReport(assignment int, r Report) {
 }
 
 // markInFlight records that Accept messages from the current coordinator may still be in flight, with ballots up to its
-// last ballot. The coordinator's clock may be ahead of the entry node's, so the coordinator may already have reached
-// its last ballot. The next coordinator must use higher ballots.
+// last ballot. The coordinator's clock may be ahead of the entry node's, so even the last ballot may already be in use.
+// The next coordinator must therefore start above that ballot.
 func (d *Delegation) markInFlight() {
 	d.sent = true
 	d.minClock = max(d.minClock, d.lastBallot.Time)

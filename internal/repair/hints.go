@@ -70,8 +70,8 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTriesMax attempts.
-//   - Anything else: the hint is dropped, and a repair round will find the key. If the replay ran a Paxos round that
-//     found no quorum, the caller must pause too. That failed round creates new hints for the key. Without a pause,
+//   - Anything else: the hint is dropped, and a repair round will find the key. If the replay failed for lack of
+//     a quorum, the caller must still pause. The failed Paxos round has created new hints for the key. Without a pause,
 //     they would be replayed at once and fail again.
 func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {

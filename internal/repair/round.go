@@ -84,10 +84,10 @@ func (c *Comparison) Inquiry() inventory.Inquiry {
 // nextBatch returns the next batch to compare: at most the first digestBatchSize elements.
 func nextBatch(places []int) []int { return places[:min(len(places), digestBatchSize)] }
 
-// Compare compares both nodes' answers to Inquiry. It also takes the other node's floor: the time below which that node
-// may have purged tombstones. A floor of 0 identifies a node that runs the first release of estorajed. Such a node may
-// still acknowledge writes from an earlier epoch after it has sent its digests. The digests do not cover those writes.
-// So a comparison with such a node never proves that this node's copies are complete.
+// Compare compares both nodes' answers to Inquiry. The last argument is the other node's floor: that node may have
+// purged tombstones below this time. A floor of 0 identifies a node that runs the first release of estorajed. Such a
+// node may still acknowledge writes from an earlier epoch after it has sent its digests. The digests do not cover those
+// writes. So a comparison with such a node never proves that this node's copies are complete.
 func (c *Comparison) Compare(local, remote []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
@@ -252,7 +252,7 @@ func (c *Comparison) Examined(results []Result) {
 
 // Complete returns the partitions in which this node now has all of the other node's records. Before relying on the
 // result, the caller must raise this node's floor to the returned floor. The other node may have purged tombstones
-// below that time, and only the floor stops delayed writes from bringing those keys back.
+// below that time, and only the floor stops delayed writes from bringing the deleted keys back.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	for _, p := range c.parts {
 		if !c.incomplete[p] {

@@ -11,8 +11,8 @@ func newShare(n, d uint64) share {
 	return share{low: int(n / d), fraction: (n%d<<20 + d - 1) / d}
 }
 
-// ExpectedShares returns each member's ideal number of partitions, before Plan rounds it. Members that get nothing have
-// no entry. If Plan would reject the member list, the result is nil.
+// ExpectedShares returns each member's ideal number of partitions, without the rounding that Plan applies. Members that
+// get nothing have no entry. If Plan would reject the member list, the result is nil.
 func ExpectedShares(members []Member, replicas, partitions int) map[NodeID]float64 {
 	active, err := eligibleMembers(members)
 	if err != nil {
@@ -82,7 +82,8 @@ type level struct {
 }
 
 // level returns the water level after the given total has been poured in. A vessel that is full at one level is full at
-// every higher level. So each pass can only find more full vessels, and the loop ends.
+// every higher level. The level never falls, so the set of full vessels can only grow from pass to pass. The loop ends
+// once that set stops growing.
 func (limits capacityLimits) level(zones [][]uint64, total uint64) level {
 	l := level{0, 1}
 	for {
@@ -117,8 +118,8 @@ func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 }
 
 // evenShares computes how often each node should take the next unfilled position in a partition's preference order.
-// unranked[i] lists the holders of partition i that have no position yet. A node's share is the number of these lists
-// that contain it, divided by the number of unfilled positions.
+// unranked[i] lists the holders of partition i that have no position yet. places is the number of unfilled positions
+// per partition. A node that appears in n lists gets the share n/places.
 func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)
 	for _, list := range unranked {

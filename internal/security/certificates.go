@@ -261,8 +261,8 @@ func (c *Certificates) ServerConfig(requireClientCert bool, protocols ...string)
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.current.Load().cert, nil },
 	}
 	if requireClientCert {
-		// tls.Config.ClientCAs would keep the old CAs after a reload, so VerifyConnection does the check. That callback
-		// also runs when a session is resumed.
+		// tls.Config.ClientCAs would keep the old CAs after a reload, so VerifyConnection checks the client's
+		// certificate instead. That callback also runs when a session is resumed.
 		config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 			return c.verifyPeer(s, x509.ExtKeyUsageClientAuth)
 		}
@@ -288,8 +288,8 @@ func (c *Certificates) ClientConfig(host string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: creds.cas, Certificates: []tls.Certificate{creds.cert}}
 }
 
-// Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps them
-// up to date.
+// Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps the
+// copies up to date.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {
 	c.etcdCopy.Store(&etcdCopy{folder, c.current.Load().files[0]})
 	return filepath.Join(folder, caFile), filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile), c.copyFiles()

@@ -34,8 +34,9 @@ type Holder struct {
 	Hosts []string // a node's DNS names and IP addresses; nil for a client
 }
 
-// Issue makes a certificate for each holder, in the subfolder folder/<Holder.Name>. It signs them with the CA stored
-// directly in folder, and first creates a CA if there is none. It replaces existing certificates, but never the CA.
+// Issue makes a certificate for each holder, in the subfolder folder/<Holder.Name>. The certificates are signed by the
+// CA stored directly in folder. If there is no CA, Issue creates one first. Issue replaces existing certificates, but
+// never the CA.
 func Issue(folder string, holders []Holder) (newCA bool, err error) {
 	ca, newCA, err := openCA(folder)
 	if err != nil {

@@ -92,7 +92,7 @@ func (s *Store) Tally(part int) journal.Tally {
 	return s.m.state.parts[part].Tally
 }
 
-// List yields a partition's records from the leaves for which wanted returns true, in no particular order. It includes
+// List yields a partition's records, in no particular order. It skips a leaf if wanted(leaf) is false. It includes
 // records whose key files are not written yet. If a key is written meanwhile, List may yield it twice or in an older
 // state. A record that exists throughout the call is always yielded. List does not read values. It holds no lock during
 // disk I/O or calls to yield. Errors come from the disk, ctx or yield.
@@ -198,8 +198,8 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
 
-// inMemoryEntries returns the entries of the audit's leaves that are known without reading a file. These are records
-// whose key files are not written yet, and copies marked as damaged.
+// inMemoryEntries returns the entries that are known without reading a file, limited to the audit's leaves. The entries
+// describe records whose key files are not written yet, and copies marked as damaged.
 func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

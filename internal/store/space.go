@@ -60,8 +60,8 @@ func (sp *space) refresh() error {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	sp.usage = u
-	// Other programs may use the disk too. Budget only a quarter of the available space. The store then queries again,
-	// and notices their writes, well before it would have used all the space.
+	// Other programs may use the disk too. Budget only a quarter of the available space. The next query then reveals
+	// what the other programs have written, well before the store has used all that space.
 	sp.byteBudget = (u.Free - u.ReserveBytes) / 4
 	sp.inodeBudget = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {

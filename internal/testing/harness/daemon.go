@@ -7,8 +7,8 @@
 // Clients check the product's guarantees in two ways. First, if a key has a single writer, that writer keeps a ledger
 // of acknowledged writes (see [KeyLedger]). After a crash, a read of the key must return the last acknowledged write or
 // the one that was in flight. Unlike a linearizability check, this check does not have to search for a valid order of
-// operations. It finds every lost write, torn value and deleted key that reappears. A LedgerClient keeps such ledgers,
-// and continues after failed requests.
+// operations. It finds every lost write, every torn value, and every key that reappears after a delete. A LedgerClient
+// keeps such ledgers, and continues after failed requests.
 //
 // Second, several clients read and write the same keys (see [HistoryClient]). A Recorder collects their requests and
 // answers, and the porcupine library checks that this history is linearizable.
@@ -119,8 +119,8 @@ func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa
 const (
 	minPollInterval = 5 * time.Millisecond // Await's initial pause between two attempts
 	maxPollInterval = 50 * time.Millisecond
-	// Await pauses for the elapsed time divided by pollDivisor, within the limits above. It notices a success up to one
-	// pause late, which adds about 2 % to a measured duration.
+	// Each pause lasts 1/pollDivisor of the time that Await has waited so far, within the limits above. Await may
+	// notice a success one pause late, which adds about 2 % to a measured duration.
 	pollDivisor = 50
 )
 

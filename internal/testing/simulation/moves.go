@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Partitions move between nodes. ring.Advance computes each new ring table, and repair.Verification decides when a node
-// has caught up. The functions below execute these decisions, as packages node and repair do.
+// This file simulates partition moves. ring.Advance computes each new ring table, and repair.Verification decides when
+// a node has caught up. The functions below execute these decisions, as packages node and repair do.
 
 const (
 	maxTables          = 60                     // limit on the number of tables while faults are injected
@@ -72,9 +72,9 @@ func (w *world) advanceRing(n *node) {
 	})
 }
 
-// checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. A majority of s.Next must hold
-// the newest chosen record of each key. Also, each new holder must have discarded any copies that it had before it
-// joined.
+// checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. It checks that a majority of
+// s.Next holds the newest chosen record of each key. It also checks that each new holder has discarded its copies from
+// before the move.
 func (w *world) checkMoveCompletion(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {

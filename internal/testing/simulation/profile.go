@@ -8,7 +8,8 @@ import (
 )
 
 // A profile sets the conditions of one run: how many nodes and clients there are, what the clients do, and what fails
-// how often. Rates are in thousandths. Named profiles combine rare events that would hardly ever coincide by chance.
+// how often. Rates and chances are in thousandths, unless stated otherwise. Named profiles combine rare events that
+// would hardly ever coincide by chance.
 type profile struct {
 	name string
 
@@ -50,16 +51,16 @@ type profile struct {
 	// floorLag is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor.
 	// The lag is at most register.PromiseWindow, and a value of 0 selects that maximum.
 	floorLag      time.Duration
-	wipeRate      int           // rate of crashes after which the disk is wiped or rolled back
+	wipeRate      int           // chance that a crashed node's disk is wiped or rolled back
 	moveInterval  time.Duration // average time between two steps of partition moves; 0 disables moves
 	setSizes      []int         // the possible sizes of the replica set that a partition moves to
 	epochInterval time.Duration // average time between two epochs; if 0, only moves change the epoch
-	// tamperRate is the rate at which a key's file vanishes or reverts soon after a write. It is also the rate of
-	// crashes after which files are tampered with.
+	// tamperRate is the chance that a key's file vanishes or reverts soon after a write. It is also the chance that a
+	// crashed node's files are tampered with.
 	tamperRate         int
 	leaves             int // number of digest leaves that the keys share; if 0, each key has its own
 	damageRate         int // chance, every 30 ms, that a copy is damaged
-	majorityDamageRate int // chance that a copy may be damaged even if its key then lacks a majority of intact copies
+	majorityDamageRate int // chance of allowing damage that leaves a key without a majority of intact copies
 	diskErrorRate      int // rate of failing disk calls
 	// Most downtimes after a crash last at most shortDowntime. The others last at most maxDowntime.
 	shortDowntime, maxDowntime time.Duration

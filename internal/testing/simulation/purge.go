@@ -64,8 +64,8 @@ func (w *world) mend(n *node, c *checker, onDone func(ok bool)) {
 	}, func() { onDone(false) })
 }
 
-// gatherForMend runs a Paxos round among the other replicas to find the key's state. The node then replaces its damaged
-// copy with that state, but may stall first.
+// gatherForMend runs a Paxos round among the other replicas to find the key's state. After a random delay, node n
+// replaces its damaged copy with that state.
 func (w *world) gatherForMend(n *node, c *checker, req *register.Request, reply func(register.Answer, error)) {
 	op := register.NewMend(n.id)
 	var p *proposer

@@ -33,10 +33,10 @@ func operations() []operation {
 	}
 }
 
-// measureCluster compares three systems: a three-node estorajed cluster, a three-member etcd cluster, and a minimal
-// HTTP server (the bare server). All servers keep running, but only one system (a "side") is under load at a time.
-// Unlike an HTTP/1.1 client, etcd's client can multiplex many callers over one connection. So etcd is measured twice:
-// with shared connections, and with one connection per caller.
+// measureCluster compares three systems, called sides: a three-node estorajed cluster, a three-member etcd cluster, and
+// a minimal HTTP server (the bare server). All servers keep running, but only one side is under load at a time. Unlike
+// an HTTP/1.1 client, etcd's client can multiplex many callers over one connection. So etcd is measured twice: with
+// shared connections, and with one connection per caller.
 func (b *bench) measureCluster(ctx context.Context) error {
 	bareSide, etcd, estorajed := &side{name: "bare", costSeries: bareMetrics()}, &side{name: "etcd", costSeries: etcdMetrics()}, &side{name: "estorajed", costSeries: clusterMetrics()}
 	for _, s := range []*side{bareSide, etcd, estorajed} {
