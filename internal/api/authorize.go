@@ -59,7 +59,8 @@ func (x *exchange) refuseWrongToken() error {
 	return r
 }
 
-// checkGrants returns an error unless the token allows the request. Three actions need a specific grant: accessing a stored value, reading /metrics, and removing a node. For all other requests, any valid token will do.
+// checkGrants returns an error unless the token allows the request. Three actions need a specific grant: accessing or
+// locating a key, reading /metrics, and removing a node. For all other requests, any valid token will do.
 func (x *exchange) checkGrants(t *security.Token) error {
 	k, method := x.key, x.request.Method
 	switch x.route {

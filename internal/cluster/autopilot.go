@@ -179,7 +179,7 @@ func (e *electorate) spares(filter func(Member) bool) (list []Member) {
 	return list
 }
 
-// An autopilot holds the state that the leader's node keeps between steps.
+// An autopilot holds the state that is kept between steps. Only the node that runs etcd's leader has one.
 type autopilot struct {
 	lastAlive    map[ring.NodeID]time.Time // when a node was last alive
 	lastHealthy  map[uint64]time.Time      // when a member of etcd last answered

@@ -10,9 +10,10 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A drainer intercepts all requests to this node's etcd, so that etcd can stop gracefully. It refuses new requests,
-// ends streams, and waits for requests in flight. Without the drainer, etcd would wait for clients to end their
-// watches, which they never do. After a panic in a request, the drainer stops etcd, and the process keeps running.
+// A drainer intercepts all requests to this node's etcd, so that etcd can stop gracefully. When etcd is about to stop,
+// the drainer refuses new requests, ends streams, and waits for requests in flight. Without the drainer, etcd would
+// wait for clients to end their watches, which they never do. After a panic in a request, the drainer stops etcd, and
+// the process keeps running.
 type drainer struct {
 	streamCtx     context.Context // canceled by drainer.shut
 	cancelStreams context.CancelFunc

@@ -75,9 +75,8 @@ func (c *Cluster) defragment(ctx context.Context, embedded *embed.Etcd) {
 	}
 }
 
-// watchQuota makes etcd accept changes again after its database reached the quota. Only one node should free the space,
-// so that job falls to the node that runs etcd's leader. The nodes cannot use a lock in etcd instead, because a full
-// etcd accepts no writes.
+// watchQuota makes etcd accept changes again after its database reached the quota. Only one node should free the space:
+// the node that runs etcd's leader. The nodes cannot use a lock in etcd instead, because a full etcd accepts no writes.
 func (c *Cluster) watchQuota(ctx context.Context) error {
 	wasFull := false
 	for {
@@ -156,9 +155,9 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 }
 
 // awaitCompaction waits until all voters have dropped the old revisions; before that, defragmentation cannot shrink
-// their files. A successful Compact call shows only that the voter that handled it has finished. All voters hold the
-// same data, so the others are done once all report a similar number of bytes in use. awaitCompaction returns the
-// voters that answer.
+// their files. A successful Compact call proves this only for the voter that handled the call. All voters hold the same
+// data, so the others are done once all report a similar number of bytes in use. awaitCompaction returns the voters
+// that answer.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
 		reachable = nil

@@ -18,10 +18,10 @@ import (
 //
 // If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
 // number, so nobody mistakes its copies for the lost ones. The ring table still contains the old number, which is no
-// longer registered. The other nodes treat that number as gone for good, and move its partitions.
+// longer registered. The other nodes treat the old node as gone for good, and move its partitions.
 
-// Retire unregisters a node whose removal an operator has requested. It fails while the ring table still
-// includes the node.
+// Retire unregisters a node after an operator has asked to remove it. Retire fails while the ring table still includes
+// the node.
 func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	etcd, err := c.etcdClient()
 	if err != nil {
@@ -67,8 +67,8 @@ func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client,
 	)...)
 }
 
-// checkLeaseExpired returns errWaiting while another node with the given name holds its lease. If the lease still
-// exists after 2*leaseTTL of repeated calls, that node must be renewing it, and checkLeaseExpired returns a
+// checkLeaseExpired returns errWaiting while another node with the given name holds its lease. If repeated calls keep
+// finding the lease for more than 2*leaseTTL, that node is evidently renewing it. checkLeaseExpired then returns a
 // *RefusalError.
 func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
@@ -195,8 +195,8 @@ func removedError(format string, args ...any) error {
 	return &RefusalError{Reason: fmt.Sprintf(format, args...), Removed: true}
 }
 
-// Latest reads the current view from etcd, and can be called before Run. A node needs it after downtime, when its
-// stored view may list members that have left. Errors: *RefusalError if this node is no longer a member; any other
+// Latest reads the current view from etcd, and can be called before Run. A node calls Latest after downtime, because
+// its stored view may list members that have left. Errors: *RefusalError if this node is no longer a member; any other
 // error means that etcd is unavailable.
 func (c *Cluster) Latest(ctx context.Context) (View, error) {
 	if len(c.monitor.urls()) == 0 {

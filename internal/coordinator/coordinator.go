@@ -3,7 +3,7 @@
 //
 // The decisions are made elsewhere. register.Operation, a state machine without I/O, decides what an operation does.
 // The ring decides which replicas hold the key, and each replica decides its answers. This package does the I/O between
-// them:
+// the operation and the replicas:
 //
 //  1. It stages the bytes of a new value at the replicas, before anything else.
 //  2. It makes a write wait for its key's turn, a per-key lock, so that a node coordinates one write of a key at a
@@ -11,7 +11,7 @@
 //  3. It sends the messages of the register.Operation, and passes answers and timeouts back to it.
 //
 // If this node is the key's only replica, an operation runs on its caller's goroutine from end to end. A read of such a
-// key needs no operation at all: a record is chosen as soon as the only copy is durable.
+// key needs no register.Operation: a record is chosen as soon as the only copy is durable.
 //
 // Write (write.go) and Read (read.go) are the entry points. Both use a proposer (proposer.go), which runs an operation
 // round by round.
@@ -24,10 +24,10 @@
 //
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
 // competing with their ballots. If the key does not seem contended, whichever replica receives a write coordinates it.
-// But contention may begin at any moment, so only the first replica retries. Any other replica tries just one round
-// (the optimistic round). If that round fails, the first replica takes the write over. The first replica remembers the
-// key's recent states (Lineage), so it can tell whether the optimistic round's proposal was applied, even if many
-// writes have followed.
+// But contention may begin at any moment, and retries at several replicas would compete. So only the first replica
+// retries. Any other replica tries just one round (the optimistic round). If that round fails, the first replica takes
+// the write over. The first replica remembers the key's recent states (Lineage), so it can tell whether the optimistic
+// round's proposal was applied, even if many writes have followed.
 //
 // # Takeover
 //
@@ -102,8 +102,8 @@ type Config struct {
 	// disk. In that case this node forwards requests, provided that another node can coordinate them. Outdated must be
 	// quick, and may be nil.
 	Outdated func() bool
-	// OnMissedWrite is called when a replica may lack a write: it did not answer the accept, or it is in another epoch.
-	// The callback must be quick, and may be nil.
+	// OnMissedWrite is called when a replica may lack a write: the replica did not answer the accept, or is in another
+	// epoch. The callback must be quick, and may be nil.
 	OnMissedWrite func(node ring.NodeID, k key.Key)
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
 	Jitter        func(limit time.Duration) time.Duration

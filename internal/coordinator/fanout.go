@@ -153,8 +153,8 @@ func (p *proposer) replies() <-chan reply {
 	return p.fanout.replies
 }
 
-// expired returns a channel that fires at the operation's deadline. The channel is nil, so no deadline applies, if the
-// operation has asked only this node.
+// expired returns a channel that fires at the operation's deadline. If the operation has asked only this node, the
+// channel is nil and no deadline applies.
 func (p *proposer) expired() <-chan time.Time {
 	if p.fanout == nil {
 		return nil

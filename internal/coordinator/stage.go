@@ -13,9 +13,10 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// maxStageUseTime is the longest time from the end of a body to the last use of its staged value. First a majority
-// finishes staging (majorityStallTimeout and stragglerGrace). Three steps follow, each of which takes up to
-// DefaultTimeout: trying coordinators one after another, waiting for the last of them, and delivering an accept.
+// maxStageUseTime is the longest time from reading a body's last byte to the last use of the staged value. First, a
+// majority of the replicas finishes staging, which takes up to majorityStallTimeout + stragglerGrace. Three steps
+// follow, each of which takes up to DefaultTimeout: trying coordinators one after another, waiting for the last of
+// them, and delivering an accept.
 const maxStageUseTime = majorityStallTimeout + stragglerGrace + 3*DefaultTimeout
 
 // Compile-time check: replicas keep a staged value for at least twice maxStageUseTime, to allow for slow machines.

@@ -21,8 +21,8 @@ import (
 // If ctx ends before an accept was sent, nothing has happened, and Write returns the error of ctx. Once an accept was
 // sent, or the write was delegated to another node, Write waits for the outcome.
 //
-// Errors: those of register.Operation.Outcome; register.ErrFull, ErrFailed, ErrOverload and ErrStopped, each only if
-// nothing was written and nothing will be; the error of body (wrapped).
+// Errors: those of register.Operation.Outcome, or a wrapped error from reading body. Write may also return
+// register.ErrFull, ErrFailed, ErrOverload or ErrStopped. These four mean that nothing was written and nothing will be.
 func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
 	if err := c.admit(ctx); err != nil {
 		return register.Outcome{}, err

@@ -207,7 +207,8 @@ func messageKinds() (names []string) {
 	return names
 }
 
-// The labels of the metrics catalogue. Label values reuse the constants of the instrumented package where possible.
+// The labels of the metrics catalogue. Where possible, a label takes its values from the package being measured, such
+// as api.RouteKey.
 var (
 	Routes = label("route", []string{
 		RouteKey: api.RouteKey, RouteMetrics: api.RouteMetrics, RouteHealth: api.RouteHealth, RouteReady: api.RouteReady,

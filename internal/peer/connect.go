@@ -65,8 +65,8 @@ func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, 
 	return s, err
 }
 
-// reportOutdated calls Config.OnOutdated if the peer refused the connection because this node was removed or its data
-// directory is stale.
+// reportOutdated calls Config.OnOutdated if the peer refused the connection for one of two reasons: this node was
+// removed, or this node's data directory is stale.
 func (p *Peer) reportOutdated(err error) {
 	report := p.peers.config.OnOutdated
 	switch code := status.Code(err); {

@@ -21,8 +21,8 @@ func decodeStamp(time uint64, node uint32) register.Stamp {
 	return register.Stamp{Time: register.Time(time), Node: ring.NodeID(node)}
 }
 
-// encodeRecord encodes a record with its value. If the value's bytes are in memory, it includes them. Otherwise it
-// includes their staging ID.
+// encodeRecord encodes a record with its value. The result carries the value's bytes if they are in memory, and
+// otherwise the value's staging ID.
 func encodeRecord(r *register.Record) *wire.Record {
 	return &wire.Record{
 		Fields: r.AppendFields(make([]byte, 0, fieldsSizeHint)), Inline: r.Value.Inline,
@@ -102,7 +102,8 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 }
 
 // encodeAnswer encodes a replica's answer without the value's bytes or staging ID. An answer to a Look also omits the
-// record's history and metadata, unless the Look asked for the replica's clock. Repair's surveys ask for the clock.
+// record's history and metadata, unless the Look came from one of repair's surveys. Only answers to a survey have Clock
+// set.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Bound.Time), RestsNode: uint32(a.Bound.Node), Epoch: a.Epoch,
@@ -110,8 +111,8 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 	}
 	if a.Record.Kind != register.None || !a.Record.Ballot.IsZero() {
 		record := a.Record
-		// The sender of a Look that did not ask for the clock only compares ballots. If it then reads the value, it
-		// also gets the full record.
+		// Outside a survey, the sender of a Look only compares ballots. If the sender then reads the value, the full
+		// record comes with it.
 		if a.Reply == register.Shown && a.Clock == 0 {
 			record.History, record.Metadata = nil, nil
 		}
@@ -138,7 +139,7 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 	return a, nil
 }
 
-// encodeOrder encodes a write that is forwarded to a coordinator. The coordinator refuses the write unless its start
+// encodeOrder encodes a write that is forwarded to a coordinator. The write is refused unless the coordinator's start
 // number equals wantStart. The put or delete itself is encoded as a record without a ballot.
 func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{

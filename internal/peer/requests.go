@@ -58,8 +58,8 @@ func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) e
 	return err
 }
 
-// registerStream registers the stream. It also ends any streams that the same node opened before it restarted, since
-// the old process should no longer be running.
+// registerStream registers the stream. If the remote node has restarted, registerStream also ends the streams of that
+// node's old process, which should no longer be running.
 func (s *server) registerStream(rs *requestStream) {
 	p := s.peers
 	p.mu.Lock()

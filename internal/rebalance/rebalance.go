@@ -32,10 +32,10 @@ const (
 	// publish, in order of node number.
 	failoverInterval = 30 * time.Second
 	replanInterval   = 10 * time.Second // minimum time before replanning, unless the members change
-	// Rings with more than largeRingSize partitions publish tables less often. Their tables are large, and etcd keeps
-	// every table for an hour.
+	// Tables are published less often if the ring has more than largeRingSize partitions. Such tables are large, and
+	// etcd keeps every table for an hour.
 	largeRingSize = 8192
-	replanFactor  = 20 // the pause after a plan is at least this multiple of the planning time
+	replanFactor  = 20 // if planning took time d, the next plan waits at least replanFactor*d
 )
 
 // A View is the cluster as this node knows it.

@@ -9,8 +9,8 @@ type Phase uint8
 
 // The phases. Look asks for the accepted state; the replica promises nothing. Prepare and Accept are the two phases of
 // a Paxos round. Learn delivers a record that is known to be chosen. Purge says that every replica holds the key's
-// tombstone. A node sends the last two phases only to itself: Unlink removes a tombstone named by an earlier Purge,
-// and Mend replaces a damaged copy.
+// tombstone. Unlink removes a tombstone named by an earlier Purge. Mend replaces a damaged copy. A node sends Unlink
+// and Mend only to itself.
 const (
 	Look Phase = iota + 1
 	Prepare
@@ -92,7 +92,8 @@ func (r Reply) Answers(p Phase) bool {
 	}
 }
 
-// An Answer is one replica's answer to one message. It shows and acknowledges only what is on stable storage there.
+// An Answer is one replica's answer to one message. The replica shows and acknowledges only what is on its stable
+// storage.
 type Answer struct {
 	Reply Reply
 	// Bound has two uses. In a Refused reply, it is the ballot that the sender's next ballot must exceed. If
@@ -100,8 +101,8 @@ type Answer struct {
 	Bound Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
-	// Record is set in Shown and Promised. A remote answer to a Look may hold only Ballot, Version and Kind, unless the
-	// Look came from a Survey.
+	// Record is set in Shown and Promised. In another node's answer to a Look, rely only on Ballot, Version and Kind;
+	// other fields may be missing. This limit does not apply to a Survey's Look.
 	Record Record
 	Proven bool // Record is a tombstone that every replica is known to hold; set in Shown and Promised
 	// Clock is the replica's hybrid time after it read the record. It is set only in answers to a Survey's Look.

@@ -8,7 +8,7 @@ type tally struct {
 	votes     ring.Votes
 	promises  ring.Votes // like tally.votes, but also counts promises from damaged copies
 	lostBound Stamp      // upper bound of the ballots that the damaged copies had accepted
-	responses []response // answers from undamaged copies that showed their state
+	responses []response // the states that undamaged copies showed
 	failed    int        // replicas that refused, or gave no answer
 	noRecord  Record     // always zero; a pointer to it represents 'no record'
 

@@ -18,7 +18,7 @@ const (
 	CauseHint    Cause = "hint"    // a replica missed a write
 	CauseRound   Cause = "round"   // digests differed
 	CauseDamage  Cause = "damage"  // this node's copy was damaged
-	CauseSuspect Cause = "suspect" // the key's digest leaf did not match this node's files
+	CauseSuspect Cause = "suspect" // the key lies in a leaf whose hash did not match this node's files
 )
 
 // Result is the outcome of the work on one key.
@@ -85,7 +85,7 @@ type Events struct {
 type ReplayResult struct {
 	Node    ring.NodeID
 	Keys    int   // keys that are now up to date at the replica
-	Failed  int   // keys whose replay failed; a later round finds them
+	Failed  int   // keys whose replay failed; a later comparison of copies (a Round) finds them
 	Bytes   int64 // value bytes transferred
 	WasDown bool  // the replica was down rather than just slow
 	Took    time.Duration
@@ -107,7 +107,7 @@ type Round struct {
 // Status is the state of a repairer at one moment.
 type Status struct {
 	CatchingUp bool             // this node has not caught up yet after a restart or disconnection
-	Blocked    map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by cause
+	Blocked    map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by obstacle
 	Speed      float64          // current multiplier for the rate limits of a busy node; see governor
 	Peers      []PeerStatus
 }

@@ -127,8 +127,9 @@ func (r *Repairer) waitForGroup(ctx context.Context) bool {
 	return false
 }
 
-// acquirePurgeToken works like r.acquireTokens, but for a purge. Many repairs may wait for tokens at once, but only one
-// purge. So repairs get most of the tokens. While there is nothing to repair, purges get all of them.
+// acquirePurgeToken works like r.acquireTokens, but for a purge. Purges wait for tokens one at a time, whereas many
+// repairs may wait at once. So repairs get most of the tokens. While there is nothing to repair, purges get all the
+// tokens.
 func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	select {
 	case r.purgeSemaphore <- struct{}{}:

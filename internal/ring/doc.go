@@ -27,16 +27,16 @@
 // no node. So a move never switches directly from the old holders to the new ones. It goes through a joint set, where
 // both majorities are needed. A node in both Current and Next has a vote in each.
 //
-// Each epoch has one table. A single etcd transaction makes each table from its predecessor (package cluster). So no
-// two tables have the same epoch, and a higher epoch is a later decision. Each node persists the newest table that it
-// has seen, and loads that table at startup. Otherwise, a restarted node could use a quorum that the other nodes no
-// longer use.
+// Each epoch has one table. Each table replaces its predecessor in one etcd transaction, a compare-and-swap (package
+// cluster). So no two tables have the same epoch, and a higher epoch is a later decision. Each node persists the newest
+// table that it has seen, and loads that table at startup. Otherwise, a restarted node could use a quorum that the
+// other nodes no longer use.
 //
 // Each set has an epoch, too: the epoch of the table in which the set's members last changed. Every message to a
 // replica names this epoch, and a replica with a different epoch for the set refuses the message (package replica). So
 // a Paxos round uses one set from its first message to its last, and a new table disturbs only partitions whose members
-// changed. The order of the nodes decides which replicas are asked first, not which ones count towards a quorum. So the
-// order may change without a new epoch.
+// changed. The order of the nodes within a set decides which replicas are asked first, not which ones count towards a
+// quorum. So the order may change without a new epoch.
 //
 // Keys stay in their partition. The partition is determined by the key's hash and Q, and neither changes during the
 // life of a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a

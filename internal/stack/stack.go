@@ -14,7 +14,7 @@ const reserveBytes = 12 << 10
 func Grow() { grow(false) }
 
 // grow has a large frame, so the runtime enlarges the stack at the call. The array below only makes the frame large.
-// Grow passes false, so the array is never zeroed, which would cost time.
+// Zeroing the array would cost time, so Grow passes false to skip that branch.
 //
 //go:noinline
 func grow(touchFrame bool) {

@@ -135,8 +135,8 @@ type fileReport struct {
 	wanted bool  // the key belongs to the wanted leaves
 }
 
-// next checks one file. It reads the whole file if readValues is set, and otherwise only the metadata at its end. The
-// result more is false if no file was left to check.
+// next checks one file. It reads the whole file if readValues is set, and otherwise only the metadata at its end. It
+// returns more == false if no file was left to check.
 func (a *audit) next(readValues bool, pace func(bytes int64) error) (report fileReport, more bool, err error) {
 	if len(a.files) == 0 {
 		return fileReport{}, false, nil
@@ -223,7 +223,7 @@ func (a *audit) readKey(path string) (key.Key, error) {
 }
 
 // readConsistent reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If
-// the write is still pending, the record is in memory, and readConsistent returns the zero Record.
+// that write has not reached the file yet, its record is still in memory, and readConsistent returns the zero Record.
 func (s *Store) readConsistent(k key.Key, read func() (register.Record, error)) (register.Record, error) {
 	for {
 		before, _ := s.view(k)

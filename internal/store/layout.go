@@ -122,8 +122,8 @@ func (s *Store) removeIfEmpty(folder string) {
 // errIncompleteDataDir reports that a file or folder is missing from an initialized data directory.
 var errIncompleteDataDir = errors.New("a part of the data directory is missing: restore the data directory from a backup, or start with an empty directory")
 
-// createLayout creates the folders that are missing. keys/ and journal/ may be missing only if there was never a
-// checkpoint.
+// createLayout creates the folders that are missing. But if there has ever been a checkpoint, a missing keys/ or
+// journal/ is an error.
 func (s *Store) createLayout() error {
 	initialized := s.cfg.Existing
 	f, err := s.fs.Open(checkpointName)
@@ -203,7 +203,7 @@ func (s *Store) createFirstCheckpoint() (snapshot, error) {
 
 // Some file systems treat 'Foo' and 'foo' as the same name. This applies to macOS and Windows, even inside a container,
 // and is an option of ext4 and XFS. On such a file system, keys that contain a capital letter get a file name derived
-// from the key's hash. This keeps the two keys in separate files.
+// from the key's hash. This keeps 'Foo' and 'foo' in separate files.
 
 // detectCaseFolding finds out whether the file system ignores case, and renames key files to the matching naming
 // scheme. Files may follow the wrong scheme if the directory was copied from another file system, or written by a

@@ -96,7 +96,8 @@ type pacer struct {
 	plannedAt time.Time // when rate was computed
 }
 
-// reserve returns how long to pause after reading the given number of bytes. Idle time does not allow a later burst.
+// reserve returns how long to pause after reading the given number of bytes. Idle time earns no credit, so no burst of
+// reads follows it.
 func (p *pacer) reserve(now time.Time, bytes int64) time.Duration {
 	if p.resumeAt.Before(now) {
 		p.resumeAt = now

@@ -58,10 +58,10 @@ func (m *machine) overMemoryLimit() bool {
 
 // nextFile returns the job for the key that has waited longest for writeback.
 //
-// A checkpoint cannot drop old journal segments until their records are in key files. While a checkpoint waits for
-// those files, nextFile returns no others. The checkpoint must end before the journal fills again, or all writes stop.
-// Deferring the other files also means fewer file writes for hot keys. This restriction is lifted if pending records
-// take too much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
+// A checkpoint cannot drop old journal segments until their records are in key files. If the journal fills again before
+// the checkpoint ends, all writes stop. So while a checkpoint waits for key files, nextFile defers all other files.
+// Deferring also saves file writes for hot keys. nextFile stops deferring if pending records take too much memory (see
+// overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(diskFull bool) (fileJob, bool) {
@@ -146,7 +146,7 @@ func (s *Store) finishFile(job fileJob, err error) {
 }
 
 // updateStall records whether writeback is stalled, for example by a full disk. During a stall the journal cannot be
-// emptied. So writers that find it full get an error instead of waiting. The caller holds mu.
+// emptied. So when the journal is full, writers get an error instead of waiting. The caller holds mu.
 func (s *Store) updateStall(err error) {
 	if err != nil && retryable(err) {
 		s.stallErr = err

@@ -21,8 +21,8 @@ func ratioSampler(fraction float64, parentBased bool) sampler {
 }
 
 // newSampler builds a sampler from OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG, as OpenTelemetry specifies. If the
-// sampler name is unset or unknown, newSampler returns the default sampler. The default samples the given fraction of
-// new traces, and follows the remote caller's decision for a trace that came with a request.
+// sampler name is unset or unknown, newSampler returns the default sampler. That sampler picks the given fraction of
+// new traces. If a trace came with a request, the sampler follows the remote caller's decision.
 func newSampler(fraction float64, getenv func(string) string, warn warnFunc) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
 	fallback := ratioSampler(fraction, true)

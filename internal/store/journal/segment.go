@@ -127,8 +127,8 @@ func (s *Segment) updateMaxDurable(h Header) {
 
 // Trim decides where each segment ends. An incomplete batch is normally a write torn by a crash, and is discarded. But
 // a later batch's header may show that the incomplete batch had been synced. In that case, Trim reports the journal as
-// damaged. Each header also records where the previous segment ended. Trim drops any batches beyond that point, because
-// an earlier recovery has already discarded them.
+// damaged. Each header also records where the previous segment ended. Trim drops the previous segment's batches beyond
+// that point, because an earlier recovery has already discarded them.
 func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]

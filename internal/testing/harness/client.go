@@ -104,9 +104,8 @@ func (r Response) TraceID() string {
 	return fields[1]
 }
 
-// NothingChanged reports whether the answer to a failed write says that nothing was changed. Tests then verify that
-// claim. An 'outcome unknown' answer may quote the same claim from a single replica. NothingChanged returns false for
-// such an answer.
+// NothingChanged reports whether the answer to a failed write says that nothing was changed. Tests then check that this
+// is true. An 'outcome unknown' answer never counts, even if it quotes one replica's error that nothing was changed.
 func (r Response) NothingChanged() bool {
 	return bytes.Contains(r.Body, []byte("; nothing was ")) && !bytes.Contains(r.Body, []byte("outcome unknown"))
 }

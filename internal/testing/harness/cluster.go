@@ -54,7 +54,7 @@ func InitialCluster(hosts []string, ports Ports) string {
 	return strings.Join(list, ",")
 }
 
-// NodeName is the name of the i-th node, counting from 0.
+// NodeName returns the name of the node at index i. Index 0 is "node_1".
 func NodeName(i int) string { return fmt.Sprintf("node_%d", i+1) }
 
 // Hosts returns a loopback address for each of n nodes. Every address in 127.0.0.0/8 refers to this machine.

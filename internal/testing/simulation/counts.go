@@ -14,7 +14,7 @@ type Counts struct {
 	FaultlessWrites, FaultlessUnknown int
 	// FinalReads counts the reads made after fault injection has ended, and FinalRetries counts their retries.
 	FinalReads, FinalRetries int
-	// Undeterminable counts the writes whose outcome no coordinator can determine any more.
+	// Undeterminable counts the writes whose outcome can no longer be determined by any coordinator.
 	Undeterminable                                            int
 	Late, Disconnected, NoNode                                int
 	Assignments, Takeovers, Overdue, Optimistic               int
@@ -32,7 +32,8 @@ type Counts struct {
 
 func (c *Counts) addFault(f fault) { c.faults[f]++ }
 
-// addAnswer counts an answer that belongs to a final read, or that came after its client had disconnected (Late).
+// addAnswer counts the answer to a final read in FinalReads. It counts any other answer in Late if the client has
+// already disconnected.
 func (c *Counts) addAnswer(w *world, op *clientOp) {
 	if op.final {
 		c.FinalReads++

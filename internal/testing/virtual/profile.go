@@ -14,7 +14,7 @@ type profile struct {
 	kinds                          []history.Kind
 	longValueRate                  int // rate of values that are long enough to need staging
 	slowUploadRate, abortRate      int // rates of slow and of aborted uploads
-	hangUpRate                     int // rate of clients that hang up early
+	hangUpRate                     int // rate of requests in which the client hangs up early
 
 	maxDelay, maxLateDelay            time.Duration // the maximum delays of a normal message and of a late message
 	lateRate, dropRate, duplicateRate int           // rates of late, lost and duplicated messages

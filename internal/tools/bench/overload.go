@@ -13,7 +13,7 @@ const (
 	goodputTarget       = 0.8              // fraction of the peak rate that must remain under overload
 	minOverloadDuration = 10 * time.Second // minimum duration of an overload; allows time for all clients to connect
 	recoveryDuration    = 2 * time.Second  // how long recovery is measured after an overload
-	optimalConns        = 128              // clients that bring three nodes on one core close to their peak rate
+	optimalConns        = 128              // with this many connections, three nodes sharing one core are near their peak rate
 )
 
 // overloadConns returns the connection counts that overload the cluster. The larger one exceeds the number of requests
@@ -21,7 +21,8 @@ const (
 func overloadConns() []int { return []int{10 * optimalConns, 75 * optimalConns} }
 
 // measureOverloads overloads three nodes, and measures the throughput and latency of the requests that they still
-// admit. It uses at least ten times the optimal number of clients. A refused client tries again at once.
+// admit. An overload has at least ten times optimalConns clients, each with one connection. A refused client tries
+// again at once.
 func (b *bench) measureOverloads(ctx context.Context) error {
 	s, stop, err := b.startWatchedCluster(ctx, "overload")
 	if err != nil {

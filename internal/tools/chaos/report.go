@@ -19,8 +19,8 @@ type clientRequest struct {
 }
 
 // longestOutage returns the longest time within [from, to] that any one key went without a successful request. A failed
-// precondition (412) counts as a success. Requests to servers that the fault affected are ignored. The clients request
-// all keys continuously, so a long gap means that the key was unavailable.
+// precondition (412) counts as a success. Requests to servers that the fault affected are ignored. The clients keep
+// sending requests for every key, so a long gap means that the key was unavailable.
 func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
 	lastSuccess := map[string]time.Time{} // time of each key's last success, indexed by path.Dir(key); see below
 	var longest time.Duration
