@@ -64,9 +64,9 @@ func (l *listener) Close() error {
 
 // A conn is one client's connection. It times out uploads and downloads that stop making progress (stall.go). It also
 // replaces net/http's built-in responses to malformed requests (malformed.go). net/http writes those responses without
-// calling a handler, so a conn treats any write outside a handler as one of them. A conn deliberately does not
-// implement io.ReaderFrom, which would enable sendfile. Values must pass through this process, because their checksums
-// are verified while they are sent.
+// calling a handler, so a conn assumes that any write outside a handler is such a response. A conn deliberately does
+// not implement io.ReaderFrom, which would enable sendfile. Values must pass through this process, because their
+// checksums are verified while they are sent.
 type conn struct {
 	net.Conn      // the underlying TCP connection
 	server        *Server
@@ -124,7 +124,7 @@ func connState(c net.Conn, state http.ConnState) {
 // them itself, but only after a POST. No client is known to send empty lines after other methods.
 func (c *conn) Read(p []byte) (int, error) {
 	// net/http uses a one-byte read to detect a disconnect. That read starts before the body's last Read returns, so
-	// c.readingBody is still set. The length check exempts it from the body's stall timeout.
+	// c.readingBody is still set. The length check exempts the one-byte read from the body's stall timeout.
 	if c.readingBody.Load() && len(p) > 1 {
 		return c.readBody(p)
 	}

@@ -78,8 +78,8 @@ func (s *Server) newRouter() *httprouter.Router {
 
 const nodesPrefix = "/_nodes/"
 
-// probe answers a liveness or readiness check. If the check fails, the response is a 503 with the reason. If it passes,
-// the response is a 200 with okStatus and any problem that problemText reports.
+// probe answers a liveness or readiness check. If the check fails, the response is a 503 with the reason. If the check
+// passes, the response is a 200 with okStatus and any problem that problemText reports.
 func (x *exchange) probe(okStatus string, check func() error, problemText func() string) error {
 	if check != nil {
 		if err := check(); err != nil {

@@ -172,9 +172,8 @@ func responseForBodyError(cause error) errorResponse {
 	}
 }
 
-// responseForStall returns the response for a client that made no progress. The stall is also reported, so that the
-// operator can raise
-// -stall-timeout if needed.
+// responseForStall returns the response for a client that made no progress. The stall is also reported to the operator,
+// who can raise -stall-timeout if needed.
 func responseForStall(e *stallError) errorResponse {
 	return errorResponse{
 		status: http.StatusRequestTimeout, reason: ReasonSlow, report: true,

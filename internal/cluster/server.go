@@ -17,8 +17,8 @@ const (
 	drainTimeout    = time.Second             // longest wait for requests in flight; counts towards stopTimeout
 )
 
-// A server is one run of the etcd inside this node. After a failure it does not run again, and the node goes on as a
-// client of the other voters. The supervisor decides whether to start a new server.
+// A server is one run of the etcd inside this node. A server that has failed never runs again, and the node goes on as
+// a client of the other voters. The supervisor decides whether to start a new server.
 //
 // etcd may fail at any time and in any of its goroutines. server.fail records only the first failure, and ignores
 // failures once server.stop has been called.
@@ -151,8 +151,8 @@ func (s *server) onStart(etcd *embed.Etcd) {
 	}()
 }
 
-// closeLeakedListeners closes the listeners of an etcd that failed during its start. No reference to the listeners is
-// left. So it forces a garbage collection, which makes the Go runtime close unreachable sockets.
+// closeLeakedListeners closes the listeners of an etcd that failed during its start. They cannot be closed directly,
+// because no reference to them is left. A forced garbage collection makes the Go runtime close their sockets.
 func (s *server) closeLeakedListeners() {
 	if s.currentState().etcd == nil {
 		runtime.GC()
@@ -171,7 +171,7 @@ func (s *server) onFatal(err error) {
 	s.fail(err)
 }
 
-// fail records why etcd failed, and closes what is left of it. Only the first call has an effect.
+// fail records the cause of a failure, and closes what is left of etcd. Only the first call has an effect.
 func (s *server) fail(err error) {
 	s.mu.Lock()
 	first := !s.state.closing()

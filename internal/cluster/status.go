@@ -40,7 +40,7 @@ type Status struct {
 	ExpectedPrimary, ExpectedReplicas float64 // ideal values of Primary and Replicas, given weights and zones
 }
 
-// startupGracePeriod is how long after this node's start it is normal for etcd to have no leader.
+// startupGracePeriod begins when this node starts. During this period, it is normal for etcd to have no leader.
 const startupGracePeriod = 10 * time.Second
 
 // Problem describes any problem that blocks or threatens changes to the membership and the ring. The result is one line
@@ -83,7 +83,7 @@ type state struct {
 	view              View
 	wishes            Wishes
 	candidate         candidate
-	revision          int64 // etcd revision of the newest key when Config.OnViewChange was last called
+	revision          int64 // highest revision of any etcd key when Config.OnViewChange was last called
 	keys              int   // number of etcd keys when Config.OnViewChange was last called
 	connected         bool
 	watchRestarts     uint64
@@ -179,7 +179,8 @@ func countHeld(t *ring.Table, node ring.NodeID) (primary, replicas int) {
 	return primary, replicas
 }
 
-// updateRevision reports whether the revision or the number of keys has changed since the last call.
+// updateRevision records the revision and the number of etcd keys, and reports whether either has changed since the
+// last call.
 func (c *Cluster) updateRevision(revision int64, keys int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -83,8 +83,8 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	wg.Wait()
 }
 
-// trustOwnEtcd takes the expected cluster id from this node's etcd, if it runs. That id comes from the local files,
-// whereas an answer from the network might come from another cluster.
+// trustOwnEtcd takes the expected cluster id from this node's etcd, if that etcd is running. That id comes from the
+// local files, whereas an answer from the network might come from another cluster.
 func (c *Cluster) trustOwnEtcd() {
 	if embedded := c.localEtcd().running(); embedded != nil {
 		c.monitor.setClusterID(uint64(embedded.Server.Cluster().ID()))

@@ -28,8 +28,8 @@ const (
 )
 
 // A spread stages one body at several replicas at once. The body is read chunk by chunk into a window, from which each
-// replica reads at its own pace. The window advances once every replica has read the window's oldest chunk. It does not
-// wait for replicas that were dropped for being slow.
+// replica reads at its own pace. The window advances once every replica has read the window's oldest chunk. Replicas
+// that were dropped for being slow do not hold the window back.
 type spread struct {
 	id       register.Stamp
 	window   [windowChunks]*[chunkSize]byte // each chunk is allocated when it is first needed

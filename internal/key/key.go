@@ -4,8 +4,8 @@
 //   - In the ring, it is a 64-bit hash (Hash).
 //   - On disk, it is a file name that a person can read and construct by hand (FileName).
 //
-// Paths and file names are unambiguous: two different keys never share one. So no key, however unusual or hostile, can
-// reach or overwrite another key's file.
+// Paths and file names are unambiguous: two different keys never have the same path or the same file name. So no key,
+// however unusual or hostile, can reach or overwrite another key's file.
 package key
 
 import (

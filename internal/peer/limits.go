@@ -40,7 +40,7 @@ const (
 	answerBytesMax    = 8 << 20
 	batchEnvelopesMax = 512 // envelopes in one batch
 	batchBytesMax     = 512 << 10
-	envelopeMax       = 2 << 20         // bytes in one envelope; must fit a ring table, or a value with its metadata
+	envelopeMax       = 2 << 20         // bytes in one envelope; must have room for a ring table, or a value with its metadata
 	frameMax          = 4 << 20         // bytes of one message on the wire; larger ones are refused
 	requestTimeoutMax = 5 * time.Minute // upper bound for the timeout in an incoming request
 	handshakeMax      = 4 << 10

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// PromiseWindow is how long an acceptor remembers a promise that was not followed by an accept. Older ballots are
-// refused.
+// PromiseWindow is how long an acceptor remembers a promise that was not followed by an accept. Ballots older than this
+// window are refused.
 const PromiseWindow = 10 * time.Second
 
 // MaxPromises limits the number of keys for which an acceptor remembers promises. At this limit, the acceptor forgets
@@ -19,8 +19,8 @@ const MaxPromises = 1 << 16
 // calls Request.Step, carries out each Step and reports the result. A request that changes a key's state first takes
 // the key's turn, a per-key lock.
 //
-// Promises are not synced to disk. Instead, two timestamps let the acceptor honor promises that it has forgotten,
-// deliberately or in a restart:
+// Promises are not synced to disk. Instead, two timestamps let the acceptor honor promises that it dropped on purpose
+// or lost in a restart:
 //   - The ceiling is durable. Every promise, every accept and every ballot that this node generates lies below it.
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
@@ -54,7 +54,7 @@ type keyState struct {
 	// treats this bound as a promised ballot. The field is zero if the copy is intact.
 	lostBound Stamp
 	writing   Stamp // ballot of the record that is being made durable, or zero
-	locked    bool  // a request has locked the key for disk I/O
+	locked    bool  // a request has locked the key (holds its turn) for disk I/O
 	discarded bool  // the copy was discarded while the key was locked; do not cache the lock holder's result
 }
 
@@ -113,8 +113,8 @@ func (a *Acceptor) floorBallot() Stamp { return Stamp{Time: a.floor} }
 
 // markDamaged records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of
 // them exceeds a.maxStored. So the replica treats a.maxStored as a promised ballot, and from then on accepts only
-// higher ballots. Like any promise, this one is forgotten once the floor has passed it. The next request then promises
-// a.maxStored again, which may be higher by then.
+// higher ballots. Like any promise, this one is forgotten once the floor has passed it. The next prepare then calls
+// markDamaged again, and a.maxStored may be higher by then.
 func (a *Acceptor) markDamaged(ks keyState) keyState {
 	ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, a.maxStored)
 	ks.accepted, ks.acceptedKnown = Stamp{}, false

@@ -19,7 +19,8 @@ const counterBits = 16
 // catches up.
 const counterTick = 32 * time.Nanosecond
 
-// maxElapsed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.
+// maxElapsed is the most real time that the counter takes into account between two readings of the wall clock. A longer
+// jump may be a clock correction.
 const maxElapsed = time.Second
 
 // TimeOf converts t to a hybrid time whose counter is zero.
@@ -40,9 +41,9 @@ const MaxAhead = 24 * time.Hour
 // the ceiling, an upper bound that the node keeps on disk (Acceptor.Covers). After a restart the clock begins at that
 // ceiling. So no stamp is generated twice, even if the wall clock was set back.
 //
-// When a fast wall clock is set back, hybrid time may stay ahead for hours. Hybrid time then advances slowly until the
-// wall clock has caught up. Hybrid time must not stand still, because it drives Acceptor.Floor, and tombstones are
-// purged only as that floor rises.
+// If the wall clock was ahead and is set back, hybrid time may stay ahead for hours. Hybrid time then advances slowly
+// until the wall clock has caught up. Hybrid time must not stand still, because it drives Acceptor.Floor, and
+// tombstones are purged only as that floor rises.
 //
 // A Clock is not safe for concurrent use: its owner must serialize calls.
 type Clock struct {
@@ -74,7 +75,7 @@ func (c *Clock) Time(wall time.Time) Time {
 }
 
 // Merge advances the clock to a time that another node sent. A time that the clock has already reached is always
-// accepted. Any other time is rejected with *SkewError if it is more than MaxAhead ahead of the wall clock. The caller
+// accepted. A later time is rejected with *SkewError if it exceeds the wall clock by more than MaxAhead. The caller
 // must then ignore the message that carried the time.
 func (c *Clock) Merge(remote Time, wall time.Time) error {
 	if remote <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time

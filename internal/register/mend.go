@@ -7,8 +7,9 @@ import (
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
 // the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum that
 // this node may have been part of. While the partition moves, this overlap holds for both the current and the next
-// replica set. Consider a round at a lower ballot. The shared replica either shows that round's record to the mend, or
-// refuses that round's accept. So if such a round ever succeeds, the mend has seen its record.
+// replica set. Consider a round whose ballot is lower than the mend's. Its quorum shares a replica with the mend's
+// quorum. That replica either accepted the round's record and shows it to the mend, or promised to the mend first and
+// refuses the record. So if the round ever succeeds, the mend has seen its record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
 // record, while the same accept is still on its way to another replica. That replica could then complete the write,
@@ -41,10 +42,10 @@ func (q *Request) Gathered(res MendResult) {
 	q.Message.Record = &res.Record
 }
 
-// install replaces a damaged copy, in two steps. First it registers the mend, releases the key's lock and asks the
+// install replaces a damaged copy, in two steps. First it registers the mend, releases the key's turn and asks the
 // caller to run the round. This order ensures that the round's ballot is generated after the damage was found. Second,
 // it stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile may be newer
-// than the outcome. It must not be replaced, even if it is now damaged too.
+// than the outcome. Such a record must not be replaced, even if it is now damaged too.
 func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged

@@ -241,10 +241,10 @@ func (q *Request) write(ks keyState) Step {
 // the value's bytes may come from another replica. So the floor may pass the start time before the record is durable.
 // That is safe:
 //   - Before the check, no tombstone newer than the record was purged here. Such a purge requires a floor above the
-//     start time, so the check would have failed.
+//     start time, and with that floor the check would have failed.
 //   - After the check, the turn is kept until the record is durable. So no newer tombstone is stored here, and no Look
-//     sees one. Such a tombstone therefore cannot be purged anywhere, since that requires every replica to show it. A
-//     purge would have to wait for the turn as well.
+//     sees one. No replica can purge such a tombstone, because every replica must first show it to a Look. A purge at
+//     this replica would also have to wait for the turn.
 func (q *Request) learn(ks keyState) Step {
 	if q.Message.Evidence < q.acceptor.floor {
 		q.unlock(ks)
@@ -301,8 +301,8 @@ func (q *Request) acknowledge() Step {
 }
 
 // replyWithRecord answers with the record. If there is no record, the coordinator takes the floor as an upper bound of
-// any purged version. So the floor must be read after the record. A floor that was read earlier might not cover a purge
-// that happened in between.
+// any purged version. So the floor must be read after the record. If the floor were read first, it might not cover a
+// purge between the two reads.
 func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.acceptor.floor
 	q.answer.Proven = q.acceptor.isProven(q.Key, &q.answer.Record, q.Message.Epoch)

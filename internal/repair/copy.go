@@ -16,17 +16,17 @@ var (
 	errSurveyExpired  = errors.New("on every attempt, the replicas' answers expired before the update could be sent")
 )
 
-// A CopyRepair brings one replica's copy of a key up to date. It reads no clock and sends nothing: the caller asks Step
-// what to do next, does it, and reports the result through the method listed for that CopyStep.
+// A CopyRepair brings one replica's copy of a key up to date. It reads no clock and sends nothing. The caller gets each
+// step from Step, carries it out, and reports the result. The comment on each CopyStep names the method to call.
 //
 // The repair starts with a survey, which asks the replicas for their state of the key. If the answers prove that Paxos
 // has chosen a state, that state is sent to the lagging replica. If not, the key is settled: a new Paxos round chooses
 // a state.
 //
-// A survey expires within seconds, because replicas refuse updates that are based on an old survey. Waiting for the
-// rate limit may take longer than that. A repair may therefore need two surveys. The first finds the value's size, and
-// the repair waits until the rate limit grants that many bytes. If the survey expires during the wait, the survey is
-// repeated, and the state is then sent immediately.
+// A survey expires within seconds, because replicas refuse updates that are based on an old survey. The wait for the
+// rate limit may outlast the survey, so a repair may need two surveys. The first finds the value's size, and the repair
+// waits until the rate limit grants that many bytes. If the survey expires during the wait, the survey is repeated, and
+// the state is then sent immediately.
 type CopyRepair struct {
 	node    ring.NodeID // node whose copy is being repaired
 	askLast ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none

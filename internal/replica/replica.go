@@ -2,9 +2,9 @@
 //
 // Each key is a register that several replicas hold (package register). This package implements one such replica. It
 // applies the rules of register.Acceptor to each message from a local or remote coordinator, and carries out the
-// resulting steps on the store. Its answers only reflect state that is on stable storage. All rules are in package
-// register: who may promise or accept what, and which request must wait. So a simulation can run the same rules without
-// goroutines, a real clock or a real disk.
+// resulting steps on the store. A replica's answers reflect only durable state. All rules are in package register: who
+// may promise or accept what, and which request must wait. That package needs no goroutines, real clock or real disk,
+// so a simulation can run the same rules.
 //
 // A message may carry a record without the value's bytes. Usually the local copy already has that record's version, and
 // therefore its bytes. If not, the replica fetches the bytes from another replica that has the version, verifies them
@@ -12,8 +12,8 @@
 //
 // The package also keeps the node's hybrid clock, because the clock and the acceptor share the ceiling. The ceiling is
 // a time, kept on disk, that lies above every ballot that the node has promised or generated. Run keeps the ceiling a
-// few seconds ahead of the clock, so that requests rarely wait for it. A node without requests does not raise the
-// ceiling, and so writes nothing.
+// few seconds ahead of the clock, so that requests rarely wait for a higher ceiling. A node without requests does not
+// raise the ceiling, and so writes nothing.
 //
 // The floor is the time at or below which the replica refuses all ballots. A key's turn is a per-key lock that
 // serializes the requests for that key.
@@ -120,9 +120,9 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 	return a, body, err
 }
 
-// CanAnswerNow reports whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine
-// of its own. This requires the record to be in memory. If withValue is set, the value must be in memory too. For a
-// Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
+// CanAnswerNow reports whether m, a Look or a Prepare, will probably be answered at once. Such a message needs no
+// goroutine of its own. The result is true only if the record is in memory. If withValue is set, the value must be in
+// memory too. For a Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
 func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
 	if m.Phase > register.Prepare || m.Evidence != 0 { // a Survey's Look may have to raise the ceiling first
 		return false

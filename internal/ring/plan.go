@@ -38,13 +38,14 @@ type Member struct {
 // follows these rules, the most important first:
 //
 //  1. No node holds a partition twice. No zone holds more replicas of a partition than necessary. The limit per
-//     zone is one if there are at least as many zones as replicas. With fewer zones, it is the lowest limit at which
-//     all replicas still fit.
+//     zone is one if there are at least as many zones as replicas. With fewer zones, the limit is just high enough for
+//     all replicas to fit.
 //  2. Each node's number of replicas is its ideal share, rounded down or up. The ideal share is proportional to the
 //     node's weight, except where rule 1 caps it. However large its weight, a node holds each partition at most once.
 //     If a zone reaches its limit, its nodes divide the zone's replicas by weight. The nodes that are not capped divide
 //     the remaining replicas by weight.
-//  3. As few replicas move as rules 1 and 2 allow. A replica has moved if its node did not hold the partition before.
+//  3. The plan moves as few replicas as rules 1 and 2 allow. A replica has moved if its node did not hold the partition
+//     before.
 //  4. Positions in the preference order are spread evenly. With three replicas, for example, each node comes first in a
 //     third of its partitions, second in a third, and last in a third, rounded to whole partitions. Nodes keep their
 //     previous positions where this balance allows.
@@ -54,8 +55,9 @@ type Member struct {
 //
 // The result is the final placement, in which no partition is moving. Reaching it may take many calls of Advance. Plan
 // starts from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the
-// result is the current table itself. Otherwise the result has the next epoch. A set gets that epoch if its members
-// changed. A set keeps its epoch if only its order changed. The result shares slices with the current table.
+// result is the current table itself. Otherwise the result has the next epoch. A partition's Set gets the new epoch if
+// its nodes changed, and keeps its old epoch if they were only reordered. The result shares slices with the current
+// table.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err

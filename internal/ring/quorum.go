@@ -52,8 +52,8 @@ func (s Set) Without(node NodeID) Set {
 	return o
 }
 
-// Impaired counts the partitions with a member that cannot be reached. Degraded partitions still have a quorum;
-// unavailable ones have none.
+// Impaired counts the partitions that have an unreachable member. Degraded partitions still have a quorum; unavailable
+// ones have none.
 func (t *Table) Impaired(reachable func(NodeID) bool) (degraded, unavailable int) {
 	for _, s := range t.Sets {
 		votes := s.Votes()

@@ -96,9 +96,9 @@ func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result
-// seq is a write counter that covers the key (stripe.seq), read before the check. If the counter has changed since, a
-// concurrent write may have replaced the copy.
+// confirmDamage verifies a copy again just before the copy is marked. It returns errNotDamaged if the damage is gone or
+// a write is pending. seq is the value that the key's write counter (stripe.seq) had before the verification. If the
+// counter changes afterwards, a concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

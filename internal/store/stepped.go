@@ -317,8 +317,8 @@ func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, c
 	}, done)
 }
 
-// MarkDamage returns a Task that takes one damaged copy found by a read, and records the damage in the journal. It
-// returns false if no such copy is waiting.
+// MarkDamage returns a Task that journals a damage mark for one copy that a read found damaged. MarkDamage returns
+// false if no such copy is waiting.
 func (sd *Stepped) MarkDamage() (*Task, bool) {
 	if len(sd.s.toMark) == 0 {
 		return nil, false
@@ -378,7 +378,7 @@ func (sd *Stepped) IsUntrusted(k key.Key) bool {
 	return sd.s.m.state.doubts.untrustedReason(part, hash, k) != ""
 }
 
-// Leaf returns the leaf of the digest that a key belongs to. Despite the result's type, the leaf need not be suspect.
+// Leaf returns the digest leaf that covers a key. Despite the result's type, the leaf need not be suspect.
 func (sd *Stepped) Leaf(k key.Key) inventory.Suspect {
 	hash, part := sd.s.cfg.Locate(k)
 	return inventory.Suspect{Partition: part, Leaf: leafOf(hash)}

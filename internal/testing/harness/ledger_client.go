@@ -13,8 +13,9 @@ import (
 )
 
 // A LedgerClient is a test client that works on many keys of its own. Most keys are written once and left alone, and a
-// few are written again or deleted. No other client writes them, so each answer can be checked against a ledger of the
-// client's own writes (one KeyLedger per key). The client's methods are not safe for concurrent use, except Keys.
+// few are written again or deleted. No other client writes any of the keys, so each answer can be checked against a
+// ledger of the client's own writes (one KeyLedger per key). The client's methods are not safe for concurrent use,
+// except Keys.
 type LedgerClient struct {
 	clients       []Client // used round-robin
 	ledgers       []*KeyLedger

@@ -139,7 +139,7 @@ const clockScale = 1 << 12
 
 // earliestEffectTimes maps each chosen write to the earliest moment at which it may have taken effect.
 func (w *world) earliestEffectTimes(c *checker) map[*clientOp]int64 {
-	latestStart := make(map[register.Stamp]int64) // by version: the latest start time of any operation that returned it
+	latestStart := make(map[register.Stamp]int64) // for each version, the latest start of any operation that returned that version
 	for _, op := range w.history {
 		if op.checker == c && op.result != noEffect && op.result != unknownOutcome {
 			latestStart[op.version] = max(latestStart[op.version], op.began)

@@ -115,9 +115,9 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 	})
 }
 
-// forgetLostCopies tells the invariant checkers that a node has lost its copies in a suspect leaf, although it had
-// acknowledged them. By the time the leaf is ready for repair, all operations that relied on these acknowledgements
-// have ended. So a lost copy must not count towards a quorum, even if other nodes later store the same record.
+// forgetLostCopies tells the invariant checkers that a node has lost the copies that it had acknowledged in a suspect
+// leaf. By the time the leaf is ready for repair, all operations that relied on these acknowledgements have ended. From
+// then on, a lost copy must not count towards a quorum, even if other nodes later store the same record.
 func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
 	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {

@@ -173,7 +173,7 @@ func (w *world) proveTombstone(n *node, c *checker) {
 	})
 }
 
-// retryPurges resends the purge messages that replicas have not answered.
+// retryPurges resends the unanswered purge messages.
 func (w *world) retryPurges(n *node) {
 	for _, retry := range n.purgeRetries.Due(w.monotonicNow(), func(k key.Key) uint64 { return w.setOf(n, w.checkerOf(string(k))).Epoch }) {
 		n.purgeRetries.RecordAttempt(w.monotonicNow(), retry, false)

@@ -153,8 +153,8 @@ func stripForWire(a register.Answer) register.Answer {
 }
 
 // toWireError converts a remote node's error to the form in which the real network would deliver it. The result no
-// longer matches register.ErrUnreachable. That error would suggest that the caller cannot reach a node. In fact the
-// remote node could not reach a third node, which the caller may still be able to reach.
+// longer matches register.ErrUnreachable. Suppose that node A calls B, and B cannot reach C. ErrUnreachable would tell
+// A that its own connection failed, although A may be able to reach both B and C.
 func toWireError(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err

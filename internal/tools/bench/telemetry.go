@@ -15,8 +15,8 @@ import (
 // measureTelemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn.
 // The first is built without telemetry, the second samples no traces, and the third samples all traces.
 //
-// Two clusters of the same build can differ in speed by a few percent, and the difference lasts as long as they run. So
-// the measurement is repeated with new clusters, and the rounds of all repetitions are pooled.
+// Two clusters of the same build can differ in speed by a few percent, and the difference lasts as long as they run. To
+// average out that difference, the measurement is repeated with new clusters. The rounds of all repetitions are pooled.
 func (b *bench) measureTelemetry(ctx context.Context) error {
 	dir, err := b.makeFolder("unobserved")
 	if err != nil {
@@ -70,8 +70,8 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 	return b.measureScrapes(ctx, sides[1])
 }
 
-// startFromCopy starts a cluster from its own copy of a binary. Two files with the same bytes can differ in speed by a
-// few percent. If all repetitions ran the same file, pooling them would not average out that difference.
+// startFromCopy starts a cluster from its own copy of a binary. Two identical copies of a binary can run at speeds that
+// differ by a few percent. If all repetitions ran the same file, pooling them would not average out that difference.
 func (b *bench) startFromCopy(ctx context.Context, s *side, binary, collectorURL string, flags ...string) error {
 	program, err := os.ReadFile(binary)
 	if err != nil {
@@ -128,7 +128,7 @@ func (s *side) checkSpans() error {
 		}
 	}
 	if lost := spans["dropped"] + spans["failed"]; lost > 0 || spans["exported"] == 0 {
-		return fmt.Errorf("%.0f spans were exported and %.0f were lost, so the figures are too low", spans["exported"], lost)
+		return fmt.Errorf("%.0f spans were exported and %.0f were lost, so the measured cost of tracing is too low", spans["exported"], lost)
 	}
 	return nil
 }

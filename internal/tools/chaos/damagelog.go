@@ -112,7 +112,7 @@ func (t *targets) checkAllRepaired(ctx context.Context) error {
 
 const replicationFactor = 3
 
-var errCopyMissing = errors.New("the node's copy is missing or is older than the record that it held before the damage, although the key still exists in the cluster")
+var errCopyMissing = errors.New("the key still exists in the cluster, but the node's copy is missing or is older than the record that was damaged")
 
 // checkRepaired returns nil if a damaged file is considered repaired. One of these conditions must hold:
 //   - The node has an intact copy of the key that is at least as new as the damaged one.

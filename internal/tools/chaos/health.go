@@ -101,8 +101,8 @@ func (m *member) checkHealthy(ctx context.Context, nodes int) error {
 	return nil
 }
 
-// checkCopiesEqual checks that, since the last write, every pair of nodes has compared its copies and found them equal.
-// It returns an error that lists the pairs that fail this check.
+// checkCopiesEqual returns nil if every pair of nodes has compared copies since the last write and found no difference.
+// Otherwise the error lists the remaining pairs.
 func (c *campaign) checkCopiesEqual(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

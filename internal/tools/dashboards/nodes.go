@@ -22,8 +22,8 @@ const (
 )
 
 // nodeStateExpr returns an expression that encodes the state of each node as a number. A node that is down reports
-// nothing, so its state comes from the other nodes: the expression maps their estorajed_peer_up of 0 to stateDown, and
-// 1 to stateNoMetrics.
+// nothing, so its state comes from the other nodes' estorajed_peer_up. If they all report 0, the state is stateDown. If
+// any reports 1, the state is stateNoMetrics.
 func nodeStateExpr() string {
 	var selfReported []string
 	for i, state := range observe.States.Values {

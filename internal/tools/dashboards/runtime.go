@@ -10,7 +10,7 @@ func runtimeBoard() board {
 		sections: []section{
 			{panels: panels{
 				namedStatPanel(1, "Highest CPU usage", units.PercentUnit,
-					"CPU usage of the busiest node, where 100 % is one core. Normal: below 100 % times the number of cores. If not, requests wait for the processor; reduce the client load, or use faster machines.",
+					"CPU usage of the busiest node, where 100 % is one core. Normal: below 100 % per core, for example below 400 % with four cores. If not, requests wait for the processor; reduce the client load, or use faster machines.",
 					instantQuery(byNode, `topk(1, rate(process_cpu_seconds_total{$nodes}[5m]))`)).Decimals(0),
 				namedStatPanel(2, "Highest memory usage", units.BytesIEC,
 					"Resident memory of the largest process. Normal: a few hundred MiB. Memory use depends on the cache, the number of keys and the requests in flight.",
@@ -31,10 +31,10 @@ func runtimeBoard() board {
 			}},
 			{title: "Processes", panels: panels{
 				graph(10, "CPU usage", units.PercentUnit,
-					"CPU usage of each node, where 100 % is one core. Normal: similar on all nodes. A node that stands out coordinates, repairs or serves more than the others.",
+					"CPU usage of each node, where 100 % is one core. Normal: similar on all nodes. If one node stands out, it is coordinating, repairing or serving more than the others.",
 					query(byNode, `rate(process_cpu_seconds_total{$nodes}[$__rate_interval])`)),
 				graph(11, "Memory", units.BytesIEC,
-					"Resident memory. Normal: steady. Growth over hours without more keys or requests indicates a leak; please report it.",
+					"Resident memory. Normal: steady. If memory grows for hours while the numbers of keys and requests do not, that indicates a leak; please report it.",
 					query(byNode, `process_resident_memory_bytes{$nodes}`)),
 				graph(12, "Scheduler latency, p99", units.Seconds,
 					"Time that runnable goroutines waited to be scheduled. Normal: below 10 ms. If not, the machine has too few cores for its load.",
@@ -66,7 +66,7 @@ func runtimeBoard() board {
 					"Normal: below 100 ms. If not, the collector is slow, or hard to reach.",
 					query(byNode, p99("estorajed_telemetry_export_duration_seconds", "$nodes", "instance"))),
 				graph(24, "Time since last span export", units.Seconds,
-					"Normal: a few seconds, as long as there are requests. If not, traces are being lost, or there are no requests.",
+					"Normal: a few seconds. A longer time means that traces are being lost, or that the node gets no requests.",
 					query(byNode, `time() - (estorajed_telemetry_last_export_success_timestamp_seconds{$nodes} > 0)`)).NoValue("no traces exported"),
 				graph(25, "Scrape duration", units.Seconds,
 					"How long Prometheus waits for a node's metrics. Normal: below 50 ms. If not, the node is short of processor time.",
