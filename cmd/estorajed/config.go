@@ -50,7 +50,7 @@ type Config struct {
 	ScrubPeriod    time.Duration
 
 	debug           bool
-	literalDataPath bool // set if ~ or $NAME was left in DataPath, because the unexpanded path holds a node's data
+	literalDataPath bool // ~ or $NAME in DataPath was not expanded, because the literal path holds a node's data
 }
 
 // A Command is what the daemon is asked to do.
@@ -76,8 +76,8 @@ type Setting struct {
 	overridden string // if the flag was given twice, the earlier value that was overridden
 }
 
-// installedConfig is the configuration file that the Debian package installs. Subcommands that contact a node read it
-// if no flag or environment variable identifies the node.
+// installedConfig is the configuration file that the Debian package installs. A subcommand reads this file if no flag
+// or environment variable says which node to contact.
 const installedConfig = "/etc/estorajed/estorajed.yaml"
 
 // Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and an

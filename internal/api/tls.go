@@ -102,8 +102,8 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 }
 
 // markAuthenticated marks a client as authenticated after its handshake, so that its connection cannot be evicted at
-// the connection limit. If tokens are required, the method does nothing: exchange.authorize marks the client once it
-// has sent a valid token.
+// the connection limit. If tokens are required, markAuthenticated does nothing. In that case exchange.authorize marks
+// the client when a valid token arrives.
 func (s *Server) markAuthenticated(c *conn) {
 	if s.config.Tokens == nil {
 		c.authenticated.Store(true)

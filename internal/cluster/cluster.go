@@ -14,14 +14,14 @@
 // A new cluster forms once, in this order:
 //
 //  1. Meet. New voters contact each other on etcd's peer port, before any of them starts its etcd.
-//  2. Agree. A transaction stores the first settings proposed. All other nodes adopt them or refuse to start.
-//  3. Register. Each node takes a node number that was never used before, and stores its name and address.
+//  2. Agree. The first node to propose settings stores them in a transaction. The others adopt them or refuse to start.
+//  3. Register. Each node takes a node number that was never used before, and stores its own name and address.
 //  4. Plan. The first ring table is created once every node of -initialCluster has registered.
 //
 // The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
 // with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices that only if another voter
 // happens to answer at that moment. In this package, a voter without files starts its etcd only after every other voter
-// has answered. The voter refuses to start if an answer shows that its etcd has run before.
+// has answered. If one of them remembers an earlier run of that etcd, the voter without files refuses to start.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and

@@ -37,8 +37,8 @@ func (c *Cluster) keepAlive(ctx context.Context) error {
 	}
 }
 
-// holdLease takes a lease and renews it until it is lost, or until ctx ends. When ctx ends, it revokes the lease,
-// so that nobody has to wait until the lease expires.
+// holdLease takes a lease and renews it until it is lost, or until ctx ends. When ctx ends, holdLease revokes the
+// lease, so that nobody has to wait for it to expire.
 func (c *Cluster) holdLease(ctx context.Context) error {
 	if !c.monitor.hasClusterID() {
 		return errNoVoter

@@ -18,8 +18,8 @@ const (
 	logBurst  = 3
 )
 
-// ignoredWarnings lists etcd's routine warnings, which no operator can act on because etcd is embedded. One warning
-// advises removing the data directory, which would also delete the user data on this node.
+// ignoredWarnings lists etcd's routine warnings, which no operator can act on because etcd is embedded. One is even
+// dangerous: it advises removing the data directory, which also holds this node's user data.
 func ignoredWarnings() []string {
 	return []string{
 		"Running http and grpc server on single port. This is not recommended for production.",
@@ -45,8 +45,8 @@ func (fatal fatalHook) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Fie
 	runtime.Goexit()
 }
 
-// errorOf returns a log message as an error. If there is an error among the fields, the result wraps it, because the
-// supervisor inspects that error to decide whether to restart etcd.
+// errorOf returns a log message as an error. If one of the fields holds an error, the result wraps it. The supervisor
+// inspects the wrapped error to decide whether to restart etcd.
 func errorOf(message string, fields []zapcore.Field) error {
 	for _, f := range fields {
 		if err, ok := f.Interface.(error); ok && f.Type == zapcore.ErrorType {

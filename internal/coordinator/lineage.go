@@ -6,7 +6,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// lineageMax is how many states each of a Lineage's two maps holds. Together they take about 8 MiB.
+// lineageMax limits the number of states in each map of a Lineage. Two full maps take about 8 MiB.
 const lineageMax = 28 << 10
 
 // A Lineage remembers the sequence of states that each frequently written (hot) key went through. It reaches further

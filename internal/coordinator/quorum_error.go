@@ -36,9 +36,9 @@ func (c *Coordinator) newQuorumError(k key.Key, set ring.Set, cause error, excha
 	return quorumErr
 }
 
-// fillQuorumError fills in a quorum error's partition, and lists the replicas that failed to answer. An operation stops
-// asking and waiting as soon as a quorum is impossible. Live replicas that it skipped for this reason are counted as
-// having answered.
+// fillQuorumError fills in a quorum error's partition, and lists the replicas that failed to answer. An operation gives
+// up as soon as a quorum is impossible, so it may not have heard from every live replica. Those replicas are not at
+// fault, and count as having answered.
 func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *register.QuorumError, exchanges []exchange) {
 	quorumErr.Partition, _ = c.locate(k)
 	quorumErr.RetryAfter = retryAfter

@@ -23,7 +23,7 @@ import (
 
 const (
 	copySuffix = ".copy"
-	newSuffix  = ".new" // NAME.new holds the new contents during a write, and the previous contents afterwards
+	newSuffix  = ".new" // a write fills NAME.new and swaps it with NAME, leaving the old contents in NAME.new
 )
 
 // The small files other than the identity file.

@@ -21,7 +21,7 @@ type Entry struct {
 	Damaged bool // the copy is not trusted; the other fields may be empty or out of date
 }
 
-// A Suspect identifies a leaf (one hash in a partition's digest) that does not match the key files that it covers. Each
+// A Suspect identifies a leaf that does not match its key files. A leaf is one hash in a partition's digest. Each
 // existing file is intact, so some file must be missing or outdated. The hash does not reveal which one.
 type Suspect struct {
 	Partition, Leaf int
@@ -47,7 +47,7 @@ const Fanout = 16
 
 // Digests is the answer to an Inquiry.
 type Digests struct {
-	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if it rejects the Inquiry's epoch
+	Epoch  uint64   // Inquiry.Epoch if the responder accepts it; otherwise the responder's table epoch
 	Values []uint64 // the digests, in the order of Inquiry.Places
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
 	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if
@@ -81,7 +81,7 @@ type Listing struct {
 
 // Entries is the answer to a Listing.
 type Entries struct {
-	Epoch    uint64 // the Listing's epoch, or the responder's table epoch if it rejects the Listing
+	Epoch    uint64 // Listing.Epoch if the responder accepts the Listing; otherwise the responder's table epoch
 	List     []Entry
 	TooLarge bool // the entries do not fit in one answer: ask for fewer
 
@@ -104,9 +104,9 @@ func (l Listing) Halves() [2]Listing {
 	return [2]Listing{a, b}
 }
 
-// SliceShift is the position of the lowest hash bit that selects a key's slice. The position lies above the bits that
-// choose the leaf, and below those that choose the partition. The keys of one leaf all share those bits, so those bits
-// could not split the leaf.
+// SliceShift is the position of the lowest hash bit that selects a key's slice. A hash's lowest bits choose the leaf,
+// and its highest bits choose the partition. Only the bits in between differ among the keys of one leaf, so only they
+// can split it.
 const SliceShift = 16
 
 // InSlice reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's

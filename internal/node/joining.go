@@ -85,8 +85,8 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()
 		var err error
-		// If a newer cluster view is waiting to be saved, leave the discards to Node.updateView, which runs them before
-		// it saves the view.
+		// Do nothing if a newer cluster view is waiting to be saved. Node.updateView discards the stale copies before
+		// saving that view.
 		if latest := n.tables.latest; latest == nil || latest == n.view.Load() {
 			if err = n.discardStale(n.table()); err == nil {
 				n.clearJoining()

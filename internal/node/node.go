@@ -5,14 +5,14 @@
 //
 // The caller locks the data directory (package datadir), so no other process writes there. The node first binds its
 // ports, so that a busy port is reported at once. Then it checks that the directory does not belong to another node.
-// At shutdown, the parts stop in reverse order, starting with the API (run.go).
+// At shutdown, the parts stop from the top down, starting with the API (run.go).
 //
-// On its first start a node does not know its cluster's settings, including the seed for hashing keys. The store needs
-// that seed to find a key's partition, so it cannot open yet. The API opens anyway, so that it can report what the node
-// is waiting for (readiness.go). Everything else is built once the cluster has formed (form.go). The node then stores
-// the agreed settings, members and ring table in its data directory. Later starts use this stored view, so they need no
-// etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node uses
-// it. So a restart never brings back an older ring table than the node has used.
+// On its first start a node does not know its cluster's settings, including the seed for hashing keys. The store cannot
+// open yet, because it needs that seed to find a key's partition. The API opens anyway, so that it can report what the
+// node is waiting for (readiness.go). Everything else is built once the cluster has formed (form.go). The node then
+// stores the agreed settings, members and ring table in its data directory. Later starts use this stored view, so they
+// need no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node
+// uses it. So a restart never brings back an older ring table than the node has used.
 //
 // Before the node and its etcd take part in the cluster, the other nodes confirm that the data directory was not
 // replaced by an older copy (rollback.go).
@@ -82,7 +82,7 @@ type Config struct {
 	Metrics       *observe.Metrics
 	Logger        hclog.Logger
 	Serving       func()                  // called once, when the node accepts requests; may be nil
-	CheckDatabase func(name string) error // see cluster.Config.Check; nil skips the check
+	CheckDatabase func(name string) error // see cluster.Config.CheckDatabase; nil skips the check
 }
 
 // A Node is one running node. Open creates it, and Run runs it.
@@ -177,8 +177,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// logRepairedFiles logs which of the data directory's metadata files were restored from their backup copies since the
-// last call.
+// logRepairedFiles warns once about each metadata file that was restored from its backup copy.
 func (n *Node) logRepairedFiles() {
 	d := n.config.Directory
 	for _, name := range d.Repaired {

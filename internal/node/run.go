@@ -82,8 +82,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	return nil
 }
 
-// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it,
-// so it must stop completely before they do.
+// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part must stop completely
+// before the parts below it, because it uses them.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
 	stopTask := func(t *task) { errs = append(errs, t.stop()) }
@@ -91,7 +91,7 @@ func (n *Node) stop(t *tasks) error {
 		t.repair.cancel() // cancel repair first, so it does not compete with the last requests
 	}
 	stopTask(t.admin)
-	n.drain(t.api)     // load balancers and peers stop sending requests here
+	n.drain(t.api)     // load balancers and peers stop sending requests to this node
 	stopTask(t.api)    // client requests in flight finish
 	stopTask(t.repair) // canceled above; this only waits
 	stopTask(t.peers)  // peer requests in flight finish, and new ones are refused
@@ -141,8 +141,9 @@ func (n *Node) drain(api *task) {
 	n.state.Store(observe.StateStopping)
 }
 
-// disconnect waits for the coordinator's background work, and closes the connections to other nodes. Only then does it
-// wait for ring table fetches, because any heartbeat can start a fetch while the connections are open.
+// disconnect waits for the coordinator's background work, and closes the connections to other nodes. Last, it waits for
+// running fetches of the ring table. The order matters: while a connection is open, any heartbeat can start another
+// fetch.
 func (n *Node) disconnect() {
 	if p := n.parts.Load(); p != nil {
 		p.coord.Wait()

@@ -35,7 +35,7 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.PeerDuration,
 			Help: "Time that another node took to answer a request; a read is timed to its first byte.",
-			Use:  "The latency of 'accept' depends on the peers' journals. The latency of 'look' (read) and 'prepare' depends on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
+			Use:  "The latency of 'accept' depends on the peers' journals. The latency of 'look' (reading a replica's record) and 'prepare' depends on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
 		},
 		{
 			Name: "peer_messages_total", Unit: "messages", Labels: []telemetry.Label{Messages, Directions}, Target: &f.PeerMessages,
@@ -59,7 +59,7 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{DownReasons}, Target: &f.PeerDowns,
-			Help: "Times that this node saw a peer go down.",
+			Help: "Number of times that this node saw a peer go down.",
 			Use:  "The reason 'silent' means that the peer or the network hangs. 'broken' means that the connection broke, usually because the peer's process ended. 'stopped' means that the peer announced its shutdown.",
 		},
 		{

@@ -51,7 +51,7 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_staging_files", Unit: "files", Target: &f.StagingFiles,
 			Help: "Large values in staging: either the upload is in progress, or the outcome of the write is still open.",
-			Use:  "High values point to slow uploads.",
+			Use:  "A high count points to slow uploads.",
 		},
 		{
 			Name: "store_staging_bytes", Unit: "bytes", Target: &f.StagingBytes,
@@ -61,7 +61,7 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_damaged_files", Unit: "files", Essential: true, Target: &f.StoreDamaged,
 			Help: "Local copies that are known to be damaged and are awaiting repair.",
-			Use:  "A value above 0 means that the disk is failing or files were tampered with. The log names the files, and they are kept in quarantine/.",
+			Use:  "A value above 0 means that the disk is failing or files were tampered with. The damaged files are named in the log and kept in quarantine/.",
 		},
 		{
 			Name: "store_damages_total", Unit: "files", Labels: []telemetry.Label{DetectedBy}, Target: &f.StoreDamages,
@@ -126,7 +126,7 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_checkpoint_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.CheckpointDuration,
 			Help: "Duration of a checkpoint, from starting a new journal segment to dropping the old ones.",
-			Use:  "If the journal fills up before a checkpoint finishes, writes block.",
+			Use:  "Writes have to wait if the journal fills up before a checkpoint finishes.",
 		},
 		{
 			Name: "store_checkpoint_age_seconds", Unit: "seconds", Target: &f.CheckpointAge,
@@ -170,7 +170,7 @@ func (f *families) journal() []telemetry.Metric {
 		},
 		{
 			Name: "journal_wait_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.JournalWait,
-			Help: "Time that a put was queued before its batch was written.",
+			Help: "How long a put waited in the queue before its batch was written.",
 			Use:  "If it exceeds the duration of a sync, the journal is full and is waiting for a checkpoint.",
 		},
 		{
@@ -250,7 +250,7 @@ func (f *families) disk() []telemetry.Metric {
 		},
 		{
 			Name: "disk_free_bytes", Unit: "bytes", Essential: true, Target: &f.DiskFree,
-			Help: "Space that this process may still use.",
+			Help: "Free disk space that is available to this process.",
 			Use:  "Use predict_linear to estimate when space will run out.",
 		},
 		{
@@ -266,7 +266,7 @@ func (f *families) disk() []telemetry.Metric {
 		{
 			Name: "disk_free_inodes", Unit: "inodes", Essential: true, Target: &f.DiskFreeInodes,
 			Help: "Inodes that are still free.",
-			Use:  "With small values, the disk runs out of inodes before it runs out of space.",
+			Use:  "If most stored values are small, the disk runs out of inodes before it runs out of space.",
 		},
 		{
 			Name: "disk_reserve_inodes", Unit: "inodes", Target: &f.DiskReserveInodes,

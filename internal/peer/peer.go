@@ -13,9 +13,9 @@
 // Heartbeats (Pulse) tell whether the other node is alive. They share the connection of the small operations, but have
 // a stream of their own. They therefore overtake queued operations, and a dedicated goroutine answers them. A session
 // is an established link to a peer. It ends when its connection breaks, or when nothing was received for DownAfter (or
-// longer, if the nodes are overloaded). When a session ends, all pending operations fail at once. New operations fail
-// without waiting until there is a new session. Errors that match register.ErrUnreachable guarantee that the other node
-// did not start the operation. After any other error, the operation may have started.
+// longer, if the nodes are overloaded). When a session ends, all pending operations fail at once. Until the next
+// session begins, new operations also fail at once. Errors that match register.ErrUnreachable guarantee that the other
+// node did not start the operation. After any other error, the operation may have started.
 //
 // A life is one run of a node's process, and the node's start number counts its lives. A session connects one life of
 // this node to one life of the peer. Each stream begins with a Hello, which names both nodes, the cluster, the version
@@ -24,12 +24,12 @@
 // has gone backwards was most likely restored from an old disk image. The handshake ensures that an envelope addressed
 // to one life of a node never reaches another life. No envelope is sent twice.
 //
-// For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress consists
-// of the start number, a random name for that life, the journal's log sequence number, and the ring table's epoch.
-// Every batch and every answer to a heartbeat carries the log sequence number. A data directory that is behind the
-// remembered progress must be an old copy. The other nodes refuse a node that runs from such a copy, and tell it why.
-// At startup, a node asks the others what progress they remember for it (Recall). A node answers Recall even while it
-// is starting; it serves other requests only after Begin is called.
+// For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress has four
+// parts: the start number, the life's random name, the journal's log sequence number, and the ring table's epoch. Every
+// batch and every answer to a heartbeat carries the log sequence number. A data directory that is behind the remembered
+// progress must be an old copy. The other nodes refuse a node that runs from such a copy, and tell it why. At startup,
+// a node asks the others what progress they remember for it (Recall). A node answers Recall even while it is starting;
+// it serves other requests only after Begin is called.
 //
 // The package knows nothing about quorums. It retries connection attempts, but never operations.
 //
@@ -108,8 +108,8 @@ type Config struct {
 	Local        Local
 	LSN          func() uint64 // current log sequence number of the store; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into
-	// this node's clock. This node's clock sets the deadline of each write that this node forwards. Without the merge,
-	// a coordinator whose clock is ahead could treat such a write as expired. May be nil.
+	// this node's clock. When this node forwards a write, it computes the deadline from its own clock. Without the
+	// merge, a coordinator whose clock is ahead could treat such a write as expired. May be nil.
 	OnPeerState func(State)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
@@ -127,8 +127,8 @@ type Config struct {
 // Peers holds a client for each other node, and the server that answers those nodes.
 type Peers struct {
 	config       Config
-	stallTimeout time.Duration // the constant of the same name; tests shorten it
-	drainTimeout time.Duration // the constant of the same name; tests shorten it
+	stallTimeout time.Duration // defaults to the constant of the same name; tests shorten it
+	drainTimeout time.Duration // defaults to the constant of the same name; tests shorten it
 
 	ctx      context.Context // parent context of all sessions
 	cancel   context.CancelFunc

@@ -21,7 +21,7 @@ type Lineage interface {
 // UseLineage lets a write search for its earlier attempts among states that are too old for Record.History.
 func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
 
-// isUnconditional reports whether the write may replace unreadable copies. Only an unconditional write may do so.
+// isUnconditional reports whether o is a write without a condition. Only such a write may replace damaged copies.
 func (o *Operation) isUnconditional() bool {
 	return o.isWrite && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
 }
@@ -54,10 +54,10 @@ func (o *Operation) decide() {
 
 var errTooManyDamaged = errors.New("cannot tell whether the write was applied: too many copies are damaged")
 
-// overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. Its argument is an
-// upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
-// attempt's version is at or below that bound. Clients may have read that attempt, so writing again could apply the
-// change twice. In this case the write ends with an unknown outcome instead.
+// overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. lostBound is an upper
+// bound of the old state's ballot. If an earlier attempt of this write has a version at or below lostBound, a damaged
+// copy may have held that attempt. Clients may have read that attempt, so writing again could apply the change twice.
+// In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lostBound Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
@@ -95,9 +95,9 @@ func (o *Operation) finishUndecidable(reason error) {
 // resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by
 // any coordinator. This is necessary because an interrupted attempt may have reached a minority of the replicas, and
 // another round may complete that attempt. resolveEarlierAttempts either decides the operation, or proves that no
-// attempt was applied or ever will be. In the second case notApplied is true, and the change may be evaluated. If the
-// last attempt was based on the state that is still the newest, the function returns that attempt's version for the
-// next proposal to reuse. Otherwise it returns a zero version.
+// attempt was applied or ever will be. In the second case notApplied is true, and the change may be evaluated. The
+// returned version is zero, unless the last attempt was based on newest. Then it is that attempt's version, which the
+// next proposal reuses.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -164,10 +164,10 @@ func (o *Operation) minVersion() Stamp {
 }
 
 // finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. This result
-// depends on the newest state, so that state must be chosen. finishUnchanged settles the state if necessary. If an
-// accept of this write may have reached a replica, finishUnchanged always settles. The higher ballot ensures that the
-// earlier attempt can never be chosen. If such an accept may exist but there is no record to settle, the outcome is
-// unknown.
+// depends on the newest state, so that state must be chosen. finishUnchanged settles the state unless it is known to be
+// chosen. It settles even a chosen state if an earlier attempt of this write may have reached a replica. Settling uses
+// a higher ballot, so that attempt can never be chosen. If such an attempt may exist but there is no record to settle,
+// the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, noRecord := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
@@ -203,8 +203,8 @@ func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue
 	o.propose(r, o.success(version))
 }
 
-// attempts tracks a write's attempts, which are the proposals of its new record. Settling a state that the write found
-// does not count as an attempt.
+// attempts tracks a write's attempts, which are the proposals of its new record. Settling an existing state does not
+// count as an attempt.
 type attempts struct {
 	sent         bool      // Outbox has returned an attempt, so it may have reached a replica
 	firstVersion Stamp     // version of the first attempt that was sent
@@ -233,10 +233,9 @@ func (a *attempts) attempt(version Stamp, replaces bool) {
 	}
 }
 
-// success returns the outcome for the case that the attempt with the given version was applied. That attempt need not
-// be the latest attempt: another round may have completed an abandoned attempt. If another coordinator made the
-// attempt, it is unknown what the attempt replaced. Replaced is then true, so that the client is not told that the key
-// is new.
+// success returns the result to report if the attempt with the given version was applied. That attempt need not be the
+// latest: another round may have completed an abandoned one. If another coordinator made the attempt, this one does not
+// know whether the key had a value. Replaced is then true, so that the client is not told that the key is new.
 func (o *Operation) success(version Stamp) result {
 	res := result{outcome: Outcome{Version: version, Replaced: true}, changed: true}
 	for _, a := range o.attempted {

@@ -11,8 +11,8 @@ import (
 )
 
 // A PurgeRetry is a purge message that has not reached its replica yet. The message certifies that all replicas held
-// the same tombstone. It stays valid as long as the replica set's epoch is unchanged. A replica that still holds
-// exactly that tombstone may remove it.
+// the same tombstone. The message stays valid as long as the replica set's epoch is unchanged. A replica that still
+// holds exactly that tombstone may remove it.
 type PurgeRetry struct {
 	Key     key.Key
 	Message register.Message

@@ -35,8 +35,8 @@ type handshakeListener struct {
 	wg         sync.WaitGroup
 }
 
-// run accepts connections. It passes each error of the underlying listener to h.Accept, and tries again only after
-// h.Accept has received it.
+// run accepts connections from the underlying listener. After an error, run pauses until h.Accept has picked up that
+// error.
 func (h *handshakeListener) run() {
 	for h.ctx.Err() == nil && h.limiter.Acquire(h.ctx.Done()) {
 		c, err := h.Listener.Accept()

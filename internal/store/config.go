@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// Config holds the settings of a Store. A limit that is zero gets the default defined below.
+// Config holds the settings of a Store. A limit left at zero gets the default defined below.
 type Config struct {
 	FS         vfs.FS
 	Partitions int
@@ -116,7 +116,7 @@ type Events struct {
 	StagedExpired func(files int, bytes int64)
 	// Damaged: a key file was found to be damaged; foundBy is "read" or "scrub".
 	Damaged func(ctx context.Context, file, what, foundBy string)
-	// Suspected: a scrub found that a leaf of a partition's digest does not match the key files that it covers. Files
+	// Suspected: a scrub found that a leaf (one hash in a partition's digest) does not match its key files. Files
 	// have vanished or were replaced by older versions.
 	Suspected func(folder string, leaf int)
 	// Stray: a scrub found an unexpected file in a partition's folder, and left it alone.

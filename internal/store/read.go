@@ -16,9 +16,9 @@ import (
 // if a write interfered.
 //
 // Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
-// number. Head retries after any write to the key's stripe. Read retries after such a write only if the file appeared
-// damaged, missing or outdated. Head is stricter because a writer needs the exact record that it replaces, to remove
-// that record from the digest.
+// number. If that number rose while the file was read, Head always tries again. Read does so only if the file also
+// appeared damaged, missing or outdated. Head is stricter because writers use it to find the record that they replace.
+// They must remove exactly that record from the digest.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -27,8 +27,8 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return rec, err
 }
 
-// head does the work of Head. If allowUntrusted is set, it also returns the record of a copy that is not trusted. The
-// result seq is the sequence number of the key's stripe. The record is current as long as that number does not change.
+// head does the work of Head. If allowUntrusted is set, it also returns the record of a copy that is not trusted. seq
+// is the sequence number of the key's stripe. The record is current as long as that number does not change.
 func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec register.Record, seq uint64, err error) {
 	for {
 		v, err := s.view(k)
@@ -54,7 +54,7 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 		switch {
 		case err != nil:
 			return register.Record{}, v.seq, s.reportDamage(ctx, k, err)
-		// The file is outdated. Return the record that it should hold, because the digest includes that record.
+		// The file is outdated. Return the record that was last written, because the digest includes that one.
 		case outdated && allowUntrusted:
 			return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, v.seq, nil
 		case outdated:
@@ -294,9 +294,9 @@ func (s *Store) cacheWritten(job fileJob) {
 	}
 }
 
-// Peek looks k up in memory only. It returns the key's newest durable ballot, or zero if that is not in memory. The
-// result noDisk predicts whether Head could answer now without reading the disk. If withValue is set, the prediction is
-// for Read instead.
+// Peek looks k up in memory only. It returns the key's newest durable ballot, or zero if that is not in memory. noDisk
+// predicts whether Head could answer now without reading the disk. If withValue is set, the prediction is for Read
+// instead.
 func (s *Store) Peek(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
 	v, _ := s.view(k)
 	if v.unwritten != nil {

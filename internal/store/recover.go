@@ -181,7 +181,7 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 }
 
 // finishRecovery creates the journal segment that this process will append to, and removes what recovery no longer
-// needs. The removal must come after the replay, which reveals the staged files that records still refer to.
+// needs. The removal must come after the replay, because only the replay shows which staged files are still needed.
 func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) error {
 	m := s.m
 	last := m.currentSegment()
@@ -209,8 +209,8 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 // recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. It is
 // the end of the last entry, or the start of the first segment if the journal is empty.
 //
-// Empty segments are ignored, because every start creates one. Otherwise a node restored from an old backup could raise
-// its LSN just by restarting. Other nodes detect such a rollback by a drop in the LSN, so they would miss it.
+// Empty segments must not count, because every start creates one. Peers recognize a node restored from an old backup by
+// a drop in its LSN. If empty segments counted, that node could hide the drop just by restarting.
 func (m *machine) recoveredPosition() journal.Position {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {

@@ -56,8 +56,8 @@ func (s *Store) replaceCheckpoint(name string, b []byte) error {
 	return s.syncDir(".")
 }
 
-// replaceFile writes and syncs a temporary file and renames it. Until its folder is synced, a power cut may bring the
-// old file back.
+// replaceFile writes and syncs a temporary file and renames it. Until the caller syncs the folder, a power cut may
+// bring the old file back.
 func (s *Store) replaceFile(name, temp string, b []byte) error {
 	if err := s.removeFile(temp); err != nil {
 		return err
@@ -144,9 +144,9 @@ const (
 	checkpointMagic       = checkpointMagicPrefix + "3\n"
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
 	sparseMagic = checkpointMagicPrefix + "4\n"
-	// maxDensePartitions is the largest number of partitions for which checkpoints use the dense format, which stores
-	// all leaves. The first release reads only that format, so it is kept for every ring size that the first release
-	// supports. Larger rings use the sparse format.
+	// maxDensePartitions is the largest ring size that the first release supports. That release reads only the dense
+	// format, which stores all leaves. So rings up to this size still use the dense format. Larger rings use the sparse
+	// format.
 	maxDensePartitions = 1 << 14
 )
 

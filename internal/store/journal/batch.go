@@ -8,8 +8,8 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// The journal is written in batches: a header, entries, and zeros up to the next sector. Recovery applies a batch
-// atomically.
+// The journal is written in batches. Each has a header, entries, and zero padding up to the next sector. Recovery
+// applies a batch atomically.
 const (
 	batchMagic      = 0x316a6265 // "ebj1"
 	batchHeaderSize = 72
@@ -29,7 +29,7 @@ func (p Position) before(q Position) bool {
 }
 
 // offsetBits is the width of the offset in a log sequence number; segments are shorter than 2^32 bytes. The other 32
-// bits hold the segment number, which is enough for a new segment every second for a century.
+// bits hold the segment number. At one new segment per second, they last for over a century.
 const offsetBits = 32
 
 // LSN returns the log sequence number of p. A later position has a higher number.

@@ -125,8 +125,8 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Freeze stops all threads of the process, so that it sends nothing more. A thread that is blocked in a disk sync
-// cannot be stopped right away, but it stops before that system call returns.
+// Freeze suspends all threads, so that the process sends nothing more. A thread that is blocked in a disk sync cannot
+// be suspended right away, but is suspended before that system call returns.
 func (p *Process) Freeze(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -196,7 +196,8 @@ func (p *Process) LogTail() string {
 type SyscallInjector struct{ cmd *exec.Cmd }
 
 // FailSyncs attaches strace to a process to make system calls fail. The second argument is a comma-separated list of
-// system calls. In each thread, the first use of such a call fails with EIO, and later calls are not affected.
+// system calls. Each listed call fails with EIO the first time that a thread makes it. That thread's later calls are
+// not affected.
 func FailSyncs(pid int, calls string) (*SyscallInjector, error) {
 	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}

@@ -98,8 +98,8 @@ func (e *entryWrite) stage(content string) {
 }
 
 // begin starts the delegation, which offers the write to one coordinator after another until the deadline. If the entry
-// node is a replica, it sometimes starts with an optimistic round. That is, it coordinates the write itself, even if
-// other nodes are writing the key.
+// node is a replica, it sometimes starts with an optimistic round. That is, it coordinates the write itself for one
+// round, even if other nodes are writing the key.
 func (e *entryWrite) begin() {
 	e.delegation = register.NewDelegation(e.id)
 	e.scheduleOn(e.n, e.deadline-e.now, e.expire)

@@ -105,7 +105,7 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 			return
 		}
 		w.counts.addFault(copyRolledBack)
-		w.logf("%v: %s is reverted to %v from %v", n.id, old.path, old.ballot, ballot)
+		w.logf("%v: %s is reverted to ballot %v (was %v)", n.id, old.path, old.ballot, ballot)
 	default:
 		removed := false
 		for _, path := range w.keyFilePaths(n, c) {
@@ -183,7 +183,7 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 func (w *world) logReplicaTrust(c *checker) {
 	for _, id := range c.members {
 		n := w.node(id)
-		w.logf("%v: up %v, %s doubted %v, unscrubbed %v, damaged %v, suspect leaves %v", id, n.up, c.key, n.store.IsUntrusted(c.key), n.unscrubbed[c], c.damaged&(1<<id) != 0, n.store.AllSuspects())
+		w.logf("%v: up %v, key %s: untrusted %v, unscrubbed %v, damaged %v, suspect leaves %v", id, n.up, c.key, n.store.IsUntrusted(c.key), n.unscrubbed[c], c.damaged&(1<<id) != 0, n.store.AllSuspects())
 	}
 }
 
@@ -205,8 +205,8 @@ func (w *world) scrub(n *node) {
 		return
 	}
 	n.scrubbing, n.scrubAgain = true, false
-	// startBallots holds the ballot of each tampered key at the moment when the scrub reaches its partition. A key that
-	// is written after that moment has to wait for the next scrub.
+	// startBallots holds the ballot of each tampered key at the moment when the scrub reaches the key's partition. A
+	// key that is written after that moment has to wait for the next scrub.
 	var startBallots map[*checker]register.Stamp
 	w.runTask(n, n.store.Scrub(func(part int) {
 		startBallots = make(map[*checker]register.Stamp)

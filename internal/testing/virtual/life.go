@@ -81,7 +81,7 @@ type life struct {
 	wg       sync.WaitGroup // the goroutines that life.serve starts
 }
 
-// waitWhileFrozen blocks while the node is frozen. It returns early if ctx or the node's process ends.
+// waitWhileFrozen blocks while the node is frozen. It returns early if ctx ends or the node's process exits.
 func (l *life) waitWhileFrozen(ctx context.Context) {
 	l.mu.Lock()
 	resumed := l.frozen

@@ -36,7 +36,7 @@ func (b *bench) compare(ctx context.Context, method string) error {
 	}
 	defer d.Kill()
 
-	fmt.Println("| connections | bare req/s | estorajed req/s | ratio | bare p50 | p50 | bare p99 | p99 | syncs per write | generator busy |")
+	fmt.Println("| connections | bare req/s | estorajed req/s | ratio | bare p50 | estorajed p50 | bare p99 | estorajed p99 | syncs per write | generator busy (bare, estorajed) |")
 	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, conns := range b.conns {
 		row, err := b.compareWithBare(ctx, load{Method: method, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration}, bare, d)
