@@ -26,7 +26,7 @@ const maxResponseSize = 16 << 20 // maximum size of a node's response, in bytes
 // A client sends the requests of subcommands to nodes.
 type client struct{ tls *tls.Config } // tls is nil for plain HTTP
 
-// client returns a client for the API of the node that c describes.
+// client returns an API client for the node with configuration c.
 func (c Config) client() (client, error) {
 	certificates, err := c.certificates()
 	if err != nil || certificates == nil {
@@ -121,7 +121,7 @@ func (c Config) targetAddress() (string, error) {
 }
 
 // targetConfig returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is
-// not, it uses this machine's host name as the node's name.
+// not, the node's name defaults to this machine's host name.
 func (c Config) targetConfig() (Config, error) {
 	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's host may come from its entry in -initialCluster
 		host, _ := os.Hostname()

@@ -94,7 +94,7 @@ func cutFlag(arg string) (name, text string, hasValue bool) {
 	return arg[:i], arg[i+size:], true
 }
 
-// takeValue is given the arguments after the flag. It returns the flag's value and the remaining arguments.
+// takeValue takes the flag's value from args, the arguments after the flag. It also returns the remaining arguments.
 func (f flag) takeValue(args []string) (string, []string, error) {
 	if f.placeholder == "" {
 		if len(args) > 0 && (args[0] == "true" || args[0] == "false") {

@@ -67,8 +67,8 @@ func (v *viewCommand) status(ctx context.Context, c client, address string, stdo
 	}
 }
 
-// fetchOverview asks a node for the cluster's status. It then fetches each other member's own status, skipping members
-// that are down.
+// fetchOverview asks a node for the cluster's status. It then asks the remaining members for their own status, skipping
+// those that are down.
 func fetchOverview(ctx context.Context, c client, address string, prev *overview) (*overview, error) {
 	o := &overview{}
 	if err := c.get(ctx, address, "/_cluster_status", &o.Status); err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 // Read returns the key's state and, if it is Present, a reader positioned at the start of its value. The caller closes
-// body, and must not cancel ctx until then. If eventual is set, one replica's copy is enough, and it may be outdated.
-// Errors: *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.
+// the reader, and must not cancel ctx until then. If eventual is set, one replica's copy is enough, and it may be
+// outdated. Errors: *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.
 func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
 	if err := c.admit(ctx); err != nil {
 		return register.Record{}, nil, err
@@ -93,9 +93,9 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 // read coordinates a linearizable read at this node.
 //
 // If this node holds a copy, a single read of the store returns both the record and its bytes. That record serves as
-// this node's answer to the Look message, which is safe for two reasons. First, the usual rules for an answer hold: the
-// record is durable, it was read after the round began, and the replica's floor was read after the record. Second, the
-// bytes belong to the same record that counts towards the quorum.
+// this node's answer to the Look message. This shortcut is safe for two reasons. First, the answer obeys the usual
+// rules: the record is durable, it was read after the round began, and the replica's floor was read after the record.
+// Second, the bytes belong to the same record that counts towards the quorum.
 //
 // If a majority shows the same ballot as the local copy, read returns the local bytes. If the local copy differs or is
 // damaged, the bytes come from a replica that showed the chosen version.

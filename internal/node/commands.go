@@ -60,7 +60,7 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 }
 
 // drainNode asks for a drain. If startNumber is the node's current start number, the drain ends when the node restarts.
-// If it is 0, the drain lasts until 'estorajed undrain'.
+// If startNumber is 0, the drain lasts until 'estorajed undrain'.
 func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (string, error) {
 	err := n.updateWishes(ctx, "drain "+node, func(w *cluster.Wishes, members []cluster.Member) error {
 		return requestDrain(w, members, node, startNumber, n.view.Load().Settings.Replicas)
@@ -177,7 +177,7 @@ func (c commands) Forget(ctx context.Context, node string, confirmed bool) (stri
 	return fmt.Sprintf("%s is no longer a member; %s%s", node, loss, c.progressHint()), nil
 }
 
-// lossWithOthers describes the data loss if the other unreachable nodes have lost their disks, too.
+// lossWithOthers describes what would be lost if the disks of the other unreachable nodes were gone, too.
 func (c commands) lossWithOthers(view *cluster.View, node ring.NodeID) string {
 	nodes, names := []ring.NodeID{node}, []string(nil)
 	for _, m := range view.Members {

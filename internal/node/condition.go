@@ -13,7 +13,7 @@ import (
 // Condition describes the node's state in one human-readable line, such as "forming: waiting for node_3 to register".
 //
 // Condition also serves as a liveness check. It briefly takes each lock that requests need, and does no disk or network
-// I/O. So if a call hangs, a watchdog can conclude that the node is deadlocked.
+// I/O. So if Condition hangs, a watchdog can conclude that the node is deadlocked.
 func (n *Node) Condition() string {
 	if parts := n.parts.Load(); parts != nil {
 		parts.coord.Status()

@@ -251,9 +251,9 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 }
 
 // foldRequest merges label combinations to keep the number of request series small. labels[0] is the index of the
-// route, and labels[1] is the index of the method, which is rewritten in place. On endpoints such as /_health, GET and
-// HEAD are recorded as GET, and all other methods as _OTHER. For reserved paths that are not endpoints, and for
-// malformed requests, every method is recorded as _OTHER.
+// route, and labels[1] is the index of the method. foldRequest rewrites labels[1] in place. On endpoints such as
+// /_health, GET and HEAD are recorded as GET, and all other methods as _OTHER. For reserved paths that are not
+// endpoints, and for malformed requests, every method is recorded as _OTHER.
 func foldRequest(labels []int) {
 	switch {
 	case labels[0] == RouteKey:
@@ -279,7 +279,8 @@ func foldRequestCode(labels []int) {
 }
 
 // foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
-// only RouteKey can return 3xx. Read-only routes refuse the method _OTHER, so there its 2xx class is merged into 4xx.
+// only RouteKey can return 3xx. On read-only routes the method _OTHER never succeeds, so 2xx is merged into 4xx for
+// that method.
 func foldDuration(labels []int) {
 	foldRequest(labels)
 	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
@@ -303,7 +304,7 @@ func foldOperation(labels []int) {
 	}
 }
 
-// foldStore merges the results that the store never returns into ResultError, so that they need no series.
+// foldStore maps three results to ResultError. The store never returns these three, so they need no series.
 func foldStore(labels []int) {
 	switch labels[1] {
 	case ResultPrecondition, ResultUnknown, ResultOverload:

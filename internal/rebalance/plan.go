@@ -17,7 +17,7 @@ type plan struct {
 	members  []ring.Member
 	replicas int
 	epoch    uint64    // epoch of the table that the plan was computed from
-	replanAt time.Time // earliest time to recompute the plan for unchanged members
+	replanAt time.Time // earliest time to recompute the plan, unless the members change
 }
 
 func (p *plan) update(v *View, now time.Time) {

@@ -25,8 +25,8 @@ type Entry struct {
 	// no limit, since no other coordinator will take over.
 	MaxBallot  Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
-	// Optimistic limits the write to one round. It is set only when the entry node itself coordinates the write, so it
-	// is never sent to another node.
+	// Optimistic limits the write to one round. The flag is never sent to another node, because it is set only when the
+	// entry node itself coordinates the write.
 	Optimistic bool
 }
 
@@ -138,9 +138,9 @@ func (o *Operation) Decided() bool { return o.stage == decided }
 // If the key has a single replica, Outcome may return that replica's error.
 func (o *Operation) Outcome() (Outcome, error) { return o.result.outcome, o.result.err }
 
-// State returns the chosen record that the result is based on. Call it after the operation has finished. For a read,
-// that is the key's state. If the operation proposed nothing, the record comes from a replica's answer and may be
-// incomplete (see Answer.Record). The errors are the same as for Outcome.
+// State returns the chosen record that the result is based on. For a read, that record is the key's state. Call State
+// only after the operation is decided. If the operation proposed nothing, the record comes from a replica's answer and
+// may be incomplete (see Answer.Record). The errors are the same as for Outcome.
 func (o *Operation) State() (Record, error) {
 	if o.result.record == nil {
 		return Record{}, o.result.err
@@ -256,8 +256,8 @@ func (o *Operation) Outbox() []Message {
 	return o.outbox
 }
 
-// Deliver processes a replica's answer to a message of the given round. It ignores all but each replica's first answer
-// in the current round.
+// Deliver processes a replica's answer to a message of the given round. Only each replica's first answer in the current
+// round counts.
 func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	if o.stage == decided || round != o.round || o.seen(from) {
 		return
@@ -286,8 +286,8 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 		o.refused = true
 		o.exclude(from)
 	case answer.Reply == Stale && answer.Epoch < o.set.Epoch:
-		// The replica's ring table is outdated. If the others cannot form a quorum, retry while it catches up. After
-		// staleTableRoundsMax rounds, treat the replica as if it had not answered.
+		// The replica's ring table is outdated. If the others cannot form a quorum, retry while this replica catches
+		// up. After staleTableRoundsMax rounds, treat the replica as if it had not answered.
 		o.cause = errOlderTable
 		o.refused = o.refused || o.rounds < staleTableRoundsMax
 		o.exclude(from)
@@ -400,6 +400,6 @@ func (o *Operation) finish(res result) {
 
 func (o *Operation) hasSingleReplica() bool { return HasSingleReplica(o.set) }
 
-// HasSingleReplica reports whether set has a single replica. A record that is durable on that replica is chosen, so it
-// can be read without an Operation.
+// HasSingleReplica reports whether set has a single replica. A record is then chosen as soon as it is durable on that
+// replica, so a read needs no Operation.
 func HasSingleReplica(set ring.Set) bool { return len(set.Current) == 1 && len(set.Next) == 0 }

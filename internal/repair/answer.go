@@ -12,7 +12,7 @@ import (
 // Digests answers another node's Inquiry about this node's copies.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
 	d := r.localDigests(i)
-	d.Floor = max(r.config.Clock.Floor(), 1) // never send 0, which identifies old releases that lack this field
+	d.Floor = max(r.config.Clock.Floor(), 1) // never send 0: it means an old release without this field
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())

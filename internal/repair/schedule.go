@@ -14,8 +14,8 @@ type schedule struct {
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up.
 	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
 	// copies agree with those of all other nodes that are up. While this node catches up, the others postpone their
-	// rounds with it. A round only pulls records, and this node has none that they lack. If two nodes are catching up,
-	// the one that came back later fetches its missing keys first.
+	// rounds with it. They would gain nothing: a round only pulls records, and they already have this node's records.
+	// If two nodes are catching up, the one that came back later fetches its missing keys first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
 }
@@ -99,10 +99,10 @@ func (s *schedule) next(now time.Time) ring.NodeID {
 	return first
 }
 
-// postpone delays the round with the given node if other work is probably repairing the differences. That is the case
-// if hints (missed writes) are waiting to be replayed to either node. It is also the case if the other node is catching
-// up, because that node should run its round first. If both are catching up, the node that returned later goes first.
-// peerBehind is how long the other node has been catching up. No round is put off for longer than maxPostponement.
+// postpone delays the round with the given peer in two cases, where other work will probably repair the differences.
+// First, hints (missed writes) are waiting to be replayed to this node or to the peer. Second, the peer is catching up,
+// and should run its own round first. If both nodes are catching up, the one that came back later goes first.
+// peerBehind is how long the peer has been catching up. No round is put off for longer than maxPostponement.
 func (s *schedule) postpone(now time.Time, node ring.NodeID, hasHints bool, peerBehind time.Duration) bool {
 	ps, selfBehind := s.peers[node], s.catchUpDuration(now)
 	if !hasHints && (peerBehind == 0 || selfBehind > 0 && selfBehind <= peerBehind) {
@@ -135,8 +135,8 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 		ps.agreedAt, ps.backoff = now, 0
 		ps.due = now.Add(roundInterval/2 + s.jitter(roundInterval))
 		s.checkCaughtUp()
-	// Run the next round soon if this one made progress. Settling keys without copying any counts as progress, unless
-	// the previous round did the same.
+	// Run the next round soon if this one made progress. A round that settled keys but copied none counts as progress,
+	// though not twice in a row.
 	case r.Err == nil && (r.Updated > 0 || r.Settled > 0 && !ps.settled):
 		ps.backoff = 0
 		ps.due = now.Add(roundDelayAfterRepair)

@@ -6,8 +6,8 @@ import "slices"
 // holds a move's entire state, so any node can continue a move that another node began. Two nodes may even do so at
 // once, because only one successor of a table is ever published.
 
-// Progress collects the reports that nodes send about their moving partitions. Each report names the epoch of the set
-// that it is about, so an outdated one does no harm.
+// Progress collects the reports that nodes send about their moving partitions. Each report includes the epoch of the
+// partition's set, so an outdated report does no harm.
 type Progress struct {
 	Up   func(NodeID) bool // the node can be reached now
 	Gone func(NodeID) bool // the node has been unreachable for so long that no move waits for it
@@ -180,9 +180,9 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 }
 
 // nextHasAllRecords reports whether every record that was committed before the move is on a majority of Next. Such a
-// record is on a majority of Current. In the worst case, that majority includes all leaving nodes. So only the other
-// nodes of that majority are certain to be in Next and to have the record. In addition, every node whose copies are
-// complete has the record.
+// record is on a majority of Current. In the worst case, that majority includes all leaving nodes. Only the rest of
+// that majority stays in Next. For example, if one of three nodes leaves, only one staying node is certain to have the
+// record. In addition, every node whose copies are complete has the record.
 func (s Set) nextHasAllRecords(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

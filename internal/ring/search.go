@@ -11,10 +11,10 @@ import "slices"
 // their costs:
 //
 //   - Partition -> node gives an empty place to the node. It costs 0 if the node is a previous holder, else 1.
-//   - Node -> slot removes the node from a partition. It refunds the cost of giving the place: it costs 0 if the node
+//   - Node -> slot removes the node from a partition. This refunds partition -> node: it costs 0 if the node
 //     is a previous holder, else -1.
-//   - Slot -> node gives that place to another node of the zone. It costs the same as partition -> node.
-//   - Slot -> partition lets that place go to any zone. It costs 0.
+//   - Slot -> node gives the freed place to another node of the same zone. It costs as much as partition -> node.
+//   - Slot -> partition makes the freed place available to any zone. It costs 0.
 //   - Node -> pool -> node rounds one node's share up, and the other's down. It costs 0.
 //
 // A path begins at a partition with an empty place. It ends at a node that holds fewer than share.low partitions, or at
@@ -206,8 +206,8 @@ func (s *search) relaxSlotEdges(v, i, k int) {
 }
 
 // relaxZoneEdges relaxes the edges from v to each node of the zone that may take partition i. Each edge costs 1. If all
-// nodes of the zone can already be reached for s.cost[v]+1 or less, relaxZoneEdges returns early. Most calls do, so
-// search time grows with the number of slots, not with partitions times nodes.
+// nodes of the zone can already be reached for s.cost[v]+1 or less, relaxZoneEdges returns early. Most calls return
+// early, so the search time grows with the number of slots, not with partitions times nodes.
 func (s *search) relaxZoneEdges(v, i, zone int) {
 	cost := s.cost[v] + 1
 	if s.zoneMaxCost[zone] <= cost {

@@ -55,8 +55,8 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return nil, err
 }
 
-// Listen returns a listener that accepts only connections from other nodes. It advertises the given protocols through
-// ALPN.
+// Listen returns a listener that accepts only connections from other nodes. The listener advertises the given protocols
+// through ALPN.
 func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 	if n == nil {
 		return l

@@ -18,8 +18,8 @@ import (
 // write. Reads of such a copy fail until its key is written again.
 //
 // There are two kinds of doubt. A mark records that one key's copy is damaged. A suspicion records that a digest leaf
-// does not match its key files, and applies to all keys in that leaf. Each leaf is the XOR of one hash per record. That
-// hash is called the record's share.
+// does not match its key files, and applies to all keys in that leaf. Each record contributes a hash to its leaf,
+// called the record's share. The leaf is the XOR of these shares.
 //
 // Doubts must survive a restart, so they are part of the state that a checkpoint saves (see snapshot). Each doubt
 // begins and ends with a journal entry. A replay applies these entries in their original order, and the checkpoint
@@ -131,8 +131,8 @@ func (d *doubts) addSuspect(leafID inventory.Suspect, inMemory trustedShares, se
 	}
 }
 
-// recheck applies a Recheck entry. The entry lists the hashes of keys in a suspect leaf whose files changed after
-// repair. These keys become untrusted again. Keys whose records are in memory stay trusted.
+// recheck applies a Recheck entry. The entry names a suspect leaf, and lists the hashes of the keys whose files changed
+// after repair. These keys become untrusted again, unless their records are in memory.
 func (d *doubts) recheck(leafID inventory.Suspect, hashes []uint64, inMemory trustedShares, segment uint64) {
 	susp := d.suspects[leafID]
 	if susp == nil {
@@ -223,9 +223,9 @@ func (s *Store) IsSuspect(leafID inventory.Suspect) bool {
 // suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A Recheck
 // entry for the leaf restarts the wait.
 //
-// The wait is needed because this node may have acknowledged a record and then lost it. The record may still be queued
-// at another node, which would not list it yet, so repair would miss it. A record stays queued for at most a
-// coordinator's timeout.
+// The wait is needed because this node may have acknowledged a record and then lost it. At another node, the same
+// record may still be queued. A node does not list queued records, so repair would miss this one. A record stays queued
+// for at most a coordinator's timeout.
 const suspectRepairDelay = 6 * time.Second
 
 var (
@@ -241,10 +241,10 @@ var errDiscarded = errors.New("the partition was discarded meanwhile")
 // ClearSuspect makes a suspect leaf trusted again. The caller must first ask other nodes to list the leaf's keys, and
 // repair all those keys. listedAt must be a time before the first listing request was sent.
 //
-// ClearSuspect checks that every file of the leaf was rewritten after the leaf became suspect, and still holds its
-// latest write. If so, ClearSuspect recomputes the leaf's digest from the files. Otherwise the mismatching keys become
-// untrusted again. Lost files also make the partition's record counts (journal.Tally) wrong. The counts are corrected
-// when the partition's last suspect leaf is cleared.
+// ClearSuspect checks two things for every file of the leaf: the file was rewritten after the leaf became suspect, and
+// it still holds the key's latest write. If all files pass, ClearSuspect recomputes the leaf's digest from the files.
+// Otherwise the mismatching keys become untrusted again. Lost files also make the partition's record counts
+// (journal.Tally) wrong. The counts are corrected when the partition's last suspect leaf is cleared.
 //
 // ClearSuspect may return errListedTooSoon, errNeedsCheckpoint, errCannotCount, errFilesChanged, any error of Put, or a
 // disk error.

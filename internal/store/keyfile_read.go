@@ -132,8 +132,9 @@ func (f *openFile) readValue() ([]byte, error) {
 	return f.readBlock(0, make([]byte, f.Rec.Value.Length))
 }
 
-// VerifyKeyFile verifies a whole key file. It returns the key, and the record without the value. It needs no open
-// store. It returns a *register.DamageError if the file is damaged, or if its name does not match the key inside it.
+// VerifyKeyFile verifies a whole key file. It returns the file's key and record, but not the value's bytes. It needs no
+// open store. It returns a *register.DamageError if the file is damaged, or if its name does not match the key inside
+// it.
 func VerifyKeyFile(fsys vfs.FS, name string) (key.Key, register.Record, error) {
 	f, err := fsys.Open(name)
 	if err != nil {

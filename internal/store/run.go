@@ -20,9 +20,9 @@ const (
 	maxSyncedMembers     = 128                    // maximum number of callers listed in a Synced event
 )
 
-// Run serves writes until ctx ends. It then refuses new writes, writes all key files, drops the journal with a
-// checkpoint and returns. A failed sync stops writes only: reads go on, and Run keeps running. Run never returns the
-// sync error.
+// Run serves writes until ctx ends. It then refuses new ones, brings all key files up to date, drops the journal with a
+// checkpoint, and returns. After a failed sync, the store refuses writes but still serves reads, and Run keeps running.
+// Run never returns the sync error.
 func (s *Store) Run(ctx context.Context) error {
 	var g errgroup.Group
 	workCtx, stop := context.WithCancel(context.WithoutCancel(ctx))

@@ -6,7 +6,7 @@
 // An FS holds a descriptor of the data directory, opened before the first write. All names are resolved relative to
 // that descriptor, so the FS keeps using the same directory even if another one is moved or mounted over its path.
 // SyncAll uses this descriptor, too. The kernel reports a failed writeback to every descriptor that was open at the
-// time of the failure, so SyncAll misses none.
+// time of the failure, so SyncAll sees every such failure.
 package disk
 
 import (

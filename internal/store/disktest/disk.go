@@ -1,9 +1,9 @@
 // Package disktest is a simulated disk for tests of the store. It gives only the guarantees of vfs.FS.
 //
-// After a power cut, unsynced data may be lost, torn at sector boundaries, reordered or turned to garbage. The
-// entries of folders and the contents of files reach the disk independently. One seeded generator chooses all faults,
-// so a run can be repeated. Real file systems show these faults: see Pillai and others, 'All File Systems Are Not
-// Created Equal' (OSDI 2014).
+// After a power cut, unsynced data may be lost, torn at sector boundaries, reordered or turned to garbage. A file's
+// contents and its entry in the folder reach the disk independently. One seeded generator chooses all faults, so a run
+// can be repeated. Real file systems show these faults: see Pillai and others, 'All File Systems Are Not Created Equal'
+// (OSDI 2014).
 package disktest
 
 import (

@@ -2,7 +2,7 @@
 //
 // A mutant is a test binary built from the product's code with one or a few small changes. The go command takes the
 // changed files from an overlay (its -overlay flag), so the bug never appears in the product's source. If the source no
-// longer contains the text to replace, the mutant's test fails.
+// longer contains the text to replace, Select and Build fail the calling test.
 package mutation
 
 import (

@@ -144,8 +144,8 @@ func (v Variable) ExpandAll(values []string) string {
 // variableName matches $name, ${name} and ${name:format}, but not the $1 of label_replace.
 var variableName = regexp.MustCompile(`\$(?:([A-Za-z_]\w*)|\{(\w+)(?::\w+)?\})`)
 
-// Interpolate inserts values for Grafana's variables. It also handles built-in variables such as $__range, for a panel
-// that shows timeRange. An unknown variable is an error, because Grafana would send it to Prometheus unexpanded.
+// Interpolate inserts values for Grafana's variables. It also handles built-in variables: for example, $__range becomes
+// timeRange. An unknown variable is an error, because Grafana would send it to Prometheus unexpanded.
 func Interpolate(expr string, values map[string]string, timeRange time.Duration) (string, error) {
 	seconds := func(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
 	builtins := map[string]string{

@@ -28,7 +28,7 @@ type checker struct {
 	namedParent map[register.Stamp]register.Stamp   // by version: the predecessor that the record itself names
 	parent      map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
 	tombstones  []register.Record                   // the proven tombstones, sorted by ballot
-	// holders records which nodes durably held each ballot's record in each epoch, with one bit per node.
+	// holders maps a ballot and an epoch to the nodes that durably held the ballot's record, with one bit per node.
 	holders        map[epochBallot]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
@@ -203,8 +203,8 @@ func (w *world) noteProof(n *node, c *checker, req *register.Request, a *registe
 }
 
 // realParent returns the version of a record's real predecessor. A write that found no record may in fact follow a
-// purged tombstone. That write's record names the replicas' floor instead of a predecessor, and all purged tombstones
-// lie at or below that floor. In that case realParent returns the newest proven tombstone at or below the floor.
+// purged tombstone. Such a write stores the replicas' floor in place of a predecessor. All purged tombstones lie at or
+// below that floor. For such a write, realParent returns the newest proven tombstone at or below the floor.
 func (c *checker) realParent(r *register.Record) (version register.Stamp) {
 	if v := namedParent(r); !v.IsZero() || len(r.History) == 0 {
 		return v
@@ -309,8 +309,8 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 	c.chosen = *newer
 }
 
-// overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot. The
-// blind write must be newVersion or one of its ancestors, and must be newer than the ballot. If the result is true,
+// overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot. It
+// looks among newVersion and its ancestors for a blind write that is newer than that ballot. If the result is true,
 // oldVersion is recorded as the predecessor of the earliest such write.
 func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp
@@ -347,8 +347,8 @@ func (c *checker) isAncestor(candidate, version register.Stamp) bool {
 	return candidate.IsZero()
 }
 
-// checkReturned checks a version that is returned to a client. The version must be chosen. It must also descend from
-// every version returned to any client before this operation began.
+// checkReturned checks that the version returned to a client is chosen. It also checks that the version equals
+// newestSeen or descends from it. newestSeen is the newest version that any client had seen when the operation began.
 func (w *world) checkReturned(c *checker, newestSeen, version register.Stamp, opName string) {
 	if !c.isAncestor(newestSeen, version) {
 		w.fail("%s: a %s returned version %v, though clients had seen version %v before the operation began", c.key, opName, version, newestSeen)
@@ -361,7 +361,7 @@ func (w *world) checkReturned(c *checker, newestSeen, version register.Stamp, op
 	}
 }
 
-// noteNoEffect records the promise to a client that its write has not taken effect and never will.
+// noteNoEffect records a 'no effect' answer: the client was told that its write has not taken effect and never will.
 func (w *world) noteNoEffect(c *checker, operation register.Stamp, reason string) {
 	c.noEffect[operation] = reason
 	if c.wasApplied(operation) {

@@ -66,8 +66,9 @@ func (w *world) deliver(from, to *node, fn func()) {
 	if w.profile.gossipClocks {
 		senderTime, onArrival := from.clock.Time(w.wallClock(from)), fn
 		fn = func() {
-			// The sender's time is an extra that the protocol does not need. If that time is too far ahead, ignore it
-			// and deliver the message anyway. Only the protocol's own timestamps can cause a message to be refused.
+			// The message also carries the sender's time, although the protocol does not need it. If that time is too
+			// far ahead, ignore it and deliver the message anyway. Only the protocol's own timestamps can cause a
+			// message to be refused.
 			_ = to.clock.Merge(senderTime, w.wallClock(to))
 			onArrival()
 		}

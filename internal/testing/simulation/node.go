@@ -75,8 +75,8 @@ type node struct {
 	purgeRetries   repair.PurgeRetries
 }
 
-// A raise represents a caller that waits for the node's ceiling to exceed the given time. The ceiling is a durable
-// upper bound on the stamps that the node issues, promises or accepts.
+// A raise represents a caller that waits for the node's ceiling to exceed raise.time. The ceiling is a durable upper
+// bound on the stamps that the node issues, promises or accepts.
 type raise struct {
 	time   register.Time
 	onDone func(error)
@@ -226,7 +226,7 @@ func (w *world) diskError(n *node, op, name string) error {
 }
 
 // readError makes the read of a key file fail once. If the read is part of a write, the copy is then treated as
-// damaged. A key needs a majority of intact copies, so readError injects errors into at most a minority.
+// damaged. A key needs a majority of intact copies, so readError affects at most a minority of a key's copies.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tamperRate > 0 || n.readFailed[name] {

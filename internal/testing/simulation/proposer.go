@@ -33,7 +33,7 @@ func (w *world) runOperation(n *node, c *checker, op *register.Operation, onDone
 	return p
 }
 
-// expire gives up an operation that is not decided.
+// expire ends the operation if it is still undecided.
 func (p *proposer) expire() {
 	if !p.finished {
 		p.op.Expire()

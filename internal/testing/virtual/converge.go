@@ -14,7 +14,7 @@ import (
 // Time limits for the cluster to converge after the faults.
 const (
 	convergeTimeout  = 5 * time.Minute
-	unstageTimeout   = 15 * time.Minute // for removing staged values that crashed nodes left behind
+	unstageTimeout   = 15 * time.Minute // for removing staged values left behind by crashed nodes
 	finalReadTimeout = 20 * time.Second // for reading one key at one node
 )
 

@@ -43,7 +43,8 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 }
 
 // measureRejoin is the benchmark for one HTTP method, and prints one row of the table. In each round the third node
-// restarts twice: once without missing any writes, and once after missing missedWrites writes.
+// restarts twice: the first time it has missed nothing, and the second time it has missed many writes (see
+// missedWrites).
 func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error {
 	var baselineP99s, restartP99s, repairP99s, ratiosToBaseline, ratiosToRestart, took []float64
 	lightLoad := s.withTarget(load{Method: method, Conns: lightConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: 2 * b.duration})

@@ -104,7 +104,7 @@ func (c *campaign) awaitRepaired(ctx context.Context) error {
 			return violationf("repair is still incomplete %v after the last fault: %w", repairTimeout, lastErr)
 		}
 	}
-	c.addNote("%d files were damaged at %d nodes; all were repaired within %s of the last fault", len(c.damage.files), len(c.damage.nodes()), formatSeconds(time.Since(began)))
+	c.addNote("%d files were damaged at %d nodes; all were repaired after a final wait of %s", len(c.damage.files), len(c.damage.nodes()), formatSeconds(time.Since(began)))
 	return nil
 }
 

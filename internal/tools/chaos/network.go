@@ -89,7 +89,7 @@ const bridgeAddr = "10.0.0.254/24"
 func networkNamespace(i int) string { return fmt.Sprintf("n%d", i+1) }
 
 // makeNetwork makes the network: a namespace for each node, all joined by one bridge. Each namespace has an nftables
-// set of addresses named "deaf", which is empty at first. Packets from these addresses are counted and dropped.
+// set named "deaf", which is empty at first. Packets from the addresses in this set are counted and dropped.
 func makeNetwork(nodes int) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts private: %w", err)

@@ -144,7 +144,7 @@ const (
 	maxFaultDuration = 5 * time.Second
 	maxCooldown      = time.Second
 	// maxSkew is the largest clock skew, forwards or backwards. Nodes refuse each other's messages if their clocks are
-	// a day apart. Two clocks that are skewed in opposite directions must stay within that limit.
+	// a day apart. Two clocks may be skewed in opposite directions, so 2*maxSkew must be less than a day.
 	maxSkew = 10 * time.Hour
 )
 

@@ -49,7 +49,7 @@ func caddyBoard() board {
 					"Responses by status code. Normal: 2xx and 404. The balancer itself returns 502 or 504 when a node drops the connection or does not answer.",
 					query("{{code}}", rate("caddy_http_request_duration_seconds_count", requestMatchers, "code")))),
 				graph(11, "Balancer and node latency, p99", units.Seconds,
-					"Normal: both lines are close. If not, the balancer is either short of processor time or retrying requests that some nodes do not answer.",
+					"Normal: both lines are close. If not, the balancer is short of processor time, or it retries requests because some nodes do not answer.",
 					query("balancer", p99("caddy_http_request_duration_seconds", requestMatchers)),
 					query("nodes", p99("estorajed_http_request_duration_seconds", `$cluster,route="/{key}"`))),
 				timeline(12, "Upstream health",
