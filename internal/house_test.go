@@ -45,7 +45,7 @@ func layers() map[string][]string {
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":     {},
-		"api":       {"key", "ring", "register", "security"},
+		"api":       {"key", "ring", "register", "security", "stack"},
 		"telemetry": {},
 		"observe":   {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
 		"node":      {anyPackage},

@@ -18,7 +18,7 @@
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
 // which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished
-// comes last, after the last byte was handed to the connection. Config.Trace retrieves the trace that Started attached.
+// comes last, after the last byte was handed to the connection. Config.Traceparent retrieves the trace that Started attached.
 //
 // Where to read next: endpoints.go defines the routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys.
@@ -74,8 +74,9 @@ type Config struct {
 	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool             // /metrics needs no token
 
-	// Trace identifies the request's span. traceparent goes into the response headers, and traceID into error bodies.
-	Trace func(ctx context.Context) (traceparent, traceID string)
+	// Traceparent appends the request's W3C traceparent to b, if the request has a trace. The traceparent goes into the
+	// response headers, and its trace id into error bodies.
+	Traceparent func(ctx context.Context, b []byte) []byte
 
 	// Hop returns the name of the node that coordinated the request's operation, and how many hops away that node is.
 	// The name is empty if the operation had no coordinator.

@@ -27,7 +27,6 @@ type exchange struct {
 	request         *http.Request
 	conn            *conn           // nil unless the request has the connection to itself; see exclusiveConn
 	ctx             context.Context // the request's context, with its trace
-	traceID         string
 	route           string
 	key             key.Key                   // set if route is RouteKey
 	slot            atomic.Pointer[semaphore] // the semaphore in which the request holds a slot, or nil
@@ -156,7 +155,7 @@ func (x *exchange) sendError(resp errorResponse) {
 	for name, value := range resp.header {
 		h.Set(name, value)
 	}
-	x.sendJSON(resp.status, errorBody{Error: resp.text, TraceID: x.traceID})
+	x.sendJSON(resp.status, errorBody{Error: resp.text, TraceID: x.server.traceID(x.ctx)})
 }
 
 // An errorBody is the JSON body of an error response.

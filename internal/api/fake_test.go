@@ -176,11 +176,9 @@ func testConfig(keys Keys, rec *eventRecorder) Config {
 	c := Config{Keys: keys, MaxValueSize: 64 << 20}
 	if rec != nil {
 		c.Events = rec.events()
-		c.Trace = func(ctx context.Context) (string, string) {
-			if ctx.Value(testTraceKey{}) != testTraceparent {
-				return "", "the context of Started is missing"
-			}
-			return testTraceparent, testTraceID
+		c.Traceparent = func(ctx context.Context, b []byte) []byte {
+			traceparent, _ := ctx.Value(testTraceKey{}).(string)
+			return append(b, traceparent...)
 		}
 	}
 	return c

@@ -2,32 +2,46 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"strconv"
+	"strings"
 	"sync"
 )
 
 func (x *exchange) addTraceHeaders() {
-	if x.server.config.Trace == nil {
-		return
-	}
-	var traceparent string
-	traceparent, x.traceID = x.server.config.Trace(x.ctx)
-	switch {
-	case traceparent == "":
-	case x.conn == nil:
+	if x.conn != nil {
+		x.extraHeaders = x.server.appendTraceLines(x.ctx, x.extraHeadersBuf[:0])
+	} else if traceparent := string(x.server.appendTraceparent(x.ctx, x.extraHeadersBuf[:0])); traceparent != "" {
 		x.addExtraHeader("Traceresponse", traceparent)
 		x.addExtraHeader("Server-Timing", serverTiming(traceparent))
-	default:
-		x.extraHeaders = appendTraceLines(x.extraHeadersBuf[:0], traceparent)
 	}
 }
 
-// appendTraceLines appends the Traceresponse and Server-Timing headers. The traceparent needs no escaping, because this
-// node formatted it.
-func appendTraceLines(b []byte, traceparent string) []byte {
-	b = append(append(b, "Traceresponse: "...), traceparent...)
-	b = append(append(b, "\r\nServer-Timing: "+timingPrefix...), traceparent...)
-	return append(b, "\"\r\n"...)
+// appendTraceLines appends the Traceresponse and Server-Timing headers, if ctx has a trace. The traceparent needs no
+// escaping, because this node formats it.
+func (s *Server) appendTraceLines(ctx context.Context, b []byte) []byte {
+	const firstName = "Traceresponse: "
+	lines := s.appendTraceparent(ctx, append(b, firstName...))
+	traceparent := lines[len(b)+len(firstName):]
+	if len(traceparent) == 0 {
+		return b
+	}
+	lines = append(append(lines, "\r\nServer-Timing: "+timingPrefix...), traceparent...)
+	return append(lines, "\"\r\n"...)
+}
+
+func (s *Server) appendTraceparent(ctx context.Context, b []byte) []byte {
+	if s.config.Traceparent == nil {
+		return b
+	}
+	return s.config.Traceparent(ctx, b)
+}
+
+// traceID returns the trace id of ctx, or "" if there is none. A traceparent has the form VERSION-TRACE-SPAN-FLAGS.
+func (s *Server) traceID(ctx context.Context) string {
+	_, rest, _ := strings.Cut(string(s.appendTraceparent(ctx, nil)), "-")
+	id, _, _ := strings.Cut(rest, "-")
+	return id
 }
 
 const timingPrefix = `traceparent;desc="`

@@ -32,14 +32,10 @@ func (s *Server) refuseMalformed(client net.Addr, status int, text string) []byt
 		r.RemoteAddr = client.String()
 	}
 	ctx := s.config.Events.started(context.Background(), r, RouteMalformed)
-	var traceparent, traceID string
-	if s.config.Trace != nil {
-		traceparent, traceID = s.config.Trace(ctx)
-	}
 	s.config.Events.rejected(ctx, ReasonMalformed)
 	// Encoding two strings cannot fail.
-	body, _ := json.Marshal(errorBody{Error: text, TraceID: traceID})
-	response := malformedResponse(status, traceparent, append(body, '\n'))
+	body, _ := json.Marshal(errorBody{Error: text, TraceID: s.traceID(ctx)})
+	response := malformedResponse(status, s.appendTraceLines(ctx, nil), append(body, '\n'))
 	s.config.Events.finished(ctx, Summary{
 		Route: RouteMalformed, Method: MethodOther, Status: status, BytesOut: int64(len(body) + 1), Elapsed: time.Since(began),
 	})
@@ -85,14 +81,12 @@ func (s *Server) malformedText(status int, detail string) string {
 	return strings.ToLower(http.StatusText(status)) + nothingDone
 }
 
-func malformedResponse(status int, traceparent string, body []byte) []byte {
+func malformedResponse(status int, traceLines, body []byte) []byte {
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "HTTP/1.1 %d %s\r\n", status, http.StatusText(status))
 	fmt.Fprintf(&b, "Date: %s\r\n", time.Now().UTC().Format(http.TimeFormat))
 	fmt.Fprintf(&b, "Content-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n", len(body))
-	if traceparent != "" {
-		b.Write(appendTraceLines(nil, traceparent))
-	}
+	b.Write(traceLines)
 	b.WriteString("\r\n")
 	b.Write(body)
 	return b.Bytes()

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/stack"
 )
 
 // Serve answers requests from l until ctx ends, and enforces the configured Limits. It then closes l, lets the requests
@@ -92,6 +93,7 @@ func (l errorLog) Write(line []byte) (int, error) {
 
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	stack.Grow()
 	if !s.beginRequest() {
 		panic(http.ErrAbortHandler) // the server has stopped and has already closed the connection
 	}

@@ -24,7 +24,7 @@ var _, _ = fmt.Fprintln(os.Stderr, "THIS BUILD OBSERVES NOTHING: requests produc
 func (instrumentation) Keys(next api.Keys) api.Keys            { return next }
 func (instrumentation) Requests() api.Events                   { return api.Events{} }
 func (instrumentation) Store(next replica.Store) replica.Store { return next }
-func (instrumentation) StoreEvents() store.Events { return store.Events{} }
+func (instrumentation) StoreEvents() store.Events              { return store.Events{} }
 
 func (instrumentation) ReplicaEvents() replica.Events { return replica.Events{} }
 

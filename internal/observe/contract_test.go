@@ -57,21 +57,21 @@ type tracedStore struct {
 }
 
 func (s tracedStore) Head(ctx context.Context, k key.Key) (register.Record, error) {
-	return s.Store.Head(s.tracer.Begin(ctx, "", ""), k)
+	return s.Store.Head(s.tracer.Begin(ctx, new(telemetry.Context), "", ""), k)
 }
 
 func (s tracedStore) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return s.Store.Read(s.tracer.Begin(ctx, "", ""), k)
+	return s.Store.Read(s.tracer.Begin(ctx, new(telemetry.Context), "", ""), k)
 }
 
 func (s tracedStore) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	return s.Store.Stage(s.tracer.Begin(ctx, "", ""), id, body, size)
+	return s.Store.Stage(s.tracer.Begin(ctx, new(telemetry.Context), "", ""), id, body, size)
 }
 
 func (s tracedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
-	return s.Store.Put(s.tracer.Begin(ctx, "", ""), k, epoch, rec)
+	return s.Store.Put(s.tracer.Begin(ctx, new(telemetry.Context), "", ""), k, epoch, rec)
 }
 
 func (s tracedStore) RaiseCeiling(ctx context.Context, t register.Time) error {
-	return s.Store.RaiseCeiling(s.tracer.Begin(ctx, "", ""), t)
+	return s.Store.RaiseCeiling(s.tracer.Begin(ctx, new(telemetry.Context), "", ""), t)
 }

@@ -50,22 +50,20 @@ func (ik *instrumentedKeys) Write(ctx context.Context, k key.Key, change registe
 	return outcome, err
 }
 
-func (ik *instrumentedKeys) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
+func (ik *instrumentedKeys) Read(ctx context.Context, k key.Key, eventual bool) (rec register.Record, body io.ReadSeekCloser, err error) {
 	consistency := Linearizable
 	if eventual {
 		consistency = Eventual
 	}
-	if eventual && ik.tracer.IsSampled(ctx) {
+	trace := telemetry.TraceOf(ctx)
+	if eventual && trace.Sampled {
 		telemetry.SpanOf(ctx).Set(consistencyKey.String(Consistency.Values[consistency]))
 	}
 	setCoordinator(ctx, 0)
 	start := startStopwatch()
-	rec, body, err := ik.next.Read(ctx, k, eventual)
-	result := resultOf(err)
-	if result == ResultOK && !rec.Present() {
-		result = ResultNotFound
-	}
-	ik.metrics.CoordinatorDuration.At(OpGet, consistency).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
+	rec, body, err = ik.next.Read(ctx, k, eventual)
+	result := resultOfRead(&rec, err)
+	ik.metrics.CoordinatorDuration.At(OpGet, consistency).Observe(start.elapsed().Seconds(), trace)
 	ik.metrics.CoordinatorOps.At(OpGet, consistency, result).Inc()
 	return rec, body, err
 }

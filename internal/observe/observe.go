@@ -95,15 +95,12 @@ func New(c Config) *Observer {
 	}
 }
 
-// Trace returns the traceparent and the trace id of ctx. The API puts the traceparent in responses, and the trace id in
-// errors.
-func Trace(ctx context.Context) (traceparent, traceID string) {
-	t := telemetry.TraceOf(ctx)
-	if t.IsZero() {
-		return "", ""
+// AppendTraceparent appends the traceparent of ctx to b. It appends nothing if ctx has no trace.
+func AppendTraceparent(ctx context.Context, b []byte) []byte {
+	if t := telemetry.TraceOf(ctx); !t.IsZero() {
+		return t.AppendTraceparent(b)
 	}
-	traceparent = t.Traceparent()
-	return traceparent, traceparent[len("00-") : len("00-")+2*len(t.ID)]
+	return b
 }
 
 // Hop returns the name of the node that coordinated a request's operation, and how many hops away that node is. The

@@ -129,13 +129,11 @@ type instrumentedPeer struct {
 	o *Observer
 }
 
-// peerSpanName returns the span name for a kind of request. Sender and receiver use the same name.
-func peerSpanName(kind int) string {
-	return [...]string{
-		RequestLook: "peer ask look", RequestPrepare: "peer ask prepare", RequestAccept: "peer ask accept",
-		RequestLearn: "peer ask learn", RequestPurge: "peer ask purge", RequestRead: "peer read", RequestExecute: "peer carry",
-		RequestGet: "peer get", RequestStage: "peer stage",
-	}[kind]
+// peerSpanNames has the span name for each kind of request. Sender and receiver use the same name.
+var peerSpanNames = [...]string{
+	RequestLook: "peer ask look", RequestPrepare: "peer ask prepare", RequestAccept: "peer ask accept",
+	RequestLearn: "peer ask learn", RequestPurge: "peer ask purge", RequestRead: "peer read", RequestExecute: "peer carry",
+	RequestGet: "peer get", RequestStage: "peer stage",
 }
 
 // Span options for the sender and the receiver of a request, allocated once.
@@ -144,25 +142,36 @@ var (
 	serverSpanOptions = telemetry.SpanOptions{Kind: trace.SpanKindServer}
 )
 
-func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, telemetry.Span, stopwatch) {
-	ctx, span := p.o.tracer.StartWithOptions(ctx, peerSpanName(kind), clientSpanOptions)
-	if span.Recording() && kind > RequestPurge { // the kinds up to RequestPurge come from Ask, which sets nodeKey itself
-		span.Set(nodeKey.String(p.o.nameOf(p.Node())))
+// A peerCall is an outgoing request that is being timed.
+type peerCall struct {
+	span     telemetry.Span
+	trace    telemetry.Trace
+	duration telemetry.Histogram
+	start    stopwatch
+}
+
+// begin starts timing a request, and starts its span if the trace is sampled. It looks up the trace now, because the
+// context will have left the CPU's cache when the answer arrives.
+func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, peerCall) {
+	call := peerCall{trace: telemetry.TraceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
+	if call.trace.Sampled {
+		ctx, call.span = p.o.tracer.StartWithOptions(ctx, peerSpanNames[kind], clientSpanOptions)
+		if kind > RequestPurge { // the kinds up to RequestPurge come from Ask, which sets nodeKey itself
+			call.span.Set(nodeKey.String(p.o.nameOf(p.Node())))
+		}
 	}
-	return ctx, span, startStopwatch()
+	call.start = startStopwatch()
+	return ctx, call
 }
 
-func (p *instrumentedPeer) recordDuration(ctx context.Context, kind int, start stopwatch) {
-	p.o.metrics.PeerDuration.At(kind).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
-}
+func (c *peerCall) recordDuration() { c.duration.Observe(c.start.elapsed().Seconds(), c.trace) }
 
-func (p *instrumentedPeer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	kind := phaseIndex(m.Phase)
-	ctx, span, start := p.begin(ctx, kind)
-	a, err := p.Peer.Ask(ctx, k, m)
-	p.recordDuration(ctx, kind, start)
-	if span.Recording() {
-		endAskSpan(span, &a, err, nodeKey.String(p.o.nameOf(p.Node())))
+func (p *instrumentedPeer) Ask(ctx context.Context, k key.Key, m register.Message) (a register.Answer, err error) {
+	ctx, call := p.begin(ctx, phaseIndex(m.Phase))
+	a, err = p.Peer.Ask(ctx, k, m)
+	call.recordDuration()
+	if call.span.Recording() {
+		endAskSpan(call.span, &a, err, nodeKey.String(p.o.nameOf(p.Node())))
 	}
 	return a, err
 }
@@ -181,24 +190,24 @@ func endAskSpan(span telemetry.Span, a *register.Answer, err error, attr attribu
 }
 
 func (p *instrumentedPeer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	ctx, span, start := p.begin(ctx, RequestRead)
+	ctx, call := p.begin(ctx, RequestRead)
 	rec, body, err := p.Peer.Read(ctx, k)
-	p.recordDuration(ctx, RequestRead, start)
-	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
+	call.recordDuration()
+	return rec, endSpanOnClose(call.span, body, resultOfRead(&rec, err), err), err
 }
 
 func (p *instrumentedPeer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	ctx, span, start := p.begin(ctx, RequestGet)
+	ctx, call := p.begin(ctx, RequestGet)
 	rec, body, err := p.Peer.Get(ctx, k)
-	p.recordDuration(ctx, RequestGet, start)
-	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
+	call.recordDuration()
+	return rec, endSpanOnClose(call.span, body, resultOfRead(&rec, err), err), err
 }
 
 func (p *instrumentedPeer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	ctx, span, start := p.begin(ctx, RequestStage)
+	ctx, call := p.begin(ctx, RequestStage)
 	v, err := p.Peer.Stage(ctx, id, body, size)
-	p.recordDuration(ctx, RequestStage, start)
-	endStageSpan(span, v, resultOfUpload(body, err), err)
+	call.recordDuration()
+	endStageSpan(call.span, v, resultOfUpload(body, err), err)
 	return v, err
 }
 
@@ -207,14 +216,14 @@ func endStageSpan(span telemetry.Span, v register.Value, result int, err error) 
 }
 
 func (p *instrumentedPeer) Execute(ctx context.Context, k key.Key, order register.Order) (register.Report, error) {
-	ctx, span, start := p.begin(ctx, RequestExecute)
+	ctx, call := p.begin(ctx, RequestExecute)
 	report, err := p.Peer.Execute(ctx, k, order)
-	p.recordDuration(ctx, RequestExecute, start)
+	call.recordDuration()
 	cause := err
 	if cause == nil {
 		cause = report.Err
 	}
-	endSpan(span, resultOf(cause), cause)
+	endSpan(call.span, resultOf(cause), cause)
 	return report, err
 }
 
@@ -229,7 +238,7 @@ type instrumentedLocal struct {
 }
 
 func (a *instrumentedLocal) begin(ctx context.Context, kind int, k key.Key) (context.Context, telemetry.Span) {
-	ctx, span := a.o.tracer.StartWithOptions(ctx, peerSpanName(kind), serverSpanOptions)
+	ctx, span := a.o.tracer.StartWithOptions(ctx, peerSpanNames[kind], serverSpanOptions)
 	if span.Recording() {
 		span.Set(keyHashKey.String(a.o.hashKey(k)))
 	}
@@ -242,11 +251,11 @@ func (a *instrumentedLocal) Ask(ctx context.Context, k key.Key, m register.Messa
 	}
 	start, span, inMemory := startStopwatch(), telemetry.Span{}, m.Phase <= register.Prepare
 	if !inMemory {
-		ctx, span = a.o.tracer.StartWithOptions(ctx, peerSpanName(phaseIndex(m.Phase)), serverSpanOptions)
+		ctx, span = a.o.tracer.StartWithOptions(ctx, peerSpanNames[phaseIndex(m.Phase)], serverSpanOptions)
 	}
 	answer, err := a.Local.Ask(ctx, k, m)
 	if inMemory {
-		span = a.o.backdateSpan(ctx, peerSpanName(phaseIndex(m.Phase)), start, start.elapsed(), resultOf(err), serverSpanOptions.Kind)
+		span = a.o.backdateSpan(ctx, peerSpanNames[phaseIndex(m.Phase)], start, start.elapsed(), resultOf(err), serverSpanOptions.Kind)
 	}
 	if span.Recording() {
 		endAskSpan(span, &answer, err, keyHashKey.String(a.o.hashKey(k)))
@@ -267,7 +276,7 @@ func (a *instrumentedLocal) Get(ctx context.Context, k key.Key) (register.Record
 }
 
 func (a *instrumentedLocal) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	ctx, span := a.o.tracer.StartWithOptions(ctx, peerSpanName(RequestStage), serverSpanOptions)
+	ctx, span := a.o.tracer.StartWithOptions(ctx, peerSpanNames[RequestStage], serverSpanOptions)
 	v, err := a.Local.Stage(ctx, id, body, size)
 	endStageSpan(span, v, resultOf(err), err)
 	return v, err

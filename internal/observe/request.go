@@ -67,7 +67,7 @@ const handshakeLogInterval = 10 * time.Second
 
 // requestContext is a context.Context that also holds the telemetry state of one HTTP request.
 type requestContext struct {
-	context.Context
+	telemetry.Context
 	req   *http.Request
 	route int // index in Routes
 	span  telemetry.Span
@@ -102,12 +102,17 @@ func (ro *requestObserver) started(ctx context.Context, r *http.Request, route s
 		routeIndex = RouteMalformed
 	}
 	ro.metrics.HTTPInFlight.At(routeIndex).Inc()
-	ctx = ro.tracer.Begin(ctx, singleValue(r.Header["Traceparent"]), strings.Join(r.Header["Tracestate"], ","))
-	state := &requestContext{Context: ctx, req: r, route: routeIndex}
-	if ro.tracer.IsSampled(ctx) {
-		state.Context, state.span = ro.tracer.StartWithOptions(ctx, ro.spanNames[routeIndex][Methods.Index(r.Method)], serverSpanOptions)
+	state := &requestContext{req: r, route: routeIndex}
+	traceparent, tracestate := singleValue(r.Header["Traceparent"]), ""
+	if traceparent != "" {
+		tracestate = strings.Join(r.Header["Tracestate"], ",")
 	}
-	return state
+	ro.tracer.Begin(ctx, &state.Context, traceparent, tracestate)
+	if !ro.tracer.IsSampled(&state.Context) {
+		return state
+	}
+	ctx, state.span = ro.tracer.StartWithOptions(state, ro.spanNames[routeIndex][Methods.Index(r.Method)], serverSpanOptions)
+	return ctx
 }
 
 // singleValue returns a header's value if the header was sent exactly once, and "" otherwise.

@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 func TestLabelsMatchNamesOfTheAPI(t *testing.T) {
@@ -117,7 +118,7 @@ func TestNodesInOneProcessCountSeparately(t *testing.T) {
 func TestUnusualRequestsCreateNoSeries(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
 	o := newQuietObserver(t, m)
-	server, err := api.New(api.Config{Keys: o.Keys(emptyKeys{}), MaxValueSize: 1, Events: o.Requests(), Trace: observe.Trace})
+	server, err := api.New(api.Config{Keys: o.Keys(emptyKeys{}), MaxValueSize: 1, Events: o.Requests(), Traceparent: observe.AppendTraceparent})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -325,7 +326,7 @@ func TestPanicsAndServerErrorsAreLogged(t *testing.T) {
 	events.Panicked(ctx, "index out of range", []byte("goroutine 1"))
 	events.Failed(t.Context(), errors.New("http: TLS handshake error"))
 	panics := log.withMessage(t, "panic in a request")
-	_, traceID := observe.Trace(ctx)
+	traceID := telemetry.TraceOf(ctx).ID.String()
 	if len(panics) != 1 || panics[0]["stack"] != "goroutine 1" || panics[0]["trace_id"] != traceID {
 		t.Errorf("lines about the panic: %v; want one with the stack and the trace id", panics)
 	}
@@ -340,8 +341,8 @@ func TestPanicsAndServerErrorsAreLogged(t *testing.T) {
 func TestMalformedRequestsHaveATrace(t *testing.T) {
 	events := newQuietObserver(t, observe.NewMetrics(observe.Build{})).Requests()
 	ctx := events.Started(context.Background(), &http.Request{}, api.RouteMalformed)
-	if _, id := observe.Trace(ctx); len(id) != 32 {
-		t.Errorf("the trace id is %q, want 32 digits", id)
+	if telemetry.TraceOf(ctx).IsZero() {
+		t.Error("the request has no trace")
 	}
 	events.Rejected(ctx, api.ReasonMalformed)
 	events.Finished(ctx, api.Summary{Route: api.RouteMalformed, Method: api.MethodOther, Status: 400})
@@ -351,7 +352,7 @@ func TestDuplicateTraceparentIsIgnored(t *testing.T) {
 	events := newQuietObserver(t, observe.NewMetrics(observe.Build{})).Requests()
 	r := httptest.NewRequest("GET", "/k", nil)
 	r.Header["Traceparent"] = []string{sampledTraceparent, unsampledTraceparent}
-	if _, id := observe.Trace(events.Started(t.Context(), r, api.RouteKey)); id == traceID || len(id) != 32 {
+	if id := telemetry.TraceOf(events.Started(t.Context(), r, api.RouteKey)).ID; id.String() == traceID || !id.IsValid() {
 		t.Errorf("the trace id is %q; want a new random id", id)
 	}
 }

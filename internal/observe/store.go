@@ -23,13 +23,11 @@ type instrumentedStore struct {
 	next replica.Store
 }
 
-// storeSpanName returns the span name for a store operation.
-func storeSpanName(op int) string {
-	return [...]string{
-		StoreHead: "store head", StoreRead: "store read", StoreStage: "store stage",
-		StorePut: "store put", StoreRaiseCeiling: "store raise ceiling",
-		StorePurge: "store purge", StoreClear: "store clear",
-	}[op]
+// storeSpanNames has the span name for each store operation.
+var storeSpanNames = [...]string{
+	StoreHead: "store head", StoreRead: "store read", StoreStage: "store stage",
+	StorePut: "store put", StoreRaiseCeiling: "store raise ceiling",
+	StorePurge: "store purge", StoreClear: "store clear",
 }
 
 // record updates the metrics for a store call that has just finished, and returns the call's duration.
@@ -40,12 +38,12 @@ func (s *instrumentedStore) record(ctx context.Context, op, result int, start st
 	return took
 }
 
-func (s *instrumentedStore) Head(ctx context.Context, k key.Key) (register.Record, error) {
+func (s *instrumentedStore) Head(ctx context.Context, k key.Key) (rec register.Record, err error) {
 	start := startStopwatch()
-	rec, err := s.next.Head(ctx, k)
+	rec, err = s.next.Head(ctx, k)
 	result := resultOfRead(&rec, err)
 	took := s.record(ctx, StoreHead, result, start)
-	endSpan(s.backdateSpan(ctx, storeSpanName(StoreHead), start, took, result, trace.SpanKindInternal), result, err)
+	endSpan(s.backdateSpan(ctx, storeSpanNames[StoreHead], start, took, result, trace.SpanKindInternal), result, err)
 	return rec, err
 }
 
@@ -55,11 +53,11 @@ func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Recor
 	result := resultOfRead(&rec, err)
 	took := s.record(ctx, StoreRead, result, start)
 	if body == nil || !s.tracer.IsSampled(ctx) {
-		endSpan(s.backdateSpan(ctx, storeSpanName(StoreRead), start, took, result, trace.SpanKindInternal), result, err)
+		endSpan(s.backdateSpan(ctx, storeSpanNames[StoreRead], start, took, result, trace.SpanKindInternal), result, err)
 		return rec, body, err
 	}
 	return rec, &downloadReader{ReadSeekCloser: body, result: result, err: err, getSpan: func(result int, readTime time.Duration) telemetry.Span {
-		return s.backdateSpan(ctx, storeSpanName(StoreRead), start, took+readTime, result, trace.SpanKindInternal)
+		return s.backdateSpan(ctx, storeSpanNames[StoreRead], start, took+readTime, result, trace.SpanKindInternal)
 	}}, err
 }
 
@@ -81,7 +79,7 @@ func (s *instrumentedStore) Stage(ctx context.Context, id register.Stamp, body i
 	v, err := s.next.Stage(ctx, id, body, size)
 	result := resultOfUpload(body, err)
 	took := s.record(ctx, StoreStage, result, start)
-	span := s.backdateSpan(ctx, storeSpanName(StoreStage), start, took, result, trace.SpanKindInternal)
+	span := s.backdateSpan(ctx, storeSpanNames[StoreStage], start, took, result, trace.SpanKindInternal)
 	endSpan(span, result, err, valueBytesKey.Int64(v.Length))
 	return v, err
 }
@@ -90,7 +88,7 @@ func (s *instrumentedStore) Stage(ctx context.Context, id register.Stamp, body i
 func (s *instrumentedStore) Unstage(v register.Value) { s.next.Unstage(v) }
 
 func (s *instrumentedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
-	ctx, span := s.tracer.Start(ctx, storeSpanName(StorePut))
+	ctx, span := s.tracer.Start(ctx, storeSpanNames[StorePut])
 	start := startStopwatch()
 	err := s.next.Put(ctx, k, epoch, rec)
 	result := resultOf(err)
@@ -100,7 +98,7 @@ func (s *instrumentedStore) Put(ctx context.Context, k key.Key, epoch uint64, re
 }
 
 func (s *instrumentedStore) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
-	ctx, span := s.tracer.Start(ctx, storeSpanName(StorePurge))
+	ctx, span := s.tracer.Start(ctx, storeSpanNames[StorePurge])
 	start := startStopwatch()
 	err := s.next.Purge(ctx, k, ballot)
 	result := resultOf(err)
@@ -110,7 +108,7 @@ func (s *instrumentedStore) Purge(ctx context.Context, k key.Key, ballot registe
 }
 
 func (s *instrumentedStore) Clear(ctx context.Context, k key.Key) error {
-	ctx, span := s.tracer.Start(ctx, storeSpanName(StoreClear))
+	ctx, span := s.tracer.Start(ctx, storeSpanNames[StoreClear])
 	start := startStopwatch()
 	err := s.next.Clear(ctx, k)
 	result := resultOf(err)
@@ -123,7 +121,7 @@ func (s *instrumentedStore) Clear(ctx context.Context, k key.Key) error {
 func (s *instrumentedStore) Ceiling() register.Time { return s.next.Ceiling() }
 
 func (s *instrumentedStore) RaiseCeiling(ctx context.Context, t register.Time) error {
-	ctx, span := s.tracer.Start(ctx, storeSpanName(StoreRaiseCeiling))
+	ctx, span := s.tracer.Start(ctx, storeSpanNames[StoreRaiseCeiling])
 	start := startStopwatch()
 	err := s.next.RaiseCeiling(ctx, t)
 	result := resultOf(err)

@@ -274,7 +274,7 @@ func TestObservingUnsampledWorkRarelyAllocates(t *testing.T) {
 		{"get", 0, func() { k.Read(ctx, "k", false) }},
 		{"delete", 0, func() { k.Write(ctx, "k", register.Change{Kind: register.Tombstone}, nil, 0) }},
 		{"write", 1, func() { k.Write(ctx, "k", register.Change{Kind: register.Data}, body, 0) }}, // the uploadReader
-		{"request", 2, func() { // allocates the trace context and the request context
+		{"request", 1, func() { // the requestContext
 			ctx := requests.Started(context.Background(), r, api.RouteKey)
 			requests.Finished(ctx, api.Summary{Route: api.RouteKey, Method: "PUT", Status: 201})
 		}},

@@ -40,7 +40,7 @@ func TestTraceEndpointPrecedence(t *testing.T) {
 			getenv := func(name string) string { return expand(tc.env[name]) }
 			m := NewMetrics(nil)
 			tracer := newTracer(t, TraceConfig{Endpoint: expand(tc.flag), Sample: 1, Getenv: getenv}, m)
-			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+			_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 			span.End()
 			shutdown(t, tracer)
 			if s.path != tc.want {
@@ -77,7 +77,7 @@ func TestPortSelectsOTLPProtocol(t *testing.T) {
 			expand := strings.NewReplacer("ADDRESS", l.Addr().String()).Replace
 			getenv := func(name string) string { return expand(tc.env[name]) }
 			tracer := newTracer(t, TraceConfig{Endpoint: expand(tc.flag), Sample: 1, Getenv: getenv}, NewMetrics(nil))
-			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+			_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 			span.End()
 			shutdown(t, tracer)
 			s.span(t, "GET /{key}")
@@ -137,7 +137,7 @@ func TestInvalidVariablesAreLoggedAndIgnored(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+			_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 			span.End()
 			shutdown(t, tracer)
 			if s.path != tc.path || !strings.Contains(log.String(), tc.want) {
@@ -163,7 +163,7 @@ func TestUnreachableCollectorDelaysNoSpan(t *testing.T) {
 	slowest := time.Duration(0)
 	for range spans {
 		start := time.Now()
-		_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+		_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 		span.End()
 		slowest = max(slowest, time.Since(start))
 	}
@@ -193,7 +193,7 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range spans {
-		_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+		_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 		span.End()
 	}
 	wantSpans(t, m, map[int]float64{SpansEnded: spans, SpansExported: 0, SpansFailed: 0, SpansDropped: spans - queue})
@@ -210,7 +210,7 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 		t.Errorf("shutting down took %v, want at most 5s", took)
 	}
 	eventually(t, func() bool { return tracer.queue.length() == 0 }, "spans are still queued after Shutdown timed out; want them discarded")
-	_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+	_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 	span.End()
 	wantSpans(t, m, map[int]float64{SpansFailed: queue, SpansExported: 0})
 }

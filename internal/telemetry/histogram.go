@@ -27,27 +27,30 @@ const (
 	bucketsPerDoubling = 1 << nativeSchema
 )
 
-// fractions are the bounds of the native buckets between 1/2 and 1.
-var fractions = func() (f [bucketsPerDoubling]float64) {
-	for i := range f {
-		f[i] = math.Exp2(float64(i)/bucketsPerDoubling - 1)
+// A float64 holds a biased exponent above 52 bits of mantissa.
+const (
+	mantissaBits = 52
+	mantissaMask = 1<<mantissaBits - 1
+	exponentBias = 1023
+)
+
+// boundMantissas are the mantissas of the native buckets' bounds. They are the same in every doubling.
+var boundMantissas = func() (m [bucketsPerDoubling]uint64) {
+	for i := range m {
+		m[i] = math.Float64bits(math.Exp2(float64(i)/bucketsPerDoubling-1)) & mantissaMask
 	}
-	return f
+	return m
 }()
 
-// nativeIndex is the index of the native bucket of v, which must be positive.
+// nativeIndex is the index of the native bucket of v, which must be positive. It avoids a binary search, whose branches
+// the CPU cannot predict.
 func nativeIndex(v float64) int {
-	fraction, exponent := math.Frexp(v)
-	i := 0
-	for half := bucketsPerDoubling / 2; half > 0; half /= 2 {
-		if fractions[i+half-1] < fraction {
-			i += half
-		}
+	bits := math.Float64bits(v)
+	i := (int(bits>>mantissaBits) - exponentBias) * bucketsPerDoubling
+	for _, bound := range &boundMantissas {
+		i += int((bound - bits&mantissaMask) >> 63) // adds 1 if the bound is below v's mantissa
 	}
-	if fractions[i] < fraction {
-		i++
-	}
-	return (exponent-1)*bucketsPerDoubling + i
+	return i
 }
 
 // A scale maps a value to a cell, which is one counter in a series' array. The i-th native bucket of the scale has two

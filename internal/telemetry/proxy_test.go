@@ -43,7 +43,7 @@ func TestTracesUseProxyFromEnvironment(t *testing.T) {
 			tracer := newTracer(t, TraceConfig{Sample: 1, Getenv: env{
 				"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.invalid:4317", "OTEL_EXPORTER_OTLP_PROTOCOL": protocol, "HTTP_PROXY": proxyURL, "https_proxy": proxyURL,
 			}.get}, NewMetrics(nil))
-			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+			_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 			span.End()
 			shutdown(t, tracer)
 			if n := s.count(); n != 1 {

@@ -14,7 +14,7 @@ import (
 // A Span is a step of a trace that is being recorded. The zero Span is safe to use and records nothing. A Span is safe
 // for concurrent use.
 type Span struct {
-	ctx *traceContext // the context that StartWithOptions returned
+	ctx *Context // the context that StartWithOptions returned
 }
 
 // A record holds a span's data until the span ends and is encoded. Records replace the OpenTelemetry SDK's spans, which
@@ -70,7 +70,7 @@ func (t *Tracer) StartWithOptions(ctx context.Context, name string, o SpanOption
 	}
 	r.dropped.links = max(len(o.Links)-t.limits.LinkCountLimit, 0)
 	r.links = o.Links[r.dropped.links:]
-	child := &traceContext{Context: ctx, trace: c.trace, state: c.state, localSpan: true, record: r}
+	child := &Context{Context: ctx, trace: c.trace, state: c.state, localSpan: true, record: r}
 	child.trace.Span = randomSpanID()
 	r.spanContext = child.spanContext()
 	return child, Span{child}

@@ -24,7 +24,7 @@ func TestSpanKeepsOpenTelemetrysLimits(t *testing.T) {
 	}
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1, Getenv: env{}.get}, NewMetrics(nil))
-	ctx, put := tracer.Start(tracer.Begin(t.Context(), "", ""), "put")
+	ctx, put := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "put")
 	_, sync := tracer.StartWithOptions(ctx, "sync", SpanOptions{Links: []trace.SpanContext{put.Context(), put.Context()}})
 	sync.End()
 	put.Set(attribute.String("text", "éèêë"), attribute.Int("a", 1), attribute.Int("b", 2))
@@ -48,7 +48,7 @@ func TestSpanDoesNotChangeAfterItsEnd(t *testing.T) {
 	s := newSink(t, "http/protobuf")
 	m := NewMetrics(nil)
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1, Getenv: env{}.get}, m)
-	ctx, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "put")
+	ctx, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "put")
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() { SpanOf(ctx).Set(attribute.Int("n", 1)) })
@@ -77,7 +77,7 @@ func TestPartialBatchesAreRare(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 600 {
-			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "put")
+			_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "put")
 			span.End()
 			time.Sleep(100 * time.Millisecond)
 		}
@@ -106,7 +106,7 @@ func TestSpansAreSentDespiteJSONProtocol(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json")
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1}, NewMetrics(nil))
-	_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "put")
+	_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "put")
 	span.End()
 	shutdown(t, tracer)
 	s.span(t, "put")

@@ -26,11 +26,14 @@ func (t Trace) IsZero() bool { return !t.ID.IsValid() }
 
 // Traceparent formats t for the header traceparent (W3C Trace Context). The header traceresponse has the same form.
 func (t Trace) Traceparent() string {
-	b := [traceparentLength]byte{0: '0', 1: '0', 2: '-', 35: '-', 52: '-'}
-	hex.Encode(b[3:], t.ID[:])
-	hex.Encode(b[36:], t.Span[:])
-	hex.Encode(b[53:], []byte{byte(t.flags())})
-	return string(b[:])
+	return string(t.AppendTraceparent(make([]byte, 0, traceparentLength)))
+}
+
+// AppendTraceparent is like Traceparent, but appends to b.
+func (t Trace) AppendTraceparent(b []byte) []byte {
+	b = hex.AppendEncode(append(b, "00-"...), t.ID[:])
+	b = hex.AppendEncode(append(b, '-'), t.Span[:])
+	return hex.AppendEncode(append(b, '-'), []byte{byte(t.flags())})
 }
 
 // Fields returns t as fields of a log line, with the names that OpenTelemetry uses in logs. It returns nil for the zero
@@ -109,27 +112,28 @@ func randomSpanID() (id trace.SpanID) {
 	return id
 }
 
-// traceContext is a context that carries a trace. It takes one allocation, whereas context.WithValue takes two.
-type traceContext struct {
+// A Context is a context.Context that carries a trace. Another context type can embed it, so that both share one
+// allocation; see Tracer.Begin.
+type Context struct {
 	context.Context
-	trace      Trace
 	state      trace.TraceState // the caller's tracestate, if it is valid and the trace is sampled
-	localSpan  bool             // the Span id in the trace field belongs to this node
-	callerSpan bool             // the Span id in the trace field belongs to the remote caller
+	trace      Trace
+	localSpan  bool // the Span id in the trace field belongs to this node
+	callerSpan bool // the Span id in the trace field belongs to the remote caller
 
 	mu     sync.Mutex // guards record and its contents
 	record *record    // this node's span; nil once it has ended
 }
 
 // spanContext identifies the current span, which may be the caller's.
-func (c *traceContext) spanContext() trace.SpanContext {
+func (c *Context) spanContext() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state, Remote: !c.localSpan,
 	})
 }
 
 // parent returns the parent for a new span, or an invalid SpanContext if the new span is a root.
-func (c *traceContext) parent() trace.SpanContext {
+func (c *Context) parent() trace.SpanContext {
 	if !c.localSpan && !c.callerSpan {
 		return trace.SpanContext{}
 	}
@@ -139,7 +143,7 @@ func (c *traceContext) parent() trace.SpanContext {
 type traceKey struct{}
 
 // Value returns c for traceKey, and delegates all other keys to the parent context.
-func (c *traceContext) Value(key any) any {
+func (c *Context) Value(key any) any {
 	if _, ok := key.(traceKey); ok {
 		return c
 	}
@@ -148,15 +152,15 @@ func (c *traceContext) Value(key any) any {
 
 // withTrace returns a child of ctx that carries t.
 func withTrace(ctx context.Context, t Trace) context.Context {
-	return &traceContext{Context: ctx, trace: t}
+	return &Context{Context: ctx, trace: t}
 }
 
-// traceContextOf returns the nearest *traceContext among ctx and its ancestors, or nil.
-func traceContextOf(ctx context.Context) *traceContext {
-	if c, ok := ctx.(*traceContext); ok {
+// traceContextOf returns the nearest *Context among ctx and its ancestors, or nil.
+func traceContextOf(ctx context.Context) *Context {
+	if c, ok := ctx.(*Context); ok {
 		return c
 	}
-	c, _ := ctx.Value(traceKey{}).(*traceContext)
+	c, _ := ctx.Value(traceKey{}).(*Context)
 	return c
 }
 

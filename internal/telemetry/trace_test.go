@@ -62,7 +62,7 @@ func TestEveryRequestHasATrace(t *testing.T) {
 	tracer := newTracerWithoutExport(t)
 	for _, tc := range []struct{ name, header string }{{"no header", ""}, {"valid header", testTraceparent}, {"malformed header", "00-nonsense"}} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := TraceOf(tracer.Begin(t.Context(), tc.header, "a=b"))
+			got := TraceOf(tracer.Begin(t.Context(), new(Context), tc.header, "a=b"))
 			if got.IsZero() || !got.Span.IsValid() || len(got.Traceparent()) != traceparentLength {
 				t.Fatalf("the trace is %+v, want valid ids", got)
 			}
@@ -78,7 +78,7 @@ func TestEveryRequestHasATrace(t *testing.T) {
 
 func TestSampledFlagOfCallerIsKept(t *testing.T) {
 	sampled := strings.TrimSuffix(testTraceparent, "00") + "01"
-	if got := TraceOf(newTracerWithoutExport(t).Begin(t.Context(), sampled, "")); got.Traceparent() != sampled {
+	if got := TraceOf(newTracerWithoutExport(t).Begin(t.Context(), new(Context), sampled, "")); got.Traceparent() != sampled {
 		t.Errorf("traceparent %q became %q; want it unchanged", sampled, got.Traceparent())
 	}
 }
@@ -86,7 +86,7 @@ func TestSampledFlagOfCallerIsKept(t *testing.T) {
 func TestGeneratedTracesAreUnique(t *testing.T) {
 	tracer, seen := newTracerWithoutExport(t), make(map[Trace]bool)
 	for range 1000 {
-		tr := TraceOf(tracer.Begin(t.Context(), "", ""))
+		tr := TraceOf(tracer.Begin(t.Context(), new(Context), "", ""))
 		if seen[tr] {
 			t.Fatalf("%v was generated twice", tr)
 		}
@@ -125,7 +125,7 @@ func TestUnsampledTraceCostsOneAllocation(t *testing.T) {
 			t.Run(tc.name+" "+header, func(t *testing.T) {
 				base := t.Context()
 				if n := testing.AllocsPerRun(1000, func() {
-					ctx := tc.tracer.Begin(base, header, "")
+					ctx := tc.tracer.Begin(base, new(Context), header, "")
 					ctx, span := tc.tracer.Start(ctx, "store put")
 					if span.Recording() || TraceOf(ctx).Sampled {
 						t.Error("a span is recorded; want none for an unsampled trace")

@@ -134,32 +134,36 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 // Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is sampled.
 // traceparent and tracestate are the request's header values, or "" if a header is missing. A client's sampled flag is
 // honored for at most maxClientSampleRate traces a second. Above that rate, the flag is ignored, and the sampler
-// decides as it does for a new trace. For an unsampled trace, Begin allocates only the context.
-func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) context.Context {
-	return t.begin(ctx, traceparent, tracestate, t.clientSampleLimiter.Allow)
+// decides as it does for a new trace.
+//
+// Begin makes the zero Context c a child of parent, and returns c. It allocates nothing for an unsampled trace.
+func (t *Tracer) Begin(parent context.Context, c *Context, traceparent, tracestate string) context.Context {
+	c.Context = parent
+	t.begin(c, traceparent, tracestate, t.clientSampleLimiter.Allow)
+	return c
 }
 
 // Continue is like Begin, for a message from another node. The maxClientSampleRate limit does not apply.
 func (t *Tracer) Continue(ctx context.Context, traceparent string) context.Context {
-	return t.begin(ctx, traceparent, "", func() bool { return true })
+	c := &Context{Context: ctx}
+	t.begin(c, traceparent, "", func() bool { return true })
+	return c
 }
 
 // begin does the work of Begin and Continue. If the sender set the sampled flag, begin calls allowSampling to check
 // the rate limit.
-func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, allowSampling func() bool) context.Context {
-	tr, fromCaller := parseTraceparent(traceparent)
-	if !fromCaller {
-		tr = randomTrace()
+func (t *Tracer) begin(c *Context, traceparent, tracestate string, allowSampling func() bool) {
+	if c.trace, c.callerSpan = parseTraceparent(traceparent); !c.callerSpan {
+		c.trace = randomTrace()
 	}
 	if t.queue == nil {
-		return withTrace(ctx, tr)
+		return
 	}
-	tr.Sampled = t.sampler.Load().shouldSample(tr, fromCaller && (!tr.Sampled || allowSampling()))
-	c := &traceContext{Context: ctx, trace: tr, callerSpan: fromCaller}
-	if tr.Sampled && fromCaller && tracestate != "" {
+	followCaller := c.callerSpan && (!c.trace.Sampled || allowSampling())
+	c.trace.Sampled = t.sampler.Load().shouldSample(c.trace, followCaller)
+	if c.trace.Sampled && c.callerSpan && tracestate != "" {
 		c.state, _ = trace.ParseTraceState(tracestate) // a malformed tracestate is discarded (W3C Trace Context, section 3.3)
 	}
-	return c
 }
 
 // NewRoot starts a new trace for work that belongs to no single request. The trace is always sampled. If no export

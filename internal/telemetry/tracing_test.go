@@ -24,7 +24,7 @@ func TestRequestSpansShareOneTrace(t *testing.T) {
 			cfg := TraceConfig{Endpoint: s.endpoint, Node: "n1", Cluster: "c1", Version: "1.2.3", Getenv: env{"OTEL_EXPORTER_OTLP_PROTOCOL": protocol}.get}
 			tracer := newTracer(t, cfg, m)
 			traceparent := strings.TrimSuffix(testTraceparent, "00") + "01"
-			ctx := tracer.Begin(t.Context(), traceparent, "vendor=x")
+			ctx := tracer.Begin(t.Context(), new(Context), traceparent, "vendor=x")
 			ctx, server := tracer.StartWithOptions(ctx, "PUT /{key}", SpanOptions{Kind: trace.SpanKindServer})
 			inner, put := tracer.Start(ctx, "store put")
 			put.Set(attribute.Int64("estorajed.bytes", 12))
@@ -65,7 +65,7 @@ func TestRequestSpansShareOneTrace(t *testing.T) {
 func TestRootSpanHasAnnouncedTraceID(t *testing.T) {
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1, Getenv: env{}.get}, NewMetrics(nil))
-	ctx := tracer.Begin(t.Context(), "", "")
+	ctx := tracer.Begin(t.Context(), new(Context), "", "")
 	before := TraceOf(ctx)
 	ctx, span := tracer.Start(ctx, "GET /{key}")
 	after := TraceOf(ctx)
@@ -79,10 +79,10 @@ func TestRootSpanHasAnnouncedTraceID(t *testing.T) {
 func TestNewRootStartsItsOwnTrace(t *testing.T) {
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 0, Getenv: env{}.get}, NewMetrics(nil))
-	request := tracer.Begin(t.Context(), strings.TrimSuffix(testTraceparent, "00")+"01", "")
+	request := tracer.Begin(t.Context(), new(Context), strings.TrimSuffix(testTraceparent, "00")+"01", "")
 	_, commit := tracer.Start(tracer.NewRoot(request), "journal commit")
 	commit.End()
-	_, dropped := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
+	_, dropped := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
 	dropped.End()
 	shutdown(t, tracer)
 	if got := s.span(t, "journal commit"); len(got.ParentSpanId) != 0 || hex.EncodeToString(got.TraceId) == testTraceparent[3:35] {
@@ -130,7 +130,7 @@ func TestClientsCannotHaveAllTracesSampled(t *testing.T) {
 	parent := Trace{ID: randomTraceID(), Span: randomSpanID(), Sampled: true}.Traceparent()
 	kept := 0
 	for range 5 * maxClientSampleRate {
-		if tracer.IsSampled(tracer.Begin(t.Context(), parent, "")) {
+		if tracer.IsSampled(tracer.Begin(t.Context(), new(Context), parent, "")) {
 			kept++
 		}
 	}
