@@ -146,6 +146,7 @@ func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 		{"-wherever d", "", "", "-wherever is not a flag (-help lists them)"},
 		{"-port", "", "", "-port needs a value: -port PORT"},
 		{"-name -port 8000", "", "", "-name needs a value, but -port follows it"},
+		{"-dataPath -port=8000", "", "", "-dataPath needs a value, but -port=8000 follows it"},
 		{"-debug=perhaps", "", "", "-debug perhaps: must be true or false"},
 		{"-port 99999", "", "", "-port 99999: a port is a number from 1 to 65535"},
 		{"", "ESTORAJED_PORT=99999", "", "-port 99999 (from ESTORAJED_PORT): a port is a number from 1 to 65535"},

@@ -106,7 +106,8 @@ func (f flag) takeValue(args []string) (string, []string, error) {
 		return "", nil, fmt.Errorf("-%s needs a value: -%s %s", f.name, f.name, f.placeholder)
 	}
 	if next, isFlag := strings.CutPrefix(normalizeDashes(args[0]), "-"); isFlag {
-		if _, err := lookupFlag(strings.TrimPrefix(next, "-")); err == nil {
+		name, _, _ := strings.Cut(strings.TrimPrefix(next, "-"), "=")
+		if _, err := lookupFlag(name); err == nil {
 			return "", nil, fmt.Errorf("-%s needs a value, but %s follows it", f.name, args[0])
 		}
 	}
