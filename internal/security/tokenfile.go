@@ -201,7 +201,7 @@ func AddToken(path string, t Token) (token string, err error) {
 	}
 	updated.text += entry.String()
 	if all, err := updated.parse(); err != nil || len(all) != len(existing)+1 {
-		return "", old.errorf("no entry can be appended: begin each entry with 'NAME:' at the start of a line")
+		return "", old.errorf("no entry can be appended: remove any enclosing {}, and begin each entry with 'NAME:' at the start of a line")
 	}
 	if err := updated.write(); err != nil {
 		return "", updated.errorf("it cannot be written: %w; nothing was changed", err)
