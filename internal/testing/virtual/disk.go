@@ -51,6 +51,12 @@ func (d *slowDisk) Open(name string) (vfs.File, error) {
 	return d.wrapFile(f, err)
 }
 
+func (d *slowDisk) OpenReadWrite(name string) (vfs.File, error) {
+	d.beforeCall()
+	f, err := d.Disk.OpenReadWrite(name)
+	return d.wrapFile(f, err)
+}
+
 func (d *slowDisk) wrapFile(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, d.afterCall(err)
