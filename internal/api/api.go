@@ -18,7 +18,8 @@
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
 // which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished
-// comes last, after the last byte was handed to the connection. Config.Traceparent retrieves the trace that Started attached.
+// comes last, after the last byte was handed to the connection. Config.Traceparent retrieves the trace that Started
+// attached.
 //
 // Where to read next: endpoints.go defines the routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys.

@@ -71,7 +71,8 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	e.GRPCKeepAliveMinTime = minPingInterval
 	e.EnableGRPCGateway = false
 	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. If it
-	// were on, voters that start together would block each other. That check queries the other voters, but a voter answers only after finishing its own check.
+	// were on, voters that start together would block each other. That check queries the other voters, but a voter
+	// answers only after finishing its own check.
 	if gates, ok := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); ok {
 		_ = gates.SetFromMap(map[string]bool{string(features.CompactHashCheck): true}) // fails for unknown names only
 	}

@@ -30,8 +30,8 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 	}
 	for i, m := range wishes.RingMembers(view.Members) {
 		member := view.Members[i]
-		// Normally, all moves are blocked while any member runs a release that cannot move partitions. Make an exception for a dead node
-		// that is being removed, because it cannot be upgraded.
+		// Normally, all moves are blocked while any member runs a release that cannot move partitions. Make an
+		// exception for a dead node that is being removed, because it cannot be upgraded.
 		lost := wishes.Nodes[member.Name].Remove && n.isLost(m.ID)
 		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], SupportsMoves: member.SupportsMoves || lost})
 	}

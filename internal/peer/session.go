@@ -15,7 +15,8 @@ import (
 )
 
 // A session connects this node to one run of another node's process, from the handshake to the first failure. A failed
-// session is never reused. Each session has two connections, so that heartbeats and small operations do not queue behind long values in the kernel's buffers.
+// session is never reused. Each session has two connections, so that heartbeats and small operations do not queue
+// behind long values in the kernel's buffers.
 type session struct {
 	peer       *Peer
 	handshake  *wire.Hello      // the peer's handshake

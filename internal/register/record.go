@@ -31,8 +31,9 @@ const HistoryDepth = 8
 // files of their own.
 const InlineMax = 64 << 10
 
-// StageTTL is how long a staged value waits at a replica for its accept message. StageTTL is longer than the coordinator's time limit for any operation. Safety does not depend on StageTTL: an
-// accept that comes too late finds no bytes and is refused.
+// StageTTL is how long a staged value waits at a replica for its accept message. StageTTL is longer than the
+// coordinator's time limit for any operation. Safety does not depend on StageTTL: an accept that comes too late finds
+// no bytes and is refused.
 const StageTTL = 2 * time.Minute
 
 // A HistoryEntry identifies an earlier state of a key by its version and by the operation that wrote it.

@@ -13,7 +13,8 @@ const (
 	adjustInterval = 2 * time.Second
 	pauseInterval  = 30 * time.Second // from the beginning of one pause to the next
 	pauseDuration  = 2 * time.Second  // long enough for a few hundred client operations
-	// pauseGrace is the first part of a pause. Repairs in progress can finish during this time, before latency is measured.
+	// pauseGrace is the first part of a pause. Repairs in progress can finish during this time, before latency is
+	// measured.
 	pauseGrace = 500 * time.Millisecond
 )
 
@@ -25,7 +26,8 @@ type p99s [2]time.Duration
 // the rate.
 //
 // All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort
-// their measurements. Without a measurement, the governor stays at the base limits for a busy node. These limits are so low that few clients notice the repair.
+// their measurements. Without a measurement, the governor stays at the base limits for a busy node. These limits are so
+// low that few clients notice the repair.
 type governor struct {
 	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
 	speed      float64                              // multiplier for a busy node's base limits; 0 is treated as 1

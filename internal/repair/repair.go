@@ -15,9 +15,10 @@
 // complete (verify.go).
 //
 // A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
-// state (copy.go). If a quorum holds the same state, that state is chosen, in the Paxos sense. Repair may then send it as an update to any replica that lags behind. The update carries the survey's start time (Message.Evidence), so that the receiver can refuse outdated
-// updates. A state that is not known to be chosen is never copied. Instead, the coordinator settles the key: it runs a
-// Paxos round to choose a state.
+// state (copy.go). If a quorum holds the same state, that state is chosen, in the Paxos sense. Repair may then send it
+// as an update to any replica that lags behind. The update carries the survey's start time (Message.Evidence), so that
+// the receiver can refuse outdated updates. A state that is not known to be chosen is never copied. Instead, the
+// coordinator settles the key: it runs a Paxos round to choose a state.
 //
 // The package has two more duties. Each node repairs its own damaged copies (leaf.go, sweep.go). In addition, the first
 // node in each replica set starts the purge of each tombstone, after checking that every replica holds it (purge.go).

@@ -9,7 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock; the ceiling is the durable upper bound on this node's ballots. Run also raises the floor (see Floor), and removes the tombstones that are ready to be purged.
+// Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock; the ceiling is the
+// durable upper bound on this node's ballots. Run also raises the floor (see Floor), and removes the tombstones that
+// are ready to be purged.
 //
 // The replica also works without Run, but requests then wait for each new ceiling, old promises stay in memory longer,
 // and tombstones are never removed.
@@ -91,7 +93,8 @@ func (r *Replica) Floor() register.Time {
 }
 
 // RaiseFloor raises this replica's floor to the given floor, which comes from another node. After a restart, the floor
-// begins at the ceiling. If the ceiling were below the new floor, a restart would lower the floor again. So RaiseFloor first persists a ceiling above the new floor. Errors: *register.SkewError; those of the store or ctx.
+// begins at the ceiling. If the ceiling were below the new floor, a restart would lower the floor again. So RaiseFloor
+// first persists a ceiling above the new floor. Errors: *register.SkewError; those of the store or ctx.
 func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 	if err := r.Merge(floor); err != nil {
 		return err
@@ -105,7 +108,8 @@ func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 	return nil
 }
 
-// raiseCeiling persists a ceiling above t. Callers run one at a time. Each new ceiling includes a margin of ceilingLead. So a waiting caller usually finds that the previous caller has raised the ceiling far enough.
+// raiseCeiling persists a ceiling above t. Callers run one at a time. Each new ceiling includes a margin of
+// ceilingLead. So a waiting caller usually finds that the previous caller has raised the ceiling far enough.
 func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bool) error {
 	select {
 	case r.ceilingSem <- struct{}{}:

@@ -30,7 +30,8 @@ type Store interface {
 	// Put makes rec the only version of its key. It returns when rec is on stable storage. The caller ensures that the
 	// ballots of each key increase. If rec's value is neither inline nor staged, Put reuses the local copy's bytes. In
 	// that case, the local copy's Version must equal rec.Version. If the versions differ, Put returns a
-	// *register.NotWrittenError that wraps register.ErrNoBytes. The argument epoch is the epoch in which the replica set accepted the record. Put refuses the record if the partition's copies were discarded in a later epoch.
+	// *register.NotWrittenError that wraps register.ErrNoBytes. The argument epoch is the epoch in which the replica
+	// set accepted the record. Put refuses the record if the partition's copies were discarded in a later epoch.
 	//
 	// Once the record is queued, Put ignores the cancellation of ctx. The following errors guarantee that nothing was
 	// written: register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. After any other error, such as
@@ -42,8 +43,8 @@ type Store interface {
 	// Clear discards the damaged copy of k. Once Clear has returned, there is no record of k. If the copy is not
 	// damaged, Clear does nothing and returns an error. Its other errors are the same as Put's.
 	Clear(ctx context.Context, k key.Key) error
-	// Ceiling returns a time that is kept on disk. All ballots that this node has promised or generated lie below that time.
-	// RaiseCeiling increases that time, and returns once the new value is durable.
+	// Ceiling returns a time that is kept on disk. All ballots that this node has promised or generated lie below that
+	// time. RaiseCeiling increases that time, and returns once the new value is durable.
 	Ceiling() register.Time
 	RaiseCeiling(ctx context.Context, t register.Time) error
 }

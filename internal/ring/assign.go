@@ -9,14 +9,16 @@ import (
 // receives its share: its ideal number of partitions, rounded up or down.
 //
 // This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
-// 'Network Flows', 1993, section 9.7). With three replicas, a partition has three places, each of which needs a node. A unit of flow from a partition to a node gives one place to that node. On its way, the unit passes through the node's zone. The field assignment.maxPerZone limits how many units of one
-// partition may pass through the same zone. Each node receives the integer part of its share (share.low), plus one unit
-// if the share is rounded up. The field assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0
-// if the node held the partition before, else 1.
+// 'Network Flows', 1993, section 9.7). With three replicas, a partition has three places, each of which needs a node. A
+// unit of flow from a partition to a node gives one place to that node. On its way, the unit passes through the node's
+// zone. The field assignment.maxPerZone limits how many units of one partition may pass through the same zone. Each
+// node receives the integer part of its share (share.low), plus one unit if the share is rounded up. The field
+// assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held the partition before,
+// else 1.
 //
-// A flow that fills every place always exists. The ideal shares form such a flow, but a fractional one. All capacities are whole numbers, so an
-// integral flow exists too. Two greedy passes, the methods keepExisting and fill, find most of the flow. A
-// shortest-path search (search.go) finds the rest, and makes the result optimal.
+// A flow that fills every place always exists. The ideal shares form such a flow, but a fractional one. All capacities
+// are whole numbers, so an integral flow exists too. Two greedy passes, the methods keepExisting and fill, find most of
+// the flow. A shortest-path search (search.go) finds the rest, and makes the result optimal.
 type assignment struct {
 	places     int     // number of nodes per partition
 	maxPerZone int     // maximum replicas of one partition in one zone
@@ -69,7 +71,9 @@ func (a *assignment) solve() [][]int {
 }
 
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
-// its replica count and the limit per zone. Then each node gives up partitions beyond its share, which leaves an empty place in each. It starts with the partitions that have the fewest empty places, to spread these over many partitions. Two empty places in one partition would need two different nodes, but perhaps only one node has spare capacity.
+// its replica count and the limit per zone. Then each node gives up partitions beyond its share, which leaves an empty
+// place in each. It starts with the partitions that have the fewest empty places, to spread these over many partitions.
+// Two empty places in one partition would need two different nodes, but perhaps only one node has spare capacity.
 func (a *assignment) keepExisting() {
 	for i, list := range a.old {
 		for _, n := range list {
@@ -97,7 +101,8 @@ func (a *assignment) keepExisting() {
 	}
 }
 
-// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node that is furthest above target. A node's target is its rounded share.
+// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node that is furthest above
+// target. A node's target is its rounded share.
 func (a *assignment) surplusNode(i int, target []int) int {
 	overZoneLimit := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.countInZone(i, a.zone[n]) > a.maxPerZone })
 	if !overZoneLimit && len(a.nodes[i]) <= a.places {
@@ -143,9 +148,10 @@ func (a *assignment) roundedUp(n int) int {
 }
 
 // fill gives each empty place to the node that is furthest below its target. It compares the shortfalls of the zones
-// first, then those of the nodes. A node or zone far below its share still needs many different partitions. It must be served early, while enough partitions are left (Gale and Ryser). A hash breaks ties, so that a node has partitions in common with many other
-// nodes rather than always the same few. That way, if the node fails, many nodes take over its load and rebuild its
-// replicas.
+// first, then those of the nodes. A node or zone far below its share still needs many different partitions. It must be
+// served early, while enough partitions are left (Gale and Ryser). A hash breaks ties, so that a node has partitions in
+// common with many other nodes rather than always the same few. That way, if the node fails, many nodes take over its
+// load and rebuild its replicas.
 func (a *assignment) fill() {
 	target := a.targets()
 	shortfall := make([]int, len(a.zoneNodes)) // by zone: replicas still needed

@@ -153,7 +153,8 @@ func (s *Store) invalidate(it *item) {
 		st := s.stripe(it.hash)
 		st.seq++
 		st.lastHead = nil
-		// Do not cache the new record yet. cacheWritten does that once the key file is written. Several quick writes of a key can then share one cache update.
+		// Do not cache the new record yet. cacheWritten does that once the key file is written. Several quick writes of
+		// a key can then share one cache update.
 		if s.cache != nil {
 			s.cache.Invalidate(it.Key)
 		}

@@ -244,12 +244,14 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 }
 
 // maxMkdirAttempts bounds how often a missing folder is created for one file. A second try is needed only if
-// removeIfEmpty removed the folder again. However, some file systems also report 'not found' when they cannot store a name. The limit prevents an endless loop there.
+// removeIfEmpty removed the folder again. However, some file systems also report 'not found' when they cannot store a
+// name. The limit prevents an endless loop there.
 const maxMkdirAttempts = 100
 
-// replaceKeyFile writes a temporary file beside the target, then renames that file over the target. One common folder for temporary files would
-// be slow: ext4 puts the files of a folder into one region of the disk, and a rename does not move them. So all key files would crowd into that region.
-// Searching it for free blocks would cost more than the rest of the write.
+// replaceKeyFile writes a temporary file beside the target, then renames that file over the target. One common folder
+// for temporary files would be slow: ext4 puts the files of a folder into one region of the disk, and a rename does not
+// move them. So all key files would crowd into that region. Searching it for free blocks would cost more than the rest
+// of the write.
 func (s *Store) replaceKeyFile(target string, b []byte) error {
 	temp := tempPath(target)
 	f, err := s.fs.Create(temp)

@@ -14,14 +14,16 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Callers report events to the machine (submit, batchDone, fileDone, stepDone, ...), and ask it for work (nextBatch,
-// nextFile, nextStep, nextSweep). A caller that takes work must report its completion. The machine is not safe for
-// concurrent use: the store's lock guards it.
+// A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Callers
+// report events to the machine (submit, batchDone, fileDone, stepDone, ...), and ask it for work (nextBatch, nextFile,
+// nextStep, nextSweep). A caller that takes work must report its completion. The machine is not safe for concurrent
+// use: the store's lock guards it.
 type machine struct {
 	limits limits
 	state  snapshot // covers all synced journal entries and no pending ones
-	// A partition's generation is a number that rises whenever its records are discarded. For each partition, gens holds the generation that new entries get. While a discard is queued, this generation is higher than the durable one
-	// in machine.state.
+	// A partition's generation is a number that rises whenever its records are discarded. For each partition, gens
+	// holds the generation that new entries get. While a discard is queued, this generation is higher than the durable
+	// one in machine.state.
 	gens []uint32
 
 	// slots holds the keys whose newest record is not in its file yet. The journal's size limits their number.
@@ -273,7 +275,8 @@ func (m *machine) addSuspect(part, leaf int, segment uint64) {
 	m.state.doubts.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
-// unwrittenShares finds the records in a leaf that are durable but not yet in their key files. It returns what each record contributes to the digest.
+// unwrittenShares finds the records in a leaf that are durable but not yet in their key files. It returns what each
+// record contributes to the digest.
 func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	t := make(trustedShares)
 	for _, s := range m.slots {

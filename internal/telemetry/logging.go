@@ -104,7 +104,8 @@ func (w *logWriter) withPriorityPrefix(level hclog.Level, p []byte) []byte {
 	return text.Bytes()
 }
 
-// A timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. For example, a write blocks if the output is a paused terminal, or a pipe that nobody reads.
+// A timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. For example, a write
+// blocks if the output is a paused terminal, or a pipe that nobody reads.
 type timeoutGuard struct {
 	blocked   chan struct{}      // closed when the blocked message has been written; nil if none is blocked
 	dropped   int                // number of messages dropped while the output was blocked

@@ -50,7 +50,8 @@ type Request struct {
 // outcome doubles the number of cases that porcupine, the linearizability checker, may have to try.
 const maxUnknownPerKey = 10
 
-// A Recorder records the requests and answers of all clients during one era. An era is a phase of a test. Each era uses its own keys. An era's history is checked as a whole.
+// A Recorder records the requests and answers of all clients during one era. An era is a phase of a test. Each era uses
+// its own keys. An era's history is checked as a whole.
 type Recorder struct {
 	era           string
 	began         time.Time
@@ -69,7 +70,8 @@ func NewRecorder(era string, keys int, timeout time.Duration) *Recorder {
 	return &Recorder{era: era, began: time.Now(), timeout: timeout, unknownCounts: make([]atomic.Int64, keys), Causes: map[string]int{}}
 }
 
-// CheckLinearizable returns an error if the history is not linearizable, or if the check times out. In both cases, it writes a visualization to dir. All clients must have stopped.
+// CheckLinearizable returns an error if the history is not linearizable, or if the check times out. In both cases, it
+// writes a visualization to dir. All clients must have stopped.
 func (rec *Recorder) CheckLinearizable(dir string) error {
 	ops, _ := rec.Operations()
 	return CheckLinearizable(ops, dir)
@@ -269,7 +271,8 @@ const (
 	visualizeTimeout = 20 * time.Second
 )
 
-// CheckLinearizable returns an error if a history is not linearizable, or if the check times out. In both cases, it writes a visualization to dir.
+// CheckLinearizable returns an error if a history is not linearizable, or if the check times out. In both cases, it
+// writes a visualization to dir.
 func CheckLinearizable(ops []porcupine.Operation, dir string) error {
 	err := history.Check(ops, checkTimeout)
 	if err == nil {
