@@ -110,8 +110,8 @@ func decodeText(b []byte) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
 }
 
-// findMistake finds the first line of a file that is not a valid setting, and says what is wrong with it. It recognizes
-// common typing and copy-paste mistakes. It runs only on an invalid file, to replace the YAML parser's cryptic message.
+// findMistake looks for common typing and copy-paste mistakes. It returns the first line with such a mistake, and says
+// what is wrong. findMistake runs only on an invalid file, to replace the YAML parser's cryptic message.
 func findMistake(text string) (line int, problem string) {
 	setting := regexp.MustCompile(`^([A-Za-z-]+)\s*([=:])(\S?)`)
 	reserved := regexp.MustCompile(`^([A-Za-z-]+): +([*&!%@{[][^ ]*)`) // characters that have a meaning in YAML

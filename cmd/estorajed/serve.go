@@ -53,7 +53,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	if directory.Identity != nil {
 		storedName = directory.Identity.Name
 	}
-	host, _ := os.Hostname() // if this fails, host is ""; WithName then fails unless it has another name to use
+	host, _ := os.Hostname() // "" on error, which matters only if no node name is configured or stored
 	if c, err = c.WithName(storedName, host); err != nil {
 		directory.Close()
 		return failUsage(stderr, err)

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A viewCommand is one of the read-only commands 'estorajed status' and 'estorajed explain'. The user selects the node
-// to query by passing the flags that the node runs with.
+// A viewCommand is one of the read-only commands 'estorajed status' and 'estorajed explain'. To select a node, the user
+// passes the same flags that the node was started with.
 type viewCommand struct {
 	key   string // the key to explain; "" for 'estorajed status'
 	json  bool

@@ -13,8 +13,8 @@ import (
 	"github.com/dunglas/httpsfv"
 )
 
-// digestFields are the headers that carry the client's checksum of the request body (RFC 9530). This server stores the
-// body without decoding it, so it checks both headers against the bytes as received.
+// digestFields are the two headers that carry the client's checksum of the request body (RFC 9530). This server stores
+// the body without decoding it, so it checks both headers against the bytes as received.
 var digestFields = [...]string{"Content-Digest", "Repr-Digest"}
 
 // newHash returns the hash for an RFC 9530 algorithm name, or nil if the algorithm is unsupported or insecure.

@@ -106,8 +106,8 @@ func (x *exchange) finish() {
 	}
 }
 
-// respondToPanic sends a 500 response. If a response has already started, it returns http.ErrAbortHandler instead. The
-// caller panics with that value, which makes net/http abort the response.
+// respondToPanic sends a 500 response. If a response has already started, respondToPanic returns http.ErrAbortHandler
+// instead. The caller panics with that value, which makes net/http abort the response.
 func (x *exchange) respondToPanic() any {
 	if x.status != 0 {
 		x.status = http.StatusInternalServerError

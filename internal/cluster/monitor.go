@@ -48,7 +48,7 @@ type voterMonitor struct {
 	closed    bool
 }
 
-// An etcdStatus is what the voters said at the last poll. Apart from the list of voters, all fields come from the
+// An etcdStatus is what the voters said at the last poll. The fields term, revision, size and full come from the
 // healthy voter with the highest applied Raft index.
 type etcdStatus struct {
 	voters   []Voter // sorted by name
@@ -264,8 +264,8 @@ func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	return voters
 }
 
-// discoverVoters asks the voters in -initialCluster for the client addresses of all etcd members, and adds the voters
-// that the monitor did not know. If an added voter belongs to another cluster, the next poll detects that. The result
+// discoverVoters asks the voters in -initialCluster for the client addresses of all etcd members. It adds any newly
+// found voters to the monitor. If an added voter belongs to another cluster, the next poll detects that. The result
 // lists the voters that did not answer, each with the reason.
 func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (unreachable []string) {
 	found := c.monitor.status().voters

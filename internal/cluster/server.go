@@ -17,8 +17,8 @@ const (
 	drainTimeout    = time.Second             // longest wait for requests in flight; counts towards stopTimeout
 )
 
-// A server is one run of the etcd inside this node. A server that has failed never runs again, and the node goes on as
-// a client of the other voters. The supervisor decides whether to start a new server.
+// A server is one run of the etcd inside this node. A server that has failed never runs again. After the failure, the
+// node goes on as a client of the other voters. The supervisor decides whether to start a new server.
 //
 // etcd may fail at any time and in any of its goroutines. server.fail records only the first failure, and ignores
 // failures once server.stop has been called.

@@ -12,7 +12,7 @@ import (
 // A Status describes the state of etcd and this node's share of the ring. It comes from cached data, so it is cheap to
 // get but may be a few seconds old.
 type Status struct {
-	IsVoter   bool    // this node runs an etcd, which has not failed
+	IsVoter   bool    // this node runs an etcd, and that etcd has not failed
 	Voters    []Voter // sorted by name
 	HasLeader bool
 	Leader    string // name of etcd's leader, or "" if there is none
@@ -35,7 +35,7 @@ type Status struct {
 	Epoch      uint64 // epoch of the ring table in use; 0 before the first table
 	Partitions int    // number of partitions in that table
 	Primary    int    // partitions for which this node is first in preference order
-	Replicas   int    // other partitions of which this node holds a copy
+	Replicas   int    // partitions that this node holds, but not as primary
 
 	ExpectedPrimary, ExpectedReplicas float64 // ideal values of Primary and Replicas, given weights and zones
 }

@@ -38,8 +38,8 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 }
 
 // readSoleCopy reads a key whose only replica is this node. It returns isSoleCopy == false for any other key. It also
-// returns false if the key's replica set changed during the read. The local record is then no longer known to be
-// chosen, because the new replicas may never accept it.
+// returns false if the key's replica set changed during the read. After such a change, the local record does not count
+// as chosen: the new replicas may never accept it.
 func (c *Coordinator) readSoleCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isSoleCopy bool, err error) {
 	_, set := c.locate(k)
 	if !c.isSoleReplica(set) {
@@ -225,7 +225,7 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, re
 	timer := time.AfterFunc(remoteReadTimeout, func() { cancel(context.DeadlineExceeded) })
 	rec, body, err := readFn(peer, fetchCtx, k)
 	if !timer.Stop() && err == nil {
-		err = context.DeadlineExceeded // the answer came at the last moment, and the timeout has cancelled its body
+		err = context.DeadlineExceeded // the timer fired just as the answer came, so the body is already cancelled
 	}
 	// Advance the clock, so that the client's next write gets a higher version than rec. Merge fails if the ballot's
 	// time is too far ahead, but the read goes on.

@@ -126,10 +126,11 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return d.Report()
 }
 
-// tryOptimisticRound runs a single round locally, to save the hop to the first live replica. It does so only if this
-// node holds a copy and nobody else seems to be writing the key. If the round fails, the first live replica takes over.
-// To find out whether the round was applied, that replica must remember the key's recent states (see Lineage). So
-// tryOptimisticRound does nothing if that replica runs a release without Lineage.
+// tryOptimisticRound runs a single round locally, which avoids forwarding the write to the first live replica. The
+// round runs only if this node holds a copy and nobody else seems to be writing the key. If the round fails, the first
+// live replica takes over. That replica must then find out whether the round was applied, which requires a memory of
+// the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs a release without
+// Lineage.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := d.nextCoordinator(ctx)
 	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {

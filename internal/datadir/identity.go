@@ -19,8 +19,8 @@ import (
 const identityName = "identity"
 
 // identitySize is the length to which the identity is padded with spaces, in bytes. It equals one file system block.
-// A write fills the file identity.new, and then swaps it with the file identity. The old file remains as identity.new,
-// and the next write reuses its block. So replacing the identity needs no free space.
+// Each write goes to the file "identity.new", which is then swapped with the file "identity". The old file remains as
+// "identity.new", and the next write reuses its block. So replacing the identity needs no free space.
 const identitySize = 4 << 10
 
 // identityFormat is the format version of the data directory as a whole.

@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// resultOf maps err to an index into Results.Values. Errors wrap their causes, so the order of the checks
-// matters. The API uses the same order to choose a status code.
+// resultOf maps err to an index into Results.Values. An error wraps its causes and may match several checks, so the
+// order of the checks matters. The API uses the same order to choose a status code.
 func resultOf(err error) int {
 	if err == nil {
 		return ResultOK

@@ -16,9 +16,9 @@ import (
 )
 
 // Stage sends a value to the peer, which stores it under the given ID. The size argument is the value's length, or -1
-// if unknown. Stage reads the body piece by piece, as fast as the peer accepts it. It may fail with the body's read
-// error, a *DownError or a context error. It also returns errors from the peer's replica, such as register.ErrFull and
-// ErrFailed.
+// if unknown. Stage reads the body piece by piece, as fast as the peer accepts the pieces. Stage may fail with the
+// body's read error, a *DownError or a context error. It also returns errors from the peer's replica, such as
+// register.ErrFull and ErrFailed.
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	s, err := p.beginTransfer()
 	if err != nil {

@@ -14,7 +14,8 @@ type Report struct {
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Sent stays false if this coordinator
-	// only completes an earlier coordinator's proposal, which the Delegation already tracks.
+	// only completes an earlier coordinator's proposal. The Delegation already knows that the earlier proposal may have
+	// been sent.
 	Sent           bool
 	Undeterminable bool  // Err is an *UnknownError, and no other coordinator could determine the outcome
 	Err            error // the error of Operation.Outcome, or why the write was not started
@@ -51,8 +52,9 @@ type Order struct {
 //
 // Two coordinators may work at the same time, since an earlier one may merely be slow. Each remote coordinator gets a
 // ballot limit, called its last ballot. This limit keeps coordinators from undoing each other's work. The earlier
-// coordinator prepares nothing above its last ballot, and the later coordinator uses only higher ballots. So once the
-// later coordinator has its promises, earlier coordinators cannot change the state that it found.
+// coordinator prepares nothing above its last ballot, and the later coordinator uses only higher ballots. Replicas that
+// have promised such a higher ballot refuse the earlier coordinators. So once a quorum has promised, earlier
+// coordinators cannot change the state that the later one found.
 //
 // A report that the write was applied is final, whichever coordinator sent it, since a write is applied at most once. A
 // refusal (a failed condition, or nothing to delete) is final only if it comes from the current coordinator. An earlier
@@ -73,9 +75,9 @@ type Delegation struct {
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
 // BeginAssignment begins the next assignment and returns what its coordinator must know. lastBallot is the highest
-// ballot that the coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero
-// if the entry node itself coordinates. Such an assignment needs no limit, because it always finishes before the next
-// one begins.
+// ballot that the coordinator may use. For a remote coordinator, pass LastBallot(t), where t is a future time. If the
+// entry node itself coordinates, pass zero. A local assignment needs no limit, because it always finishes before the
+// next one begins.
 func (d *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
 	d.assignment++
 	d.lastBallot = lastBallot

@@ -23,10 +23,10 @@ var (
 // has chosen a state, that state is sent to the lagging replica. If not, the key is settled: a new Paxos round chooses
 // a state.
 //
-// A survey expires within seconds, because replicas refuse updates that are based on an old survey. The wait for the
-// rate limit may outlast the survey, so a repair may need two surveys. The first finds the value's size, and the repair
-// waits until the rate limit grants that many bytes. If the survey expires during the wait, the survey is repeated, and
-// the state is then sent immediately.
+// A survey expires within seconds, because replicas refuse updates that are based on an old survey. A repair may
+// therefore need two surveys. The first finds the value's size, and the repair waits until the rate limit grants that
+// many bytes. If that survey expires during the wait, a second one follows. The bytes are granted by then, so the state
+// is sent immediately.
 type CopyRepair struct {
 	node    ring.NodeID // node whose copy is being repaired
 	askLast ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none

@@ -6,7 +6,7 @@ const (
 	// speedMax is the upper limit of governor.speed. At this speed, a busy node may copy as many bytes per second as an
 	// idle node.
 	speedMax  = 8
-	speedStep = 1 // speed increase after each check that finds client latency normal
+	speedStep = 1 // added to governor.speed when client latency is normal and the limits have delayed repair
 	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is to
 	// stay under a factor of 2; the threshold is lower because the governor reacts with a delay.
 	maxSlowdown    = 1.5
@@ -22,12 +22,12 @@ const (
 type p99s [2]time.Duration
 
 // A governor adapts a busy node's rate of repair to the latency of clients. It pauses repair regularly to measure the
-// clients' baseline p99. Between pauses, it raises the rate while the p99 stays near the baseline, and otherwise halves
-// the rate.
+// clients' baseline p99. Between pauses, it raises the rate as long as the p99 stays near the baseline. If the p99
+// rises too far, the governor halves the rate.
 //
 // All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort
-// their measurements. Without a measurement, the governor stays at the base limits for a busy node. These limits are so
-// low that few clients notice the repair.
+// their measurements. Without a measurement, the governor uses its base limits, keysPerSecondBusy and
+// bytesPerSecondBusy. These limits are so low that few clients notice the repair.
 type governor struct {
 	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
 	speed      float64                              // multiplier for a busy node's base limits; 0 is treated as 1

@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// hints records, for each other replica, the keys for which that replica missed a write. Each such key is one hint. The
-// type is not safe for concurrent use.
+// A hints value holds one queue of hints per peer. A hint is a note that a replica missed a write to a key. The type is
+// not safe for concurrent use.
 type hints struct {
 	queues map[ring.NodeID]*hintQueue
 }

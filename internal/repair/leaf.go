@@ -123,9 +123,9 @@ func (l *LeafRepair) Repaired(failed int) {
 }
 
 // Floor returns the highest floor among the listings. The other nodes may have purged tombstones up to that time.
-// Once a tombstone is purged, only the floor stops a delayed write from bringing a deleted value back. So this node
-// must raise its own floor to match before it reports that a key has no record. It then refuses ballots at or below
-// that time.
+// Once a tombstone is purged, only the floor stops a delayed write from bringing a deleted value back. So before
+// reporting that a key has no record, this node must raise its own floor to the returned time. The node then refuses
+// ballots at or below that time.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

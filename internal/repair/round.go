@@ -85,8 +85,8 @@ func (c *Comparison) Inquiry() inventory.Inquiry {
 func nextBatch(places []int) []int { return places[:min(len(places), digestBatchSize)] }
 
 // Compare compares both nodes' answers to Inquiry. The last argument is the other node's floor: that node may have
-// purged tombstones below this time. A floor of 0 identifies a node that runs the first release of estorajed. Such a
-// node may still acknowledge writes from an earlier epoch after it has sent its digests. The digests do not cover those
+// purged tombstones below this time. A floor of 0 means that the other node runs the first release of estorajed. After
+// sending its digests, such a node may still acknowledge writes from an earlier epoch. The digests do not cover those
 // writes. So a comparison with such a node never proves that this node's copies are complete.
 func (c *Comparison) Compare(local, remote []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
@@ -168,7 +168,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // a listing split this finely cannot overflow, so one node answered wrongly
+			c.result.Failed++ // after so many splits the entries must fit, so one node answered wrongly
 			return
 		}
 		halves := l.Halves()
@@ -262,7 +262,7 @@ func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	return parts, c.floor
 }
 
-// nothingToPull returns the differing partitions in which the other node has no record that this node needs.
+// nothingToPull returns the partitions that differ although the other node listed no newer record for them.
 func (c *Comparison) nothingToPull() map[int]bool {
 	parts := map[int]bool{}
 	for p := range c.divergent {

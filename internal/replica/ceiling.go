@@ -47,9 +47,9 @@ func (r *Replica) tick(ctx context.Context) {
 	_ = r.raiseCeiling(ctx, now.Add(minCeilingLead), false) // errors go to Events.CeilingRaised; requests retry on demand
 }
 
-// Stamp generates a new stamp for this node. The stamp lies above the given time, and above every stamp that this node
-// has generated or received. Stamp waits until the durable ceiling lies above the stamp. Errors: *register.SkewError;
-// those of the store or ctx.
+// Stamp generates a new stamp for this node. The result lies above the given time, and above every stamp that this node
+// has generated or received. The call blocks until the durable ceiling lies above the result. Errors:
+// *register.SkewError; those of the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
 	r.markActive()
 	r.mu.Lock()

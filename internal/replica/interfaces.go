@@ -38,7 +38,8 @@ type Store interface {
 	// *register.UnknownError from a failed sync, the record may or may not have been written.
 	Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error
 	// Purge removes the tombstone with the given ballot if it is the newest record of k; otherwise it does nothing.
-	// Once Purge has removed it, there is no record of k, even after a restart. Purge returns the same errors as Put.
+	// Once the tombstone is removed, there is no record of k, even after a restart. Purge returns the same errors as
+	// Put.
 	Purge(ctx context.Context, k key.Key, ballot register.Stamp) error
 	// Clear discards the damaged copy of k. Once Clear has returned, there is no record of k. If the copy is not
 	// damaged, Clear does nothing and returns an error. Its other errors are the same as Put's.
@@ -73,6 +74,6 @@ type Status struct {
 	Floor    register.Time
 	Ceiling  register.Time
 	Proven   int // tombstones that all replicas have confirmed and that await purging
-	Promises int // keys with state held only in memory
+	Promises int // keys for which the acceptor keeps state in memory, such as a promise
 	Waiting  int // requests that are queued behind another request for the same key
 }

@@ -181,7 +181,7 @@ func (s *Store) closeJournal() {
 }
 
 // Abandon closes an open store without running it. It removes the empty journal segment that Open created. Even an
-// empty segment takes its full disk space, so a node in a restart loop would otherwise fill its disk.
+// empty segment takes its full disk space. If each start left one behind, a node in a restart loop would fill its disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.currentSegment()

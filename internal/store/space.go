@@ -9,8 +9,9 @@ import (
 )
 
 // The reserve is the disk space that stays free for deletes, checkpoints and pending key file writes. It is 5% of the
-// disk (at most reserveBytesMax), plus the size of one journal segment. A partition's folder is created only when its
-// first key is written. So if inodes are scarce, the reserve includes one inode for each missing folder.
+// disk (at most reserveBytesMax), plus the size of one journal segment. Inodes are reserved too. A partition's folder
+// takes an inode, but is not created until the first key is written. If inodes are scarce, the reserve therefore
+// includes one for each missing folder.
 const (
 	reserveDivisor   = 20
 	reserveBytesMax  = 1 << 30
@@ -60,8 +61,8 @@ func (sp *space) refresh() error {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	sp.usage = u
-	// Other programs may use the disk too. Budget only a quarter of the available space. The next query then reveals
-	// what the other programs have written, well before the store has used all that space.
+	// Budget only a quarter of the available space, because other programs may use the disk too. Using up the budget
+	// forces a new query. The store thus notices the other programs' writes well before it has used the rest.
 	sp.byteBudget = (u.Free - u.ReserveBytes) / 4
 	sp.inodeBudget = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {

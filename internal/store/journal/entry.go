@@ -23,8 +23,8 @@ const (
 	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
 	// Recheck makes some keys of a suspect leaf untrusted again, because their files changed after repair.
 	Recheck Kind = 9
-	// Suspect records that a digest leaf does not match the key files that it covers. Kind 7 belongs to an obsolete
-	// format and is not decoded.
+	// Suspect records that a digest leaf does not match the key files that it covers. (No kind has the number 7. An
+	// obsolete format used that number, and such entries are not decoded.)
 	Suspect Kind = 10
 	// ClearSuspect records that a suspect leaf was recomputed from its files and is trusted again. Delta corrects the
 	// digest, and Surplus corrects the partition's record counts.

@@ -4,8 +4,8 @@
 // daemon starts, or while it restarts. To prevent that, a process claims each port, and holds the claim until it exits.
 // The claim is a UDP socket with the same port number, which does not disturb TCP listeners. All ports lie below the
 // ephemeral range, which the kernel uses for outgoing connections (32768 and up). So a client never gets one of these
-// ports as its source port. If a client did, it could keep the daemon from listening. It could also connect to itself
-// when dialing the daemon.
+// ports as its source port. A client with such a source port could keep the daemon from listening, or could connect to
+// itself when dialing the daemon.
 package freeport
 
 import (

@@ -11,8 +11,8 @@ import (
 // operationTimeout is how long a coordinator works on an operation, as in package coordinator.
 const operationTimeout = 5 * time.Second
 
-// A proposer runs one operation at the coordinating node. In the product, package coordinator does this on the caller's
-// goroutine.
+// A proposer runs one operation at the coordinating node. It stands in for package coordinator, which runs each
+// operation on the caller's goroutine.
 type proposer struct {
 	*world
 	n         *node

@@ -6,8 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// This file purges tombstones that all replicas are known to hold, and replaces damaged copies (a 'mend'). It mirrors
-// packages replica and coordinator.
+// This file purges tombstones that all replicas are known to hold. It also mends (replaces) damaged copies. The code
+// mirrors packages replica and coordinator.
 
 // purgeDue removes node n's tombstones that are ready to be purged (see register.Acceptor.DueUnlinks).
 func (w *world) purgeDue(n *node) {

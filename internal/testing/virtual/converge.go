@@ -156,7 +156,7 @@ func (w *world) stop() {
 func (l *life) describeRecords(part int) string {
 	var list []string
 	err := l.store.List(context.Background(), part, func(int) bool { return true }, func(e inventory.Entry) error {
-		list = append(list, fmt.Sprintf("%s %v of %v", e.Key, e.Kind, e.Ballot))
+		list = append(list, fmt.Sprintf("%s %v at ballot %v", e.Key, e.Kind, e.Ballot))
 		return nil
 	})
 	slices.Sort(list)

@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// A link is a running node's handle for calling another node. It stands in for peer.Peer. Like peer.Peer, it never
-// delivers a hand-over (a write forwarded to another coordinator) twice.
+// A link is a running node's handle for calling another node. It stands in for peer.Peer. Like peer.Peer, a link never
+// duplicates a hand-over, which is a write forwarded to another coordinator.
 type link struct {
 	from *life
 	*netPath

@@ -43,7 +43,7 @@ func overviewBoard() board {
 					Thresholds(warnAt(threshold{0.1, "orange"}, threshold{0.25, "red"})).NoValue("no requests"),
 			}},
 			{title: "Node comparison", panels: panels{
-				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. The column 'Undelivered' counts the keys that other nodes still have to send to the node, because it missed writes. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
+				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. The column 'Undelivered' counts the keys for which the node missed a write. Other nodes still have to send it these keys. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
 					column{title: "State", unit: units.NoUnit, expr: nodeStateExpr(), states: new(nodeStateMapping())},
 					column{title: "Requests", unit: units.RequestsPerSecond, expr: rate("estorajed_http_requests_total", keyRequests, "instance")},
 					column{
@@ -80,7 +80,7 @@ func overviewBoard() board {
 					"Duration of operations, including the wait for other nodes. Normal: similar on all nodes. If one node stands out, that node is slow. If latency is high on all nodes, a majority of the replicas is slow. Dots link to traces.",
 					exemplarQuery(byNode, p99("estorajed_coordinator_op_duration_seconds", "$nodes", "instance"))).Span(quarter),
 				graph(13, "Round trip to each node", units.Seconds,
-					"Time that a node takes to answer a heartbeat. Each of its peers measures this time, and the panel shows their average. Normal: close to the network's round-trip time. If not, that node is short of processor time, or its network is bad.",
+					"Time that a node takes to answer a heartbeat. Each of the node's peers measures this time, and the panel shows the average. Normal: close to the network's round-trip time. If not, that node is short of processor time, or its network is bad.",
 					query("{{peer}}", `avg by (peer) (estorajed_peer_round_trip_seconds{$cluster} and estorajed_peer_up{$cluster} == 1)`)).Span(quarter),
 				graph(14, "Late responses, by replica", units.OpsPerSecond,
 					"How often a node answered so late that the coordinator asked another replica instead. Normal: near 0. A node far above the rest has a slow disk, network or processor.",
@@ -88,7 +88,7 @@ func overviewBoard() board {
 			}},
 			{title: "Service", panels: panels{
 				colourByStatus(stackedGraph(20, "Responses by status", units.RequestsPerSecond,
-					"Key requests by status code. Normal: 2xx, and 4xx such as 404 for a missing key. A 5xx is a server-side failure, and 429 means overload.",
+					"Key requests by status code. Normal: only 2xx and harmless 4xx, such as 404 for a missing key. A 5xx is a server-side failure, and 429 means overload.",
 					query("{{code}}", rate("estorajed_http_requests_total", keyRequests, "code")+" > 0"))),
 				graph(21, "Read and write latency", units.Seconds,
 					"Duration of operations. Normal: p99 below 250 ms. If not, the dashboard Latency shows where the time goes. Dots link to traces.",
