@@ -32,7 +32,7 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 	return fields, nil
 }
 
-// contentEncoding is the metadata field for the value's encoding, if the client named one.
+// contentEncoding is the metadata field for the value's encoding, if the client sent Content-Encoding.
 const contentEncoding = "content-encoding"
 
 // setValueHeaders sets the response headers that describe a value. The []string entries of these headers share one

@@ -49,8 +49,8 @@ func (d *drainer) shut() <-chan struct{} {
 	return drained
 }
 
-// enter admits a request. Once the drainer is shut, it refuses the request with an error that makes clients ask another
-// voter.
+// enter admits a request. Once the drainer is shut, enter returns an error instead. That error makes the client ask
+// another voter.
 func (d *drainer) enter() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -192,8 +192,8 @@ func preallocate(dir string) {
 }
 
 // ReadDatabase reads all pages of a stopped etcd's database, as etcd does when it starts. A damaged page may crash the
-// process, from a goroutine where no recover is possible. So call ReadDatabase in a separate process: see
-// Config.CheckDatabase.
+// process, because bbolt may panic in its own goroutine, where the caller cannot recover. So call ReadDatabase in a
+// separate process: see Config.CheckDatabase.
 func ReadDatabase(name string) error {
 	if err := walkDatabase(name); err != nil {
 		return err

@@ -15,10 +15,10 @@ const (
 )
 
 // latencyEstimator measures how long other nodes take to answer. An answer is late if it takes longer than nearly all
-// others. The coordinator then hedges: it asks additional replicas. A fixed limit would not work: while all nodes are
-// busy, most answers would exceed it, and most requests would be sent to additional replicas. The estimator is the same
-// as for TCP's retransmission timeout (Jacobson, 'Congestion Avoidance and Control', 1988): mean and mean deviation,
-// both smoothed. A node that does not answer at all does not affect the estimate.
+// other answers. The coordinator then hedges: it asks additional replicas. A fixed limit would not work: while all
+// nodes are busy, most answers would exceed it, and most requests would be sent to additional replicas. The estimator
+// is the same as for TCP's retransmission timeout (Jacobson, 'Congestion Avoidance and Control', 1988): mean and mean
+// deviation, both smoothed. A node that does not answer at all does not affect the estimate.
 type latencyEstimator struct {
 	mean, deviation atomic.Int64 // nanoseconds
 }

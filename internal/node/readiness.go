@@ -13,8 +13,8 @@ import (
 // its cluster, so that clients can see what the node is waiting for. Requests for keys are refused until the cluster is
 // known. A restarted node knows its cluster at once, but needs a moment to connect to its peers. During that moment
 // requests wait instead of failing, because a load balancer that has not noticed the restart may still send them here.
-// The node also asks its peers whether its data directory is outdated (rollback.go). If that check takes longer than
-// startupWaitTimeout, requests stop waiting and are refused.
+// Requests also wait while the node checks with its peers that its own data directory is not outdated (rollback.go). If
+// that check takes longer than startupWaitTimeout, requests stop waiting and are refused.
 type readiness struct{ *Node }
 
 func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {

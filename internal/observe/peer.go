@@ -150,8 +150,8 @@ type peerCall struct {
 	start    stopwatch
 }
 
-// begin starts timing a request, and starts its span if the trace is sampled. It looks up the trace now, because the
-// context will have left the CPU's cache when the answer arrives.
+// begin starts timing a request, and starts its span if the trace is sampled. It looks up the trace now, while ctx is
+// still in the CPU's cache. The lookup would be slower after the answer arrives.
 func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, peerCall) {
 	call := peerCall{trace: telemetry.TraceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
 	if call.trace.Sampled {

@@ -12,7 +12,7 @@ const (
 	silenceCheckInterval = 50 * time.Millisecond  // interval between checks for silence
 
 	downAfterMax          = 3 * time.Second // a peer is declared down after this much silence, regardless of load
-	schedulerWaitsPerBeat = 10              // number of times that a heartbeat waits for the scheduler during one round trip
+	schedulerWaitsPerBeat = 10              // times that a heartbeat waits for the Go scheduler during one round trip
 )
 
 // Connections.

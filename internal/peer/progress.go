@@ -35,9 +35,8 @@ type KnownProgress struct {
 	ReportedAt int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
-// DescribeLead compares the known progress k with a data directory's progress p, and says in what way k is ahead. It
-// returns "" if k is not ahead. A directory that is behind is an old copy, and lacks writes that the node has
-// acknowledged.
+// DescribeLead says in what way a data directory's progress p is behind the known progress k. It returns "" if p is not
+// behind. A directory that is behind is an old copy, and lacks writes that the node has acknowledged.
 func (k KnownProgress) DescribeLead(p Progress) string {
 	switch {
 	case k.Start > p.Start:

@@ -11,7 +11,7 @@ import (
 const PromiseWindow = 10 * time.Second
 
 // MaxPromises limits the number of keys for which an acceptor remembers promises. At this limit, the acceptor forgets
-// its older promises before PromiseWindow has passed. From then on it refuses their ballots.
+// its older promises before PromiseWindow has passed. From then on it refuses the ballots of the forgotten promises.
 const MaxPromises = 1 << 16
 
 // An Acceptor holds what one replica must remember to answer requests for its keys: its promises, and the accepts that
@@ -21,7 +21,7 @@ const MaxPromises = 1 << 16
 //
 // Promises are not synced to disk. Instead, two timestamps let the acceptor honor promises that it dropped on purpose
 // or lost in a restart:
-//   - The ceiling is durable. Every promise, every accept and every ballot that this node generates lies below it.
+//   - The ceiling is durable. This node promises, accepts and generates only ballots below the ceiling.
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
 //
@@ -39,10 +39,10 @@ type Acceptor struct {
 	keys      map[string]keyState // per-key state; at most Acceptor.maxKeys entries, plus keys that are currently locked
 	maxKeys   int
 	proofs    map[string]tombstoneProof // tombstones that every replica is known to hold, by key; at most MaxProven
-	// mends holds, for each damaged key, the sequence number of the latest repair in progress. Storing a record removes
+	// mends holds, for each damaged key, the sequence number of the latest mend in progress. Storing a record removes
 	// the key's entry.
 	mends   map[string]uint64
-	mendSeq uint64 // number of repairs started so far
+	mendSeq uint64 // number of mends started so far
 }
 
 // A keyState is the acceptor's in-memory state for one key.

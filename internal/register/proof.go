@@ -78,9 +78,9 @@ func (q *Request) markProven(ks keyState) Step {
 	return q.acknowledge()
 }
 
-// unlink requests the removal of a proven tombstone once the floor has passed tombstoneProof.provenAt. The request
-// holds the key's lock. So no write of the key is queued in the store, and none can arrive before the tombstone is
-// gone.
+// unlink handles an Unlink request. It tells the runner to remove a proven tombstone, but only if the floor has passed
+// tombstoneProof.provenAt. The request holds the key's lock. So no write of the key is queued in the store, and none
+// can arrive before the tombstone is gone.
 func (q *Request) unlink(ks keyState) Step {
 	p, newest := q.acceptor.proofs[q.Key], &q.answer.Record
 	if !q.acceptor.isProven(q.Key, newest, q.Message.Epoch) || newest.Ballot != q.Message.Ballot || !p.due(q.acceptor.floor) {

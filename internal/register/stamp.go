@@ -33,7 +33,7 @@ func (s Stamp) Less(o Stamp) bool { return s.Compare(o) < 0 }
 // IsZero reports whether s is the zero Stamp.
 func (s Stamp) IsZero() bool { return s == Stamp{} }
 
-// String writes the stamp as "time-node", both in hexadecimal: the form of ETags, file footers and logs.
+// String writes the stamp as "time-node", with both numbers in hexadecimal. ETags, file footers and logs use this form.
 func (s Stamp) String() string {
 	b := make([]byte, 0, 26)
 	b = strconv.AppendUint(b, uint64(s.Time), 16)

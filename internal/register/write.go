@@ -95,9 +95,9 @@ func (o *Operation) finishUndecidable(reason error) {
 // resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by
 // any coordinator. This is necessary because an interrupted attempt may have reached a minority of the replicas, and
 // another round may complete that attempt. resolveEarlierAttempts either decides the operation, or proves that no
-// attempt was applied or ever will be. In the second case notApplied is true, and the change may be evaluated. The
-// returned version is zero, unless the last attempt was based on newest. Then it is that attempt's version, which the
-// next proposal reuses.
+// attempt was applied or ever will be. In the second case notApplied is true, and the change may be evaluated. If the
+// last attempt built on the state that is still the newest, that attempt's version is returned for reuse. Otherwise the
+// returned version is zero.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -164,10 +164,10 @@ func (o *Operation) minVersion() Stamp {
 }
 
 // finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. This result
-// depends on the newest state, so that state must be chosen. finishUnchanged settles the state unless it is known to be
-// chosen. It settles even a chosen state if an earlier attempt of this write may have reached a replica. Settling uses
-// a higher ballot, so that attempt can never be chosen. If such an attempt may exist but there is no record to settle,
-// the outcome is unknown.
+// depends on the newest state, and may be reported only once that state is chosen. finishUnchanged settles the state
+// unless it is known to be chosen. It settles even a chosen state if an earlier attempt of this write may have reached
+// a replica. Settling uses a higher ballot, which prevents the earlier attempt from ever being chosen. If such an
+// attempt may exist but there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, noRecord := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
@@ -234,8 +234,8 @@ func (a *attempts) attempt(version Stamp, replaces bool) {
 }
 
 // success returns the result to report if the attempt with the given version was applied. That attempt need not be the
-// latest: another round may have completed an abandoned one. If another coordinator made the attempt, this one does not
-// know whether the key had a value. Replaced is then true, so that the client is not told that the key is new.
+// latest: another round may have completed an abandoned one. If another coordinator made the attempt, this coordinator
+// does not know whether the key had a value. Replaced is then true, so that the client is not told that the key is new.
 func (o *Operation) success(version Stamp) result {
 	res := result{outcome: Outcome{Version: version, Replaced: true}, changed: true}
 	for _, a := range o.attempted {

@@ -15,9 +15,9 @@
 // complete (verify.go).
 //
 // A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
-// state (copy.go). If a quorum holds the same state, that state is chosen, in the Paxos sense. Repair may then send it
-// as an update to any replica that lags behind. The update carries the survey's start time (Message.Evidence), so that
-// the receiver can refuse outdated updates. A state that is not known to be chosen is never copied. Instead, the
+// state (copy.go). If a quorum holds the same state, that state is chosen, in the Paxos sense. Repair may then send the
+// state as an update to any replica that lags behind. The update carries the survey's start time (Message.Evidence), so
+// that the receiver can refuse outdated updates. A state that is not known to be chosen is never copied. Instead, the
 // coordinator settles the key: it runs a Paxos round to choose a state.
 //
 // The package has two more duties. Each node repairs its own damaged copies (leaf.go, sweep.go). In addition, the first
@@ -61,10 +61,10 @@ const (
 
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
-	recheckDelay   = 1 * time.Second        // wait before rechecking a difference, so that writes in flight can finish
+	recheckDelay   = 1 * time.Second        // delay before rechecking a difference, so that writes in flight can finish
 	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
 
-	lookGrace  = 1 * time.Second // wait for the remaining replicas once enough have answered
+	lookGrace  = 1 * time.Second // time left for the remaining replicas once enough have answered
 	surveysMax = 4               // maximum surveys of one key; a survey is repeated if it gets too old
 	// surveyAgeMax is the maximum age of a survey whose result may still be sent. Receivers refuse results that are
 	// older than register.PromiseWindow.
@@ -85,7 +85,7 @@ const (
 	sweepConcurrency = 4       // copies that are repaired concurrently
 
 	purgeInterval = 30 * time.Second // interval between purge passes over a partition
-	purgeMax      = 1 << 10          // limits the tombstones in one pass, and the queued purge retries
+	purgeMax      = 1 << 10          // tombstones in one pass; also the limit for queued purge retries
 
 	purgeBackoffMin   = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
 	purgeBackoffMax   = 30 * time.Second       // longest delay between purge retries
@@ -172,7 +172,7 @@ func (r *Repairer) Run(ctx context.Context) error {
 // quickly.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 	if node == r.config.Node {
-		return // the local store failed; that is reported elsewhere, and a round finds the key
+		return // the local store's failure is reported elsewhere; a later round finds the missed write
 	}
 	r.mu.Lock()
 	kept := r.hints.add(node, k)

@@ -11,7 +11,7 @@
 // and stores them.
 //
 // The package also keeps the node's hybrid clock, because the clock and the acceptor share the ceiling. The ceiling is
-// a time, kept on disk, that lies above every ballot that the node has promised or generated. Run keeps the ceiling a
+// a time that is kept on disk. The node promises and generates only ballots below the ceiling. Run keeps the ceiling a
 // few seconds ahead of the clock, so that requests rarely wait for a higher ceiling. A node without requests does not
 // raise the ceiling, and so writes nothing.
 //
@@ -113,8 +113,9 @@ func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (regis
 	return r.ask(ctx, k, m, nil)
 }
 
-// Open is like Ask for a Look message. If the record in the answer is Present, Open also returns its value as body. The
-// caller closes body. The guarantees of Ask hold: the record is durable, and Answer.Floor is read after the record.
+// Open answers a Look message, as Ask does. If the record in the answer is Present, Open also returns its value as
+// body. The caller closes body. The guarantees of Ask hold: the record is durable, and Answer.Floor is read after the
+// record.
 func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error) {
 	a, err = r.ask(ctx, k, m, &body)
 	return a, body, err
@@ -142,7 +143,7 @@ func (r *Replica) RecentlyWritten(k key.Key, window time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.acceptor.Promised(string(k)).IsZero() {
-		return true // a write is in progress; ignore its age, since disks may be slow
+		return true // a write is in progress; it counts even if older than window, since disks may be slow
 	}
 	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(window)
 }
@@ -162,7 +163,8 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
 	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied
-	// the partition before this record was stored, so the answer must not count towards a quorum.
+	// the partition before this record was stored. They would then lack the record, so the answer must not count
+	// towards a quorum.
 	if localEpoch := r.epoch(k); localEpoch != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()

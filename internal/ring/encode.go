@@ -16,7 +16,7 @@ import (
 //	epoch
 //	bits            2^bits partitions
 //	nodes           how many node numbers follow
-//	node ...        ascending, each as the difference from the previous number
+//	node ...        ascending; each is stored as its difference from the previous number
 //	per partition
 //	  holders       Current's length + 8 * Next's length
 //	  age           the table's epoch minus the set's epoch

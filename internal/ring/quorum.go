@@ -13,7 +13,7 @@ const ReplicasMax = 7
 // is empty, a quorum is a majority of Current; otherwise it is a majority of Current plus a majority of Next. So a
 // quorum during a move shares a node with every quorum from before the move, and with every quorum from after it.
 type Set struct {
-	Epoch   uint64   // epoch of the Table that last changed the members; reordering them keeps the epoch
+	Epoch   uint64   // table epoch at which the members last changed; reordering is not a change
 	Current []NodeID // 1 to ReplicasMax, no duplicates
 	Next    []NodeID // empty unless the partition is moving; same limits as Current
 }

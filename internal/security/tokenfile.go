@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Token is an entry of the token file: the hash of a secret, and the permissions that it grants.
+// A Token is an entry of the token file: the hash of a secret, and the permissions that the secret grants.
 type Token struct {
 	Name    string   `yaml:"-"` // the entry's key in the YAML mapping
 	SHA256  digest   `yaml:"sha256"`
@@ -157,8 +157,8 @@ func formatYAMLError(err error) string {
 const tokenFileHeader = `# The tokens of estorajed's clients. To revoke a token, remove its entry: the nodes notice it within seconds.
 `
 
-// AddToken makes a token, appends its entry to the file, and returns the token. The rest of the file stays as it is.
-// Several processes may call AddToken concurrently.
+// AddToken generates a secret for t, and appends t to the token file. It returns the token that the client must send.
+// The rest of the file stays as it is. Several processes may call AddToken concurrently.
 func AddToken(path string, t Token) (token string, err error) {
 	if err := t.Validate(); err != nil {
 		return "", err

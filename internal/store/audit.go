@@ -15,9 +15,9 @@ import (
 
 // An audit checks some leaves of a partition's digest against the key files, while writes continue.
 //
-// The audit compares the digest and the files as they were when it began. No lock freezes the files, but every durable
-// journal entry records the state that it replaces (Entry.Prior). So the audit can reconstruct each key's initial
-// state:
+// The audit compares the digest and the files in their initial state, that is, at the start of the audit. No lock
+// freezes the files, but every durable journal entry records the state that it replaces (Entry.Prior). So the audit can
+// reconstruct each key's initial state:
 //   - If a record was durable but not yet in its key file when the audit began, that record is the initial state.
 //   - Otherwise, if entries for the key become durable during the audit, the first entry's Prior is the initial state.
 //   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
@@ -263,9 +263,9 @@ func (a *audit) observe(it *item) {
 	}
 }
 
-// differences returns, for each leaf, the stored digest XORed with the digest computed from the files. So 0 means that
-// the leaf matches its files. Inconclusive leaves also get 0. valid is false if the partition was discarded. The caller
-// must have checked all files with audit.next, and must hold the store's lock.
+// differences returns, for each leaf, the XOR of two hashes: the stored one, and the one computed from the files. So 0
+// means that the leaf matches its files. Inconclusive leaves also get 0. valid is false if the partition was discarded.
+// The caller must have checked all files with audit.next, and must hold the store's lock.
 func (a *audit) differences() (diffs [leafCount]uint64, valid bool) {
 	if a.discarded || a.s.m.gens[a.part] != a.gen {
 		return diffs, false
@@ -305,8 +305,9 @@ func (a *audit) surplus() (diff journal.Tally, ok bool) {
 	return diff, !a.tallyCorrected
 }
 
-// assumeDurable treats queued entries as if they were already durable. An entry for a key will remove the key's
-// previous record from the digest, so the audit must account for that record. The caller holds the store's lock.
+// assumeDurable treats queued entries as if they were already durable. Once durable, an entry removes its key's
+// previous record (Entry.Prior) from the digest. The audit must therefore account for that previous record. The caller
+// holds the store's lock.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
 		a.provisional = a.provisional || it.HasKey() && it.Part == a.part

@@ -96,8 +96,8 @@ type pacer struct {
 	plannedAt time.Time // when rate was computed
 }
 
-// reserve returns how long to pause after reading the given number of bytes. Idle time earns no credit, so no burst of
-// reads follows it.
+// reserve returns how long to pause after reading the given number of bytes. The pacer does not make up for idle time
+// with a burst of reads.
 func (p *pacer) reserve(now time.Time, bytes int64) time.Duration {
 	if p.resumeAt.Before(now) {
 		p.resumeAt = now
@@ -151,8 +151,8 @@ func (sc *scrubber) publish() {
 // progressFormat is the format of the progress file's first line. The second line is a checksum.
 const progressFormat = progressMagic + " started %d finished %d over %t partition %d leaf %d files %d bytes %d damaged %d suspects %d strays %d\n"
 
-// save writes the progress to a file. A restart may safely resume from there, because all damage found so far is
-// already in the journal. If the file is lost or torn, the pass begins again.
+// save writes the progress to a file. After a restart, the scrub may safely resume at the saved position, because all
+// damage found so far is already in the journal. If the file is lost or torn, the pass begins again.
 func (sc *scrubber) save() error {
 	s := sc.s
 	line := fmt.Sprintf(progressFormat, toUnixSeconds(sc.status.Started), toUnixSeconds(sc.status.Finished), sc.status.Done == 1, sc.part, sc.leaf,

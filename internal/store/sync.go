@@ -33,7 +33,7 @@ type writtenRecord struct {
 	part int
 }
 
-// add records that the item's file was written or removed.
+// add notes that the item's file was written or removed.
 func (r *recentWrites) add(it *item) {
 	if it.Kind == journal.Purge || it.Kind == journal.Mark {
 		delete(r.sinceSync, it.hash)

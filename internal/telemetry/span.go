@@ -17,9 +17,9 @@ type Span struct {
 	ctx *Context // the context that StartWithOptions returned
 }
 
-// A record holds a span's data until the span ends and is encoded. Records replace the OpenTelemetry SDK's spans, which
-// cost several times as much. Once a span has ended, another span reuses its record. So access a record only through
-// Span.lock, which returns nil for an ended span.
+// A record holds a span's data until the span ends and is encoded. The OpenTelemetry SDK's span type is not used,
+// because it costs several times as much. The record of an ended span is reused for another span. So access a record
+// only through Span.lock, which returns nil for an ended span.
 type record struct {
 	tracer              *Tracer
 	spanContext, parent trace.SpanContext

@@ -159,7 +159,7 @@ func (w *world) stepCopyRepair(n *node, c *checker, r *repair.CopyRepair, onDone
 }
 
 // proveTombstone checks whether every replica holds the key's tombstone. If so, it tells the replicas that they may
-// purge it.
+// purge the tombstone.
 func (w *world) proveTombstone(n *node, c *checker) {
 	s := register.NewSurvey(w.setOf(n, c), n.clock.Time(w.wallClock(n)))
 	w.askAll(n, c, s.Outbox(), func(from ring.NodeID, a register.Answer) { s.Deliver(from, a) }, func() {

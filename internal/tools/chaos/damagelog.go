@@ -85,7 +85,7 @@ func (l *damageLog) undetectedElsewhere(node int, name string) bool {
 	return false
 }
 
-// checkAllRepaired returns an error that lists the damage that is not repaired yet, or nil if there is none.
+// checkAllRepaired returns an error that lists all unrepaired damage, or nil if there is none.
 func (t *targets) checkAllRepaired(ctx context.Context) error {
 	var errs []error
 	sorted := slices.SortedFunc(maps.Keys(t.damage.files), func(a, b fileLocation) int { return cmp.Or(a.node-b.node, cmp.Compare(a.name, b.name)) })

@@ -95,8 +95,8 @@ func expressions(p dashboard.Panel) []string {
 	return list
 }
 
-// must returns a builder's result, and panics on an error. Such an error is a bug in this package, which its tests
-// catch.
+// must returns a builder's result, and panics on an error. Such an error is a bug in this package, and the panic makes
+// the tests fail.
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(fmt.Sprintf("dashboards: %v", err))

@@ -17,7 +17,7 @@ func ringBoard() board {
 	return board{
 		name:        "ring",
 		title:       "Ring balance",
-		description: "How much each node holds, whether that matches its share, and which moves are in progress.",
+		description: "How much data each node holds, whether each node has its target share, and which moves are in progress.",
 		sections: []section{
 			{panels: panels{
 				statPanel(1, "Unavailable keys", units.PercentUnit,
@@ -67,7 +67,7 @@ func ringBoard() board {
 					"Partitions that are being copied to other nodes. Normal: 0, or a few dozen while there are partitions to move. If partitions should move but none does, 'estorajed status' says why.",
 					instantQuery("", `max(estorajed_ring_moving_partitions{$cluster})`)),
 				statPanel(32, "Time remaining", units.Seconds,
-					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: a dash, which means that there is no estimate: nothing is moving, or no move has finished yet. If the estimate grows, the nodes are busy and serve clients before they move partitions.",
+					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: a dash. The dash means that nothing is moving, or that no move has finished yet. If the estimate grows, the nodes are busy: client requests take priority over moves.",
 					instantQuery("", `max(estorajed_ring_moves_expected_seconds{$cluster})`)).
 					Mappings([]dashboard.ValueMapping{textMapping(map[string]colouredText{"0": {"-", "transparent"}})}),
 				statPanel(33, "Oldest active move", units.Seconds,
@@ -96,7 +96,7 @@ func ringBoard() board {
 					"Partitions of which a node holds a copy. Normal: flat lines, except while partitions move. An unexpected slope means that a node has joined, or that its weight or zone has changed.",
 					query(byNode, held)),
 				graph(21, "Partitions as first replica", units.Short,
-					"The first node in a partition's replica list coordinates the writes that other nodes forward. Normal: proportional to the nodes' weights, and adding up to the total number of partitions. If not, partitions have yet to move.",
+					"Partitions for which a node is first in the replica list. The first replica coordinates the writes that other nodes forward. Normal: proportional to the nodes' weights, and adding up to the total number of partitions. If not, partitions have yet to move.",
 					query(byNode, `sum by (instance) (estorajed_ring_partitions{$nodes,role="primary"})`)),
 				graph(22, "Degraded and unavailable partitions", units.Short,
 					"Partitions with an unreachable copy, as seen by the worst-affected node. Normal: 0. Keys in 'degraded' partitions are still served; keys in 'unavailable' partitions are not.",
@@ -108,7 +108,7 @@ func ringBoard() board {
 					"Bytes that nodes fetch for copies that are missing or outdated. Normal: 0, except while partitions move or after a node was down. Steady traffic at other times means that the copies are not converging.",
 					query(byNode, rate("estorajed_repair_value_bytes_total", "$nodes", "instance"))),
 				graph(25, "Forwarded operations", units.OpsPerSecond,
-					"Operations that the receiving node forwarded. The reason 'no_copy' means that the receiving node has no copy of the key. The reason 'preferred' means that the key was contended, so the write went to the key's first live replica. Normal: a low rate in a three-node cluster; 'no_copy' is more frequent in larger clusters. A high rate of 'preferred' indicates hot keys.",
+					"Client operations that a node forwarded to another node. The reason 'no_copy' means that the forwarding node has no copy of the key. The reason 'preferred' means that the key was contended, so the write went to the key's first live replica. Normal: a low rate in a three-node cluster; 'no_copy' is more frequent in larger clusters. A high rate of 'preferred' indicates hot keys.",
 					query("{{reason}}", rate("estorajed_coordinator_forwards_total", "$nodes", "reason"))),
 			}},
 		},
