@@ -125,8 +125,7 @@ func (c Config) addresses() []string {
 	return list
 }
 
-// describeDiff describes the entries that the second list lacks or adds, compared with the first. It returns "" if
-// there are none.
+// describeDiff describes how list differs from base, for example "it lacks a and it has b". It returns "" if both have the same entries.
 func describeDiff(base, list []string) string {
 	var parts []string
 	if diff := subtract(base, list); len(diff) > 0 {

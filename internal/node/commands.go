@@ -150,7 +150,7 @@ func requestRemoval(w *cluster.Wishes, members []cluster.Member, node string, re
 		copies = after
 	}
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Name == node && lost(m) })
-	return copies, checkMoveSupport(others) // if the node to remove is dead, ignore its version: it cannot be upgraded
+	return copies, checkMoveSupport(others) // if the node to remove is dead, ignore its release: a dead node cannot be upgraded
 }
 
 // Forget ends the membership of a node whose disk is lost. If confirmed is false, it only reports what would be lost.

@@ -67,7 +67,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	n.awaitPeers(ctx)
 	n.awaitForeignClaim(ctx)
 	if n.haltCtx.Err() != nil {
-		return nil // leave n.peersReady open, so that waiting client requests are refused rather than served
+		return nil // do not close n.peersReady: client requests that wait for it must be refused, not served
 	}
 	close(n.peersReady)
 	if ctx.Err() != nil {
@@ -82,8 +82,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	return nil
 }
 
-// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part must stop completely
-// before the parts below it, because it uses them.
+// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it, so it must stop completely before they do.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
 	stopTask := func(t *task) { errs = append(errs, t.stop()) }

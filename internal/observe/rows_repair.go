@@ -49,7 +49,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_listed_entries_total", Unit: "entries", Target: &f.RepairListed,
-			Help: "Per-key entries fetched from peers to find out which keys caused a digest mismatch.",
+			Help: "Entries in the key lists that this node fetched from peers; the lists show which keys caused a digest mismatch.",
 			Use:  "Does not rise while the copies agree.",
 		},
 		{
@@ -84,7 +84,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_speed_ratio", Unit: "ratio", Target: &f.RepairSpeed,
-			Help: "Rate limit of repair while clients are being served, as a multiple of the base rate (90 keys or 4 MiB per second).",
+			Help: "Repair's rate limit under client load, as a multiple of the base rate (90 keys or 4 MiB per second).",
 			Use:  "Ranges from 1 to 8, and grows while the clients' p99 latency stays near normal. If it stays 1 during a long repair, either repair already slows clients down, or there are too few requests to measure the latency.",
 		},
 	}

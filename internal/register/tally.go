@@ -153,7 +153,7 @@ func (t *tally) isKnownChosen(newest *Record) bool {
 	return false
 }
 
-// holders returns the replicas that showed the version of the newest record. It returns nil if the value is inline or
+// holders returns the replicas whose record has the same version as the newest record. It returns nil if the value is inline or
 // empty, since no bytes need to be fetched.
 func (t *tally) holders(newest *Record) (nodes []ring.NodeID) {
 	if newest.Value.Inline != nil || newest.Value.Length == 0 {

@@ -48,8 +48,7 @@ type bucket struct {
 	updatedAt time.Time
 }
 
-// take removes n tokens and returns how long to wait for them. If n is 0 there is no wait, so a debt delays only
-// callers that need this bucket.
+// take removes n tokens and returns how long to wait for them. If n is 0 there is no wait, even if the bucket is in debt. For example, a debt of bytes does not delay a caller that asks only for keys.
 func (b *bucket) take(now time.Time, n, rate float64) time.Duration {
 	if n == 0 {
 		return 0
@@ -71,8 +70,7 @@ func (rl *rateLimiter) refund(keys, bytes float64) {
 }
 
 // acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
-// first; then nothing is reserved. Callers that need bytes queue up, and only the caller at the front takes tokens. Its
-// wait therefore depends only on its own size and the current rate, never on the callers queued behind it.
+// first; then nothing is reserved. Callers with bytes > 0 wait in a queue, and only the caller at the front takes tokens. That caller's wait therefore depends only on how much it asked for and on the current rate, never on the callers behind it.
 func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {

@@ -16,8 +16,7 @@ import (
 // assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held the partition before,
 // else 1.
 //
-// A flow that fills every place always exists. The ideal shares form such a flow, but a fractional one. All capacities
-// are whole numbers, so an integral flow exists too. Two greedy passes, the methods keepExisting and fill, find most of
+// A flow that fills every place always exists. The ideal shares form such a flow, but with fractions of units. All capacities are whole numbers, so by the integral flow theorem a flow of whole units exists too. Two greedy passes, the methods keepExisting and fill, find most of
 // the flow. A shortest-path search (search.go) finds the rest, and makes the result optimal.
 type assignment struct {
 	places     int     // number of nodes per partition
@@ -71,8 +70,7 @@ func (a *assignment) solve() [][]int {
 }
 
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
-// its replica count and the limit per zone. Then each node gives up partitions beyond its share, which leaves an empty
-// place in each. It starts with the partitions that have the fewest empty places, to spread these over many partitions.
+// its replica count and the limit per zone. Then each node gives up the partitions beyond its share, leaving an empty place in each of them. The node gives up the fullest partitions first, so that the empty places are spread over many partitions.
 // Two empty places in one partition would need two different nodes, but perhaps only one node has spare capacity.
 func (a *assignment) keepExisting() {
 	for i, list := range a.old {
@@ -101,8 +99,7 @@ func (a *assignment) keepExisting() {
 	}
 }
 
-// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node that is furthest above
-// target. A node's target is its rounded share.
+// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node that is furthest above its target (its rounded share).
 func (a *assignment) surplusNode(i int, target []int) int {
 	overZoneLimit := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.countInZone(i, a.zone[n]) > a.maxPerZone })
 	if !overZoneLimit && len(a.nodes[i]) <= a.places {
@@ -147,8 +144,7 @@ func (a *assignment) roundedUp(n int) int {
 	return 0
 }
 
-// fill gives each empty place to the node that is furthest below its target. It compares the shortfalls of the zones
-// first, then those of the nodes. A node or zone far below its share still needs many different partitions. It must be
+// fill gives each empty place to the neediest node. It compares how far the nodes' zones are below their targets, and then how far the nodes themselves are. A node or zone far below its share still needs many different partitions. It must be
 // served early, while enough partitions are left (Gale and Ryser). A hash breaks ties, so that a node has partitions in
 // common with many other nodes rather than always the same few. That way, if the node fails, many nodes take over its
 // load and rebuild its replicas.

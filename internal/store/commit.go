@@ -135,7 +135,7 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 		if f := s.cfg.Events.Durable; f != nil {
 			f(it.ctx, b.header.Number, it.waited)
 		}
-		it.ctx = nil // release the request's memory, because the item lives until its key file is written
+		it.ctx = nil // otherwise the item would keep the request in memory until the key file is written
 		it.done <- nil
 	}
 	notify(s.fileWork)

@@ -19,7 +19,7 @@ import (
 //
 // There are two kinds of doubt. A mark records that one key's copy is damaged. A suspicion records that a digest leaf
 // does not match its key files, and applies to all keys in that leaf. Each record contributes a hash to its leaf,
-// called the record's share. The leaf is the XOR of these shares.
+// called the record's share. The leaf's hash is the XOR of these shares.
 //
 // Doubts must survive a restart, so they are part of the state that a checkpoint saves (see snapshot). Each doubt
 // begins and ends with a journal entry. A replay applies these entries in their original order, and the checkpoint
@@ -152,8 +152,7 @@ func (d *doubts) revokeTrust(susp *suspicion, hash uint64) {
 	d.trustedKeys += len(susp.trusted)
 }
 
-// clearSuspect removes a leaf from d.suspects. The leaf has just been recomputed from the files, leaving out unreadable
-// copies. So the share of every marked copy in the leaf is now known: it is 0 if the copy's ballot was unreadable.
+// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A copy's share was unknown only if its ballot was unreadable. The leaf has just been recomputed from the files without such copies, so their shares are now known to be 0.
 func (d *doubts) clearSuspect(leafID inventory.Suspect) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
@@ -194,7 +193,7 @@ func (d *doubts) suspectLeaves() []inventory.Suspect {
 }
 
 // Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
-// suspect for at least suspectRepairDelay, so other nodes can be asked what the leaf should hold (see ClearSuspect).
+// suspect for at least suspectRepairDelay, so the key lists of other nodes include the writes that were in flight when it became suspect (see ClearSuspect).
 // Second, a checkpoint has dropped the journal entries from before the leaf became suspect, so a replay cannot bring
 // their records back. If no such checkpoint has run yet, Suspects requests one.
 func (s *Store) Suspects() []inventory.Suspect {
@@ -223,8 +222,7 @@ func (s *Store) IsSuspect(leafID inventory.Suspect) bool {
 // suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A Recheck
 // entry for the leaf restarts the wait.
 //
-// The wait is needed because this node may have acknowledged a record and then lost it. At another node, the same
-// record may still be queued. A node does not list queued records, so repair would miss this one. A record stays queued
+// The wait is needed because this node may have acknowledged a record and then lost it. At another node, the same record may still be queued for writing. That node's key list omits queued records, so repair would miss the lost record if it asked at once. A record stays queued
 // for at most a coordinator's timeout.
 const suspectRepairDelay = 6 * time.Second
 
@@ -307,7 +305,7 @@ func (s *Store) decideClearSuspect(a *audit, leafID inventory.Suspect, lastSuspe
 		var counted bool
 		entry.Surplus, counted = a.surplus()
 		// The records cannot be counted while a damaged file is unmarked, so the caller should retry later. But if the
-		// limit of maxMarks is reached, the file cannot be marked. In that case, leave the tally uncorrected.
+		// limit of maxMarks is reached, the file cannot be marked. In that case, leave the record counts uncorrected.
 		if !counted && len(s.m.state.doubts.marks) < maxMarks {
 			return zero, errCannotCount
 		}

@@ -19,7 +19,7 @@ type fileJob struct {
 	folder string
 }
 
-// writeNextFile writes one key file, or removes something obsolete if no file is due.
+// writeNextFile writes one key file. If none is due, it removes obsolete files instead (see sweepJob).
 func (s *Store) writeNextFile() (bool, time.Duration) {
 	s.mu.Lock()
 	due := s.m.filesDue(s.stopped || time.Since(s.lastBatchAt) > writebackIdleDelay)
@@ -59,7 +59,7 @@ func (m *machine) overMemoryLimit() bool {
 // nextFile returns the job for the key that has waited longest for writeback.
 //
 // A checkpoint cannot drop old journal segments until their records are in key files. If the journal fills again before
-// the checkpoint ends, all writes stop. So while a checkpoint waits for key files, nextFile defers all other files.
+// the checkpoint ends, all writes stop. So while a checkpoint waits for the key files of those records, nextFile defers the files of newer records.
 // Deferring also saves file writes for hot keys. nextFile stops deferring if pending records take too much memory (see
 // overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
 //

@@ -24,7 +24,7 @@ type machine struct {
 	id        ring.NodeID
 	rng       *rng
 	life      atomic.Pointer[life] // nil while it is down
-	skew      atomic.Int64         // error of its clock, in nanoseconds
+	skew      atomic.Int64         // how far its clock is off, in nanoseconds
 	slowSyncs atomic.Bool          // its disk is slow
 	noSpace   atomic.Bool          // its disk is full
 	starts    atomic.Uint64

@@ -62,7 +62,7 @@ func (b *bench) measureMoves(ctx context.Context) error {
 		defer stop()
 		movers = append(movers, m)
 	}
-	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. One cluster has %d keys, the other %d. The load on the larger cluster lasts until the event is over. The load on the smaller one lasts at least as long.\n\n", lightConns, hotKeys, largeClusterKeys)
+	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. The small cluster has %d keys, and the large one has %d. Each event in the table happens to a fourth node. The load on the large cluster lasts until the event is over. The load on the small one lasts at least as long.\n\n", lightConns, hotKeys, largeClusterKeys)
 	fmt.Println("| event | operation | p99 with nothing to move, ms | p99, ms | ratio | target | time, s |")
 	fmt.Println("| --- | --- | ---: | ---: | ---: | ---: | ---: |")
 	type row struct{ small, large, ratios, took []float64 }

@@ -145,7 +145,7 @@ func (r *report) write(w io.Writer) {
 		fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", name, stats.count, formatSeconds(stats.outageDuring), formatSeconds(stats.outageAfter), formatSeconds(stats.recovery))
 	}
 	fmt.Fprint(w, "\nWithout success: the longest time that any one key went without a successful request, counting only servers that the fault did not affect. "+
-		"Recovery: from the end of the fault until every node reports a healthy cluster. Beyond: the fault exceeds what the cluster must tolerate; the cluster may refuse requests, but must not give wrong answers.\n")
+		"Recovery: from the end of the fault until every node reports a healthy cluster. A fault marked (beyond) exceeds what the cluster must tolerate; the cluster may refuse requests, but must not give wrong answers.\n")
 
 	if len(r.causes) > 0 {
 		fmt.Fprint(w, "\n| requests failed because | times |\n| --- | ---: |\n")

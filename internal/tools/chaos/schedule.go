@@ -39,7 +39,7 @@ const (
 	balancerKilled    faultKind = "Caddy killed" // affects no node
 )
 
-// Kinds that exceed the product's promise of availability. The product may refuse requests, but must not give wrong
+// Kinds of fault that are too severe for the product to stay available. It may refuse requests, but must not give wrong
 // answers.
 const (
 	majorityKilled  faultKind = "majority killed"
@@ -59,7 +59,7 @@ func commonKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, diskFull, syncFailed, filesDamaged, wiped, skewed}
 }
 
-// safetyOnlyKinds returns the kinds that exceed the promise of availability. For these, only safety (no wrong answers)
+// safetyOnlyKinds returns the kinds during which the product may be unavailable. For these, only safety (no wrong answers)
 // is checked.
 func safetyOnlyKinds() []faultKind {
 	return []faultKind{majorityKilled, majorityPaused, split, allIsolated, clusterPowerCut}

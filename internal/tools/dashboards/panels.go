@@ -178,7 +178,7 @@ func timeline(id uint32, title, description string, states dashboard.ValueMappin
 	return p
 }
 
-// A threshold gives its colour to all values at or above its own value.
+// A threshold is the value at which a colour begins: threshold{1, "red"} shows 1 and above in red.
 type threshold struct {
 	value  float64
 	colour string
