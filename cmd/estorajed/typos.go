@@ -11,8 +11,9 @@ import (
 // This file handles typos, and the stray characters that editors, web pages and env-files add.
 
 // trimValue strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
-// from pasting. Quotes come from env-files, because Docker does not remove them. Stripping is safe, because only
-// -dataPath has valid values that start or end with such characters. withDataPath handles that flag separately.
+// from pasting. Quotes come from env-files, because Docker does not remove them. Stripping is safe, because valid
+// values do not start or end with such characters. The one exception is -dataPath, which withDataPath handles
+// separately.
 func trimValue(text string) string {
 	isBlank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
 	text = strings.TrimFunc(text, isBlank)

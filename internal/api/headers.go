@@ -62,9 +62,10 @@ func (x *exchange) addHopHeaders() {
 }
 
 // Every response has diagnostic headers, such as the trace and the coordinator. For speed, they bypass http.Header:
-// they are kept as raw text in exchange.extraHeaders, and the connection inserts them after the status line. If
-// http.Header held them as well as the value's headers, it would exceed eight entries, the capacity of a small Go map.
-// The map would have to grow twice per response, which costs as much as recording all metrics for the request.
+// they are kept as raw text in exchange.extraHeaders, and the connection inserts them after the status line.
+// http.Header is a map, and a small Go map holds eight entries. That is too few for the value's headers plus the
+// diagnostic ones. The map would have to grow twice per response, which costs as much as recording all metrics for the
+// request.
 
 // addExtraHeader adds a diagnostic header to the response. If the request has no connection of its own (HTTP/2, and
 // some tests), the header goes into http.Header instead.

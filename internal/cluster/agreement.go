@@ -137,8 +137,8 @@ func mustMarshal(v any) string {
 }
 
 // keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. For
-// settingsKey, the condition compares the value, which contains the cluster id. Callers always include settingsKey, so
-// their write fails if a voter's address now belongs to another cluster's etcd.
+// settingsKey, the condition compares the value, which contains the cluster id. Callers always check settingsKey,
+// because another cluster's etcd may have taken over a voter's address. A write sent there then fails.
 func (a agreement) keyUnchanged(key string) clientv3.Cmp {
 	kv := a[key]
 	switch {

@@ -50,9 +50,9 @@ func ExplainUnreachable(err error) string {
 // and etcd's files are known to be intact.
 //
 // A failed sync is never retryable. An error that does not name its operation (see [failedOp]) counts as a failed sync,
-// because it may come from a sync of etcd's write-ahead log. An operation that changes no data is retryable after any
-// temporary error. A failed write is retryable only if the disk was full, because the rejected data then never reaches
-// the disk. Earlier writes that succeeded are synced before etcd restarts.
+// because it may come from a sync of etcd's write-ahead log. If the failed operation changes no data, such as a read,
+// any temporary error is retryable. A failed write is retryable only if the disk was full, because the rejected data
+// then never reaches the disk. Earlier writes that succeeded are synced before etcd restarts.
 func retryable(err error) bool {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {

@@ -16,8 +16,8 @@ import (
 )
 
 // Settings of the embedded etcd. Users never wait for etcd, so its timeouts are long. Short timeouts would cause
-// needless elections whenever user traffic slows the leader down. Those elections would do more harm than replacing a
-// dead leader slowly.
+// needless elections whenever user traffic slows the leader down. Long timeouts delay the replacement of a dead leader,
+// but that does less harm.
 const (
 	heartbeatInterval = 200 * time.Millisecond
 	electionTimeout   = 2 * time.Second
@@ -81,8 +81,8 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 
 func httpURLs(address string) []url.URL { return []url.URL{{Scheme: "http", Host: address}} }
 
-// ports holds etcd's two listeners. This node opens them when it starts, so that it reports at once if a port is taken.
-// The node closes the listeners just before etcd binds the same ports.
+// ports holds etcd's two listeners. This node opens them at startup, so that a port conflict is reported at once. The
+// node closes the listeners just before etcd binds the same ports.
 type ports struct {
 	peer, client net.Listener
 }

@@ -26,7 +26,7 @@ const (
 	RescueGap = 1000
 )
 
-// Without returns the view without the named nodes, whose disks are lost. It also returns the resulting loss of data.
+// Without returns the view without the named nodes, whose disks are lost. It also reports what data is lost with them.
 func (v *View) Without(lost []string) (*View, ring.Loss) {
 	var nodes []ring.NodeID
 	after := *v

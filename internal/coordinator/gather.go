@@ -71,8 +71,8 @@ func (p *proposer) handleReply(ctx context.Context, round uint32, resp reply) {
 	}
 	if p.op.HighestRefusal() != prevRefusal && p.op.Awaits(round) {
 		// A replica has refused this ballot, so a quorum may now need the answer of the slowest replica. Shorten the
-		// timeout, because a new round is quicker than waiting for that answer. The timeout grows with each round, so
-		// that one of the competing rounds eventually completes, even if all disks are slow.
+		// timeout, because a new round is quicker than waiting for that answer. The shortened timeout grows with each
+		// round, so that one of the competing proposers eventually finishes, even if all disks are slow.
 		f.preempted = true
 		f.setTimer(min(p.latency.hedgeDelay()*time.Duration(p.op.Rounds()), phaseTimeout))
 	}

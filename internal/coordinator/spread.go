@@ -21,8 +21,8 @@ const (
 	chunkSize            = 64 << 10        // bytes read at once
 	windowChunks         = 4               // chunks by which the slowest replica may lag
 	minorityStallTimeout = 2 * time.Second // how long a minority of the replicas may lag by a full window
-	// majorityStallTimeout is how long to wait for replicas that are needed for a majority. It limits both the wait for
-	// a replica that lags by a full window, and the wait for the sync at the end of the body.
+	// majorityStallTimeout is how long to wait for replicas that are needed for a majority. It applies when such a
+	// replica lags by a full window, and again when the replicas sync the complete body.
 	majorityStallTimeout = 30 * time.Second
 	stragglerGrace       = 250 * time.Millisecond // extra time for the other replicas once a majority has staged the value
 )

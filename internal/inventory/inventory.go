@@ -21,8 +21,8 @@ type Entry struct {
 	Damaged bool // the copy is not trusted; the other fields may be empty or out of date
 }
 
-// A Suspect identifies a leaf that does not match its key files. A leaf is one hash in a partition's digest. Each
-// existing file is intact, so some file must be missing or outdated. The hash does not reveal which one.
+// A Suspect identifies a leaf that does not match its key files. A leaf is one hash in a partition's digest. The files
+// that exist are intact, so the mismatch means that a file is missing or outdated. The hash does not reveal which one.
 type Suspect struct {
 	Partition, Leaf int
 }
@@ -47,7 +47,7 @@ const Fanout = 16
 
 // Digests is the answer to an Inquiry.
 type Digests struct {
-	Epoch  uint64   // Inquiry.Epoch if the responder accepts it; otherwise the responder's table epoch
+	Epoch  uint64   // Inquiry.Epoch if the responder accepts the Inquiry; otherwise the responder's table epoch
 	Values []uint64 // the digests, in the order of Inquiry.Places
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
 	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if
@@ -76,7 +76,7 @@ type Listing struct {
 	Epoch         uint64 // epoch of the partition's replica set, as the requester knows it
 	Partition     int
 	Leaves        []int
-	Slice, Slices uint32 // index and number of slices; Slices == 0 asks for all entries
+	Slice, Slices uint32 // index of the wanted slice, and number of slices; Slices == 0 asks for all entries
 }
 
 // Entries is the answer to a Listing.
@@ -104,7 +104,7 @@ func (l Listing) Halves() [2]Listing {
 	return [2]Listing{a, b}
 }
 
-// SliceShift is the position of the lowest hash bit that selects a key's slice. A hash's lowest bits choose the leaf,
+// SliceShift is the number of low hash bits to skip when selecting a key's slice. A hash's lowest bits choose the leaf,
 // and its highest bits choose the partition. Only the bits in between differ among the keys of one leaf, so only they
 // can split it.
 const SliceShift = 16

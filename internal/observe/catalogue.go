@@ -278,9 +278,9 @@ func foldRequestCode(labels []int) {
 	}
 }
 
-// foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
-// only RouteKey can return 3xx. On read-only routes the method _OTHER never succeeds, so 2xx is merged into 4xx for
-// that method.
+// foldDuration is like foldRequest, but also avoids series for status classes that cannot occur. No request ends with
+// 1xx, and only RouteKey can return 3xx. On read-only routes the method _OTHER never succeeds, so 2xx is merged into
+// 4xx for that method.
 func foldDuration(labels []int) {
 	foldRequest(labels)
 	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
@@ -316,8 +316,8 @@ func foldStore(labels []int) {
 // "learn" or "purge", so these two need no series.
 func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept) }
 
-// foldRepairResult maps impossible combinations of a repair's cause and result to the result "error". The results
-// "mended" and "blocked" apply to damaged copies. The other results apply to copies that merely differ.
+// foldRepairResult replaces a repair's result with "error" if that result is impossible for the repair's cause. The
+// results "mended" and "blocked" apply to damaged copies. The other results apply to copies that merely differ.
 func foldRepairResult(labels []int) {
 	damageCause := labels[0] >= RepairDamage
 	if damageResult := labels[1] == RepairMended || labels[1] == RepairBlocked; damageResult != damageCause {

@@ -20,9 +20,9 @@
 // each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. `peer carry` is a
 // forwarded write; its children show the work of the remote coordinator.
 //
-// Some steps usually touch only memory: `store head`, `store read`, `store stage`, and the receiver's side of a look or
-// prepare request. They get a span only if they failed or took longer than Config.Quick. Such a span is created after
-// its step has ended, so it has no children.
+// The following steps usually touch only memory: `store head`, `store read`, `store stage`, and the receiver's side of
+// a look or prepare request. They get a span only if they failed or took longer than Config.Quick. Such a span is
+// created after its step has ended, so it has no children.
 //
 // A journal batch serves many writes, so it gets its own trace, with the root span `journal commit`. That span links to
 // each sampled write, and the write's `journal sync` links to the batch.

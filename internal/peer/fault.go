@@ -13,9 +13,9 @@ import (
 )
 
 // A fault is an error encoded for the wire. The errors listed in sentinels and encodePart survive encoding, so
-// errors.Is and errors.As also match them on the receiving node. Other errors are sent as text only, because their
-// meaning may not apply to the receiving node. An example is register.ErrUnreachable: the peer may fail to reach a
-// third node that this node can reach.
+// errors.Is and errors.As also match them on the receiving node. Other errors are sent as text only, because they could
+// mislead the receiving node. For example, register.ErrUnreachable means that the sender cannot reach a third node, but
+// the receiver may still reach it.
 
 // errOtherLife is returned if an operation is addressed to an earlier run of the server's process. It matches
 // register.ErrUnreachable on both client and server.

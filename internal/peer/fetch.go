@@ -206,9 +206,9 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 	})
 }
 
-// A valueSender sends a value to another node. It has no timeout, because the receiving node decides how long to wait
-// for a slow reader. The stream ends when the receiving node closes its reader. If that node hangs, its connection
-// times out, which also ends the stream.
+// A valueSender sends a value to another node. It has no timeout: if the value is read slowly, the receiving node
+// decides how long to wait. The stream ends when the receiving node closes its reader. If that node hangs, its
+// connection times out, which also ends the stream.
 type valueSender struct {
 	*server
 	stream   grpc.BidiStreamingServer[wire.Wanted, wire.Given]

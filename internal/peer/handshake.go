@@ -88,7 +88,7 @@ func decodeHandshake(header metadata.MD) (*wire.Hello, error) {
 	return h, nil
 }
 
-// checkSender returns an error unless the Hello is from another member of this cluster that uses the same wire version.
+// checkSender checks that the Hello's sender is another member of this cluster, and uses the same wire version.
 func (p *Peers) checkSender(h *wire.Hello) error {
 	node := ring.NodeID(h.GetNode())
 	_, member := p.config.Address(node)

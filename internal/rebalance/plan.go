@@ -59,7 +59,7 @@ type progressTracker struct {
 
 func (t *progressTracker) update(remaining int, onHold bool, now time.Time) {
 	if onHold {
-		t.began = t.began.Add(now.Sub(t.lastUpdate)) // exclude time spent paused or canceled from the estimate
+		t.began = t.began.Add(now.Sub(t.lastUpdate)) // the estimate ignores the time while moves are paused or canceled
 	}
 	t.lastUpdate = now
 	if remaining == 0 {

@@ -197,9 +197,9 @@ func (r *Rebalancer) Missing(node ring.NodeID) bool {
 	return r.member(node).missing
 }
 
-// supportsMoves reports whether all nodes run a release that can move partitions. A node that runs the first release of
-// estorajed could lose acknowledged writes during a move. While such a node is a member, moves in progress are rolled
-// back.
+// supportsMoves reports whether all nodes run a release that can move partitions. The first release of estorajed
+// cannot: a node that runs it could lose acknowledged writes during a move. While such a node is a member, moves in
+// progress are rolled back.
 func (v *View) supportsMoves() bool {
 	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.SupportsMoves })
 }

@@ -4,7 +4,7 @@ import "slices"
 
 // Tags is the list of entity tags in a condition header. The zero Tags means that the header was not sent.
 type Tags struct {
-	Sent     bool    // true if the header was sent, even with no tag that can match
+	Sent     bool    // the header was sent; true even if none of its tags can match
 	Any      bool    // "*"
 	Versions []Stamp // the tags that parse as versions; all other tags match nothing
 }

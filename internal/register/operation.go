@@ -22,7 +22,7 @@ const (
 type Entry struct {
 	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
 	// MaxBallot is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means
-	// no limit, since no other coordinator will take over.
+	// no limit, and is used when no other coordinator will take over.
 	MaxBallot  Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
 	// Optimistic limits the write to one round. The flag is never sent to another node, because it is set only when the
@@ -169,7 +169,8 @@ func (o *Operation) IsOverwriting() bool { return o.stage == accepting && o.blin
 // Quorums is how many phases have reached their quorum.
 func (o *Operation) Quorums() int { return o.quorums }
 
-// Awaits reports whether the operation still waits for answers to the given round.
+// Awaits reports whether the operation still waits for answers with the given Message.Round. That number changes with
+// each phase, not just with each Paxos round.
 func (o *Operation) Awaits(round uint32) bool {
 	return o.round == round && o.stage != idle && o.stage != decided
 }
@@ -362,7 +363,7 @@ func (o *Operation) failRound() {
 	o.stage = idle
 	o.round++ // late answers are ignored
 	o.outboxTaken = true
-	o.lookNext = !o.isWrite && o.damagedNode == 0 // a read looks again: the conflicting write may be complete by now
+	o.lookNext = !o.isWrite && o.damagedNode == 0 // a read returns to Look: the conflicting write may be complete by now
 }
 
 // Expire ends the operation, since its time is up.

@@ -8,13 +8,14 @@ package register
 // again, because concurrent readers could then preempt each other forever.
 func NewRead() *Operation { return &Operation{lookNext: true} }
 
-// NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards
-// all replicas that accepted the proposal hold the same record. If the round finds no record, it writes nothing.
+// NewSettle begins an operation that settles the newest state, even if that state is already known to be chosen.
+// Afterwards all replicas that accepted the proposal hold the same record. If the operation finds no record, it writes
+// nothing.
 func NewSettle() *Operation { return &Operation{task: task{waitForRecord: true}} }
 
 // awaitsRecord reports whether an operation from NewSettle must wait for more promises even if it has a quorum. It
-// waits as long as no replica has shown a record. Otherwise a record that only the slowest replica holds would never be
-// found.
+// waits as long as no replica has shown a record. Without this wait, the operation would never find a record held only
+// by the slowest replica.
 func (o *Operation) awaitsRecord() bool {
 	if !o.waitForRecord || o.stage != preparing {
 		return false

@@ -13,10 +13,10 @@ import (
 // if this node's files do not match it. The result is the union of the keys listed by this node and by the other
 // replicas.
 //
-// The union needs enough listings: every quorum with this node must include another replica that has listed its keys.
-// So if this node acknowledged a key and then lost it, at least one listing has that key. A replica whose own leaf is
-// suspect does not count, because it may have lost the same keys. However, listings from all replicas are always
-// enough: if no replica lists a key, there is no copy left to restore it from.
+// The union needs listings from a quorum of the other replicas. Suppose that this node was in the quorum of a write,
+// and then lost the key. The two quorums share a replica, so at least one listing has that key. A replica whose own
+// leaf is suspect does not count, because it may have lost the same keys. However, listings from all replicas are
+// always enough: if no replica lists a key, there is no copy left to restore it from.
 type KeyUnion struct {
 	self         ring.NodeID
 	epoch        uint64               // epoch of the replica set

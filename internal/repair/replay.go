@@ -30,7 +30,7 @@ func (r *Repairer) replayLoop(ctx context.Context) {
 	wg.Wait()
 }
 
-// nodesBehind returns the nodes that are up, have missed writes, and have no replay under way. It marks these nodes as
+// nodesBehind returns the live nodes that have missed some writes and have no replay under way. It marks these nodes as
 // replaying.
 func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 	r.mu.Lock()

@@ -14,7 +14,7 @@ type schedule struct {
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up.
 	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
 	// copies agree with those of all other nodes that are up. While this node catches up, the others postpone their
-	// rounds with it. They would gain nothing: a round only pulls records, and they already have this node's records.
+	// rounds with it. A round only pulls records, so it would be useless: the others already have this node's records.
 	// If two nodes are catching up, the one that came back later fetches its missing keys first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
@@ -99,10 +99,10 @@ func (s *schedule) next(now time.Time) ring.NodeID {
 	return first
 }
 
-// postpone delays the round with the given peer in two cases, where other work will probably repair the differences.
-// First, hints (missed writes) are waiting to be replayed to this node or to the peer. Second, the peer is catching up,
-// and should run its own round first. If both nodes are catching up, the one that came back later goes first.
-// peerBehind is how long the peer has been catching up. No round is put off for longer than maxPostponement.
+// postpone delays the round with the given peer if other work will probably repair the differences. There are two such
+// cases. First, hints (missed writes) are waiting to be replayed to this node or to the peer. Second, the peer is
+// catching up, and should run its own round first. If both nodes are catching up, the one that came back later goes
+// first. peerBehind is how long the peer has been catching up. No round is put off for longer than maxPostponement.
 func (s *schedule) postpone(now time.Time, node ring.NodeID, hasHints bool, peerBehind time.Duration) bool {
 	ps, selfBehind := s.peers[node], s.catchUpDuration(now)
 	if !hasHints && (peerBehind == 0 || selfBehind > 0 && selfBehind <= peerBehind) {

@@ -11,7 +11,7 @@ import "slices"
 // their costs:
 //
 //   - Partition -> node gives an empty place to the node. It costs 0 if the node is a previous holder, else 1.
-//   - Node -> slot removes the node from a partition. This refunds partition -> node: it costs 0 if the node
+//   - Node -> slot removes the node from a partition. This undoes the step above, so it costs 0 if the node
 //     is a previous holder, else -1.
 //   - Slot -> node gives the freed place to another node of the same zone. It costs as much as partition -> node.
 //   - Slot -> partition makes the freed place available to any zone. It costs 0.
@@ -22,8 +22,8 @@ import "slices"
 // cost for the number of places filled (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative
 // cost, so the search terminates. The search uses the queue-based Bellman-Ford algorithm.
 //
-// Each search finds shortest paths to many end vertices. It applies a path only if the path has no partition or node
-// in common with one already applied. Such paths do not affect each other, and applying them cannot create a shorter
+// Each search finds shortest paths to many end vertices. It skips any path that shares a partition or node with a path
+// already applied. The applied paths therefore do not affect each other, and applying them cannot create a shorter
 // path.
 type search struct {
 	*assignment

@@ -13,9 +13,9 @@ const (
 )
 
 // ConnLimiter limits the number of open connections on one port. Each connection occupies one slot. A connection is
-// evictable until its client has authenticated, except while it serves a request. If all slots are taken, a new
-// connection evicts the oldest evictable one. Eviction prevents an unauthenticated client from locking out others just
-// by holding connections open. The methods may run concurrently.
+// evictable if its client has not authenticated and no request is in progress. If all slots are taken, a new connection
+// evicts the oldest evictable one. Eviction prevents an unauthenticated client from locking out others just by holding
+// connections open. The methods may run concurrently.
 type ConnLimiter struct {
 	slots chan struct{} // semaphore with one slot per connection
 	evict func(net.Conn)

@@ -17,8 +17,8 @@ import (
 // damaged, markNextDamaged writes a mark: a journal entry that declares the copy damaged. Until the mark is durable,
 // each read detects the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
 //
-// After the mark is durable, the file moves to the quarantine folder. The move is queued like a write of the key's
-// file, so it never runs concurrently with such a write. A newer journal entry for the key supersedes the queued move.
+// After the mark is durable, the file moves to the quarantine folder. The move uses the same queue as writes of the
+// key's file, so it never overlaps with them. A newer journal entry for the key supersedes the queued move.
 
 // maxDamagedFiles is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a
 // later read will find their damage again.
@@ -97,7 +97,7 @@ func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 }
 
 // confirmDamage verifies a copy again just before the copy is marked. It returns errNotDamaged if the damage is gone or
-// a write is pending. seq is the value that the key's write counter (stripe.seq) had before the verification. If the
+// a write is pending. It also returns the key's write counter (stripe.seq), read before the verification. If the
 // counter changes afterwards, a concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()

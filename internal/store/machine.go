@@ -22,8 +22,8 @@ type machine struct {
 	limits limits
 	state  snapshot // covers all synced journal entries and no pending ones
 	// A partition's generation is a number that rises whenever its records are discarded. For each partition, gens
-	// holds the generation that new entries get. While a discard is queued, this generation is higher than the durable
-	// one in machine.state.
+	// holds the generation that new entries get. While a discard is queued, gens is ahead of the durable generation in
+	// machine.state.
 	gens []uint32
 
 	// slots holds the keys whose newest record is not in its file yet. The journal's size limits their number.
@@ -287,9 +287,9 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records that were written to a leaf before the leaf became
-// suspect. If so, the leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was
-// lost. The recomputed hash would omit the record, but a replay after a crash would bring the record back.
+// mayReplay reports whether the journal may still hold a leaf's records from before the leaf became suspect. If so, the
+// leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was lost. The
+// recomputed hash would omit the record, but a replay after a crash would bring the record back.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its

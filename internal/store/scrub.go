@@ -17,8 +17,8 @@ import (
 //
 // The scrub goes through the partitions one after the other, one range of leaves at a time. Such a range is called a
 // slice, and covers a few thousand files. Each slice is checked by one audit, which compares files with the digest
-// while writes continue (see audit.go). Working in slices limits the memory that the scrub takes and the work that a
-// restart repeats.
+// while writes continue (see audit.go). Slices limit the scrub's memory use, and also how much work is repeated after a
+// restart.
 //
 // The scrub journals a slice's findings before it saves its progress. So if a power cut loses a finding, it loses the
 // progress, too, and the slice is scrubbed again.
@@ -161,8 +161,8 @@ func (sc *scrubber) recordResult(ctx context.Context, report *fileReport, pace f
 	return nil
 }
 
-// markDamaged journals that a copy is damaged. It returns false if the key is being written or its copy can be read
-// now.
+// markDamaged journals that a copy is damaged. It returns false if the key is being written, or if a second check finds
+// no damage.
 func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found bool, err error) {
 	s := sc.s
 	damage, _ := errors.AsType[*register.DamageError](report.damage)
@@ -259,8 +259,8 @@ func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
 
-// decideRecheck returns the entry that marks repaired keys of a suspect leaf as untrusted again. The entry lists the
-// keys whose files lack the latest write (see audit.staleHashes).
+// decideRecheck returns a Recheck entry for a suspect leaf. The entry makes a repaired key untrusted again if the key's
+// file lacks the latest write (see audit.staleHashes).
 func (a *audit) decideRecheck(leaf int) (journal.Entry, error) {
 	_, valid := a.differences()
 	stale := a.staleHashes(leaf)

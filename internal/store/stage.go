@@ -57,8 +57,8 @@ func readPrefix(body io.Reader, size int64) (prefix []byte, eof bool, err error)
 		n += m
 		if err != nil || eof {
 			if size < 0 {
-				// The buffer may be much larger than the value, which stays in memory for a while. Copy the value, so
-				// that the buffer can be freed.
+				// The value stays in memory for a while, and its buffer may be much larger than needed. Copy the value,
+				// so that the buffer can be freed.
 				return bytes.Clone(prefix[:n]), eof, err
 			}
 			return prefix[:n:n], eof, err

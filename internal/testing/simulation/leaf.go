@@ -115,9 +115,10 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 	})
 }
 
-// forgetLostCopies tells the invariant checkers that a node has lost the copies that it had acknowledged in a suspect
-// leaf. By the time the leaf is ready for repair, all operations that relied on these acknowledgements have ended. From
-// then on, a lost copy must not count towards a quorum, even if other nodes later store the same record.
+// forgetLostCopies reports a node's untrusted copies in a suspect leaf to the invariant checkers as lost. The node had
+// acknowledged these copies. By the time the leaf is ready for repair, all operations that relied on these
+// acknowledgements have ended. From then on, a lost copy must not count towards a quorum, even if other nodes later
+// store the same record.
 func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
 	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -130,8 +131,8 @@ func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
 	}
 }
 
-// serveListing makes a node list the keys in the requested leaves. The node does not answer while one of the leaves has
-// a tampered file that no scrub has checked yet.
+// serveListing makes a node list the keys in the requested leaves. If a file in these leaves was tampered with, the
+// node ignores such requests until a scrub has checked the file.
 func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {

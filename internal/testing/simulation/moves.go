@@ -99,7 +99,7 @@ func (w *world) checkMoveCompletion(part int, s ring.Set) {
 }
 
 // discardOldCopies makes a node discard its leftover copies of the partitions that it is joining. The node answers no
-// requests for these partitions until it uses the new table.
+// requests for these partitions until it has switched to table t.
 func (w *world) discardOldCopies(n *node, t *ring.Table, onDone func(error)) {
 	pending, errs := 1, error(nil)
 	finish := func(err error) {

@@ -46,8 +46,8 @@ func (c *Counts) String() string {
 	return b.String()
 }
 
-// RequiredEvents lists the events that a few seconds of testing must trigger. If one never occurs, the runs have a gap
-// in their coverage.
+// RequiredEvents lists the events that must occur within a few seconds of testing. If one never occurs, the runs have a
+// gap in their coverage.
 func RequiredEvents() []string {
 	list := []string{
 		"operations", "told done", "told refused", "told nothing there", "told unknown", "told nothing happened", "reads", "eventual reads",
