@@ -13,8 +13,7 @@
 // Every response carries the trace id in the headers Traceresponse and Server-Timing. Error responses have a JSON body,
 // except the 404 for a missing key. The body says what is wrong, what to do about it and whether anything was changed.
 // One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http answers
-// malformed requests before any handler runs. malformed.go replaces net/http's own error text, so that those responses
-// are JSON too.
+// malformed requests before any handler runs. Those responses are JSON too, because malformed.go replaces their text.
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
 // which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished
@@ -51,8 +50,8 @@ type Keys interface {
 	// possibly wrapped. After an error from body.Read, nothing is stored.
 	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
 	// Read returns the key's record. If the record holds a value, body reads that value from its start. The caller must
-	// close body. With eventual=true, the read is eventually consistent and needs only one replica's copy. All data is
-	// verified before body returns it. Damaged data is reported as a *register.DamageError.
+	// close body. With eventual=true, the read is eventually consistent and needs only one replica's copy. Reading from
+	// body yields only verified data. Damaged data is reported as a *register.DamageError.
 	Read(ctx context.Context, k key.Key, eventual bool) (rec register.Record, body io.ReadSeekCloser, err error)
 }
 

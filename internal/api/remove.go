@@ -9,8 +9,8 @@ import (
 )
 
 // Commands that change the cluster have a port of their own (package admin). The only such command in the public API is
-// removing a node. Removal requires a token with the admin scope. If the node is configured without tokens, the client
-// must instead be on the same machine as the node that receives the request.
+// removing a node. Removal requires a token with the admin scope. If the server is configured without tokens, the
+// client must instead be on the server's machine.
 
 // remove answers DELETE /_nodes/delete/{node}: the named node hands its partitions to the other nodes and leaves the
 // cluster.

@@ -13,10 +13,10 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
-// Serve answers requests from l until ctx ends, and enforces the configured Limits. It then closes l, lets the requests
-// in progress finish, and returns nil. A request that is still running after StopTimeout is cut off and reported, so
-// that slow clients cannot block shutdown. Serve returns an error only if the listener fails. Serve closes l in any
-// case. All handlers have ended when Serve returns. Call Serve only once.
+// Serve answers requests from l and enforces the configured Limits. When ctx ends, Serve closes l, lets the requests in
+// progress finish, and returns nil. A request that is still running after StopTimeout is cut off and reported, so that
+// slow clients cannot block shutdown. Serve returns an error only if the listener fails. Serve closes l in any case.
+// All handlers have ended when Serve returns. Call Serve only once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler:           s,

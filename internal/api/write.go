@@ -72,7 +72,8 @@ func (x *exchange) precheck(change *register.Change) error {
 	if x.body.digests, err = digestsOf(x.request); err != nil {
 		return err
 	}
-	// An empty body may never be read, so the client's checksums are verified here.
+	// The client's checksums are normally verified when the body is read. An empty body might not get read, so verify
+	// them here.
 	if x.request.ContentLength == 0 {
 		if err := x.body.verify(); err != io.EOF {
 			return err

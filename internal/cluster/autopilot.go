@@ -86,8 +86,8 @@ func (e *electorate) next() voterChange {
 		}
 	}
 	wanted, spares := e.wantedVoters(len(voters)), e.spares(e.ready)
-	// Count how many voters must be added to reach the next odd number. An even number of voters survives no more
-	// failures than the odd number below it.
+	// Count how many voters must be added to reach the next odd number. An even number gains nothing: four voters
+	// survive only one failure, as three do.
 	missing := 1
 	if len(voters)%2 == 1 {
 		missing = 2

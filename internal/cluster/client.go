@@ -27,9 +27,9 @@ const (
 
 var errNoVoter = errors.New("no voter is known yet")
 
-// etcdClient returns the etcd client, creating it if necessary. It returns errNoVoter until a voter is known. A request
-// to a hung voter blocks until it times out or gRPC's keepalive fails. So the client uses only the voters that were
-// healthy at the last poll, or all voters if none was healthy.
+// etcdClient returns the etcd client, creating it if necessary. It returns errNoVoter until a voter is known. The
+// client uses only the voters that were healthy at the last poll, or all voters if none was healthy. A hung voter would
+// block a request until the timeout, or until gRPC's keepalive fails.
 func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()

@@ -125,8 +125,8 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 }
 
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
-// node's flags. A node that has previously run standalone already has a node number. Such a node initializes the node
-// number counter (numberKey) to its own number, so other nodes get higher numbers.
+// node's flags. A node that has previously run standalone already has a node number. On such a node, agree starts the
+// counter (numberKey) at that number, so other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, a)
@@ -149,8 +149,8 @@ func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement)
 	return true, err // if another node proposed first, that node's settings apply
 }
 
-// replaceSettings replaces stored settings that allow no valid ring. Earlier releases could propose such settings, and
-// then waited forever. Replacing them is safe, because no ring table was ever built from them.
+// replaceSettings replaces stored settings that allow no valid ring. A node of an earlier release could propose such
+// settings and then wait forever. Replacing the settings is safe, because no ring table was ever built from them.
 func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, a agreement) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

@@ -204,8 +204,8 @@ func voterWithoutTLS(members []Member) string {
 	return ""
 }
 
-// publish adopts a new view and passes it to Config.OnViewChange. The ring table never goes back to an earlier epoch,
-// even if etcd has lost the newest table.
+// publish adopts a new view and passes it to Config.OnViewChange. It rejects a view whose ring table is older than this
+// node's. So the node never goes back to an earlier epoch, even if etcd has lost the newest table.
 func (c *Cluster) publish(a agreement) error {
 	v, err := a.view()
 	if err != nil {

@@ -34,8 +34,8 @@ type Events struct {
 	Silent func(ctx context.Context, from ring.NodeID, phase register.Phase, cause error)
 	// Retry: the round failed, or a read found differing states. Another round begins after the pause.
 	Retry func(ctx context.Context, round int, pause time.Duration)
-	// Settle: the operation found a state that is not known to be chosen, and proposes it again. Either this operation
-	// or another one proposed that state before.
+	// Settle: the operation found a state that is not known to be chosen, and proposes it again. The earlier proposal
+	// may have been this operation's own.
 	Settle func(ctx context.Context, version register.Stamp)
 	// Overwrote: a write replaces a state that nobody can read any more, because too many copies of the key are
 	// damaged.

@@ -22,7 +22,7 @@ type fanout struct {
 	phaseTimer     *time.Timer        // fires when fanout.hedges are to be sent, and again when the round times out
 	allOK          bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted      bool               // a replica has refused the ballot of this phase
-	hedges         []register.Message // messages held back; sent only if the replicas asked first do not suffice
+	hedges         []register.Message // messages held back; sent only if the first replicas' answers do not suffice
 	exchanges      []exchange         // the latest message to each replica, and what came of it
 	localCopy      openRecord         // this node's copy, as opened by the latest Look
 
@@ -84,8 +84,8 @@ func (p *proposer) close() {
 	}
 }
 
-// isOK reports whether the reply is a Shown or Promised answer from an undamaged copy. It also returns true for
-// replies to other rounds, so that they do not affect the given round.
+// isOK reports whether the reply is a Shown or Promised answer from an undamaged copy. A reply from another round
+// always counts as OK, so that it cannot affect the given round.
 func (resp *reply) isOK(round uint32) bool {
 	return resp.message.Round != round || resp.err == nil && !resp.answer.Damaged && (resp.answer.Reply == register.Shown || resp.answer.Reply == register.Promised)
 }

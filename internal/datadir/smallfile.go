@@ -124,7 +124,7 @@ func (d *Dir) writeError(err error) error {
 	return d.Errorf("cannot be written: %v: free some disk space, or grant write access to the user running estorajed", err)
 }
 
-// replace durably replaces a file. The old file is kept as NAME.new, so that the next write can reuse its blocks, even
+// replace durably replaces a file. The old file is kept as NAME.new. The next write can reuse that file's blocks, even
 // if the disk is full.
 func (d *Dir) replace(name string, text []byte) error {
 	path := filepath.Join(d.Path, name)

@@ -27,14 +27,14 @@ import (
 // refuses to start. Waiting for a majority costs little, since the node could not serve without one anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
-// has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
-// example. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
+// has answered, the node waits only for nodes whose port is open. Those nodes may be starting too, for example after a
+// power cut. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
 // are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
 // Node.onRollbackReported).
 //
-// A node reports its progress with each answer and each heartbeat (peer.HeartbeatInterval). But a write that the node
-// coordinates itself needs no answer to a peer. The node may acknowledge such a write, and die before the next report.
-// A rollback that loses only these unreported writes goes undetected.
+// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). But when
+// the node coordinates a write itself, it answers no peer. It may acknowledge that write to the client, and die before
+// the next report. A rollback that loses only these unreported writes goes undetected.
 
 // Timing of the rollback check, and of storing the peers' progress.
 const (
@@ -185,9 +185,9 @@ func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*p
 	n.refusal.Store(&reason)
 }
 
-// witnesses returns the members that may know this node's progress. It leaves out members that joined after the cluster
-// was formed and hold no partition. Such members have seen no write. They may also never start again, so waiting for
-// them could block this node forever.
+// witnesses returns the members that may know this node's progress. It leaves out a member if that member holds no
+// partition and joined after the cluster was formed. Such members have seen no write. They may also never start again,
+// so waiting for them could block this node forever.
 func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
 		return m.Joined && m.Node != n.identity.Node && !view.Table.HasNode(m.Node)
@@ -214,8 +214,8 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 				s.portOpen.Store(true)
 			}
 			progress, err := n.parts.Load().peers.Recall(attemptCtx, m.Node, address)
-			// If the port is open but the request times out, the peer is probably still starting. An unrelated program
-			// would answer or hang up.
+			// If the port is open but the request times out, the peer is probably still starting. If an unrelated
+			// program held the port, it would answer or hang up.
 			starting = starting || dialErr == nil && attemptCtx.Err() != nil
 			cancel()
 			reason := "its port is open, but it does not answer yet"

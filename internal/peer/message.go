@@ -102,8 +102,8 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 }
 
 // encodeAnswer encodes a replica's answer without the value's bytes or staging ID. An answer to a Look also omits the
-// record's history and metadata, unless the Look came from one of repair's surveys. Only answers to a survey have Clock
-// set.
+// record's history and metadata, unless the Look came from one of repair's surveys. encodeAnswer recognizes the answer
+// to a survey by its Clock, which no other answer sets.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Bound.Time), RestsNode: uint32(a.Bound.Node), Epoch: a.Epoch,

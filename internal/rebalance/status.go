@@ -150,7 +150,7 @@ func (r *Rebalancer) blockedReason() string {
 			continue
 		}
 		if down := slices.DeleteFunc(slices.Clone(s.Current), func(n ring.NodeID) bool { return r.member(n).Up }); len(down) > (len(s.Current)-1)/2 {
-			return r.names(down) + " must be up before all partitions can move"
+			return r.names(down) + " must be up; until then, some partitions cannot move"
 		}
 		if joiners := ring.Without(r.plan.table.Sets[part].Current, s.Current); len(joiners) > 0 && !slices.ContainsFunc(joiners, func(n ring.NodeID) bool { return r.member(n).Up }) {
 			return r.names(joiners) + " should take partitions, but is down; the moves will start when the node is back"

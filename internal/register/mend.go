@@ -7,13 +7,13 @@ import (
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
 // the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum that
 // this node may have been part of. While the partition moves, this overlap holds for both the current and the next
-// replica set. Consider a round whose ballot is lower than the mend's. Its quorum shares a replica with the mend's
-// quorum. That replica either accepted the round's record and shows it to the mend, or promised to the mend first and
-// refuses the record. So if the round ever succeeds, the mend has seen its record.
+// replica set. Consider a proposal with a lower ballot than the mend. Its quorum shares a replica with the mend's
+// quorum. If that replica accepts the proposal first, it shows the record to the mend. If it promises to the mend
+// first, it refuses the proposal. So if the proposal ever succeeds, the mend has seen its record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
 // record, while the same accept is still on its way to another replica. That replica could then complete the write,
-// although the repaired copy lacks it.
+// although the repaired copy lacks the record.
 //
 // Once the operation is decided, State returns the record to install. That record carries the mend's ballot. If there
 // is no record, Floor returns the highest floor of the replicas that promised. A replica's floor is the time up to
@@ -43,9 +43,9 @@ func (q *Request) Gathered(res MendResult) {
 }
 
 // install replaces a damaged copy, in two steps. First it registers the mend, releases the key's turn and asks the
-// caller to run the round. This order ensures that the round's ballot is generated after the damage was found. Second,
-// it stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile may be newer
-// than the outcome. Such a record must not be replaced, even if it is now damaged too.
+// caller to run the round. Starting the round only now ensures that its ballot is generated after the damage was found.
+// Second, install stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile
+// may be newer than the outcome. Such a record must not be replaced, even if it is now damaged too.
 func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged

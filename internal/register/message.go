@@ -41,8 +41,8 @@ type Message struct {
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
-	//   - Learn, or a Look sent by a Survey: the sender's Survey, which compares the key's copies, began at or after
-	//     this time.
+	//   - Learn, or a Look sent by a Survey: the Survey began at or after this time. (A Survey compares the key's
+	//     copies.)
 	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
 	//   - Mend that found no record: the highest floor of the other replicas.
 	Evidence Time
@@ -68,7 +68,7 @@ type Reply uint8
 // The replies. Shown answers a Look and promises nothing. After Refused, nothing has changed at the replica.
 const (
 	Refused  Reply = iota + 1 // rejected because of a higher ballot or the replica's floor
-	Stale                     // the replica's epoch differs; it may have stored the record before its epoch changed
+	Stale                     // the epochs differ; the replica may have stored the record before its epoch changed
 	Shown                     // Record is the newest durable state
 	Promised                  // like Shown, and the replica refuses lower ballots from now on
 	Accepted                  // the record, or one at least as new, is durable at the replica

@@ -29,7 +29,7 @@ type Store interface {
 	// IsSuspect reports whether a leaf is suspect, even if Suspects does not return it yet.
 	IsSuspect(s inventory.Suspect) bool
 	// ClearSuspect marks a leaf as healthy again. The caller must have repaired every key that the other nodes listed
-	// for the leaf. listedAt is a clock reading from before the caller asked any of these nodes.
+	// for the leaf. The caller must read listedAt from the clock before it asks the first of these nodes.
 	ClearSuspect(ctx context.Context, s inventory.Suspect, listedAt time.Time) error
 }
 

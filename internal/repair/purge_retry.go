@@ -63,7 +63,8 @@ func (rs PurgeRetries) Due(now time.Time, epochOf func(k key.Key) uint64) (list 
 }
 
 // RecordAttempt records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is
-// dropped, because the replica's copy is probably damaged. Purging starts over once that copy is repaired.
+// dropped. Repeated failures probably mean that the replica's copy is damaged. Purging starts over once that copy is
+// repaired.
 func (rs PurgeRetries) RecordAttempt(now time.Time, tried PurgeRetry, delivered bool) {
 	r := rs[tried.target()]
 	if r == nil {

@@ -16,8 +16,9 @@ import (
 //
 // A complete copy has every record that was chosen before the move. A majority of the current set holds each such
 // record, and any two majorities share a node. Concurrent writes do not break this guarantee. During the move, a write
-// needs a majority of both sets (the joint set). A replica serves only requests for its current epoch. So a replica
-// that has answered a comparison in the joint set's epoch acknowledges no more writes from earlier epochs.
+// needs a majority of both sets (the joint set). A write from before the move carries an earlier epoch, and a replica
+// serves only its current epoch. A replica must be in the joint set's epoch to answer the comparison. From then on, it
+// acknowledges no such write.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
@@ -31,8 +32,8 @@ type Verification struct {
 type move struct {
 	epoch   uint64 // epoch of the joint set
 	current []ring.NodeID
-	// compared lists the members of the current set from which this node has pulled all records. It includes this node
-	// if this node is in the current set.
+	// compared lists members of the current set. This node has pulled all records from each of them. This node itself
+	// is listed if it is in the current set.
 	compared []ring.NodeID
 }
 

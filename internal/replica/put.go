@@ -110,7 +110,7 @@ func (r *Replica) fetchValue(ctx context.Context, from ring.NodeID, k key.Key, r
 var errValueMismatch = errors.New("the fetched bytes do not match the record")
 
 // receiveValue reads the bytes of rec's value. It reads up to one byte more than the expected length, to detect a body
-// that is too long. It stages a long value under a new stamp, so that no other staged value ever has the same name.
+// that is too long. A long value is staged with a new stamp as its name, so no two staged values ever share a name.
 func (r *Replica) receiveValue(ctx context.Context, rec *register.Record, body io.Reader) (register.Value, error) {
 	body = io.LimitReader(body, rec.Value.Length+1)
 	if rec.Value.Length > register.InlineMax {

@@ -6,8 +6,8 @@ import "slices"
 // holds a move's entire state, so any node can continue a move that another node began. Two nodes may even do so at
 // once, because only one successor of a table is ever published.
 
-// Progress collects the reports that nodes send about their moving partitions. Each report includes the epoch of the
-// partition's set, so an outdated report does no harm.
+// Progress collects the reports that nodes send about their moving partitions. A report counts only for the epoch that
+// it names, so an outdated report does no harm.
 type Progress struct {
 	Up   func(NodeID) bool // the node can be reached now
 	Gone func(NodeID) bool // the node has been unreachable for so long that no move waits for it
@@ -22,9 +22,9 @@ type report struct {
 	epoch     uint64
 }
 
-// Report notes that a node has adopted the partition's replica set with the given epoch. For a joining node, this
-// implies that it has discarded its earlier copies. hasAll is true if the node has every record that a majority of
-// Current had when the move began.
+// Report notes that a node has adopted the partition's replica set with the given epoch. A joining node adopts the set
+// only after discarding its earlier copies. hasAll is true if the node has every record that a majority of Current had
+// when the move began.
 func (p *Progress) Report(node NodeID, partition int, epoch uint64, hasAll bool) {
 	if p.reports == nil {
 		p.reports = map[report]bool{}
@@ -95,7 +95,7 @@ func (p *Progress) step(part int, s Set, wanted []NodeID) Set {
 	}
 	switch {
 	case len(s.Next) == 0 && SameNodes(s.Current, wanted):
-		return Set{Current: wanted} // at most the order changes
+		return Set{Current: wanted} // the nodes stay, but their order may change
 	case len(s.Next) == 0:
 		return p.beginMove(s, wanted)
 	case p.mustRollBack(s, wanted):
@@ -125,8 +125,8 @@ func (p *Progress) beginMove(s Set, wanted []NodeID) Set {
 }
 
 // nodesAfterMove returns the nodes after one move from the current nodes towards the wanted ones. If nodes are only
-// added or only removed, a single move is enough. Otherwise one node replaces another. Nodes that are down are replaced
-// first.
+// added or only removed, a single move is enough. Otherwise each move replaces one node. Nodes that are down are
+// replaced first.
 func nodesAfterMove(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	leaving, joining := Without(current, wanted), Without(wanted, current)
 	if len(leaving) == 0 || len(joining) == 0 {

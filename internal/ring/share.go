@@ -81,9 +81,9 @@ type level struct {
 	replicas, weight uint64 // at most 2^19 and 2^32, respectively
 }
 
-// level returns the water level after the given total has been poured in. A vessel that is full at one level is full at
-// every higher level. The level never falls, so the set of full vessels can only grow from pass to pass. The loop ends
-// once that set stops growing.
+// level returns the water level after the given total has been poured in. Each pass sets the full vessels aside, and
+// computes a new level for the others. A full vessel stays full at every higher level. The level never falls, so the
+// set of full vessels can only grow from pass to pass. The loop ends once that set stops growing.
 func (limits capacityLimits) level(zones [][]uint64, total uint64) level {
 	l := level{0, 1}
 	for {
@@ -117,9 +117,10 @@ func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 	return sum >= limits.zone*l.weight
 }
 
-// evenShares computes how often each node should take the next unfilled position in a partition's preference order.
-// unranked[i] lists the holders of partition i that have no position yet. places is the number of unfilled positions
-// per partition. A node that appears in n lists gets the share n/places.
+// evenShares helps to fill the partitions' preference orders, one position at a time. It computes in how many
+// partitions each node should get the next position. unranked[i] lists the holders of partition i that have no position
+// yet. places is the number of unfilled positions per partition. A node that appears in n lists gets the share
+// n/places.
 func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)
 	for _, list := range unranked {

@@ -317,8 +317,8 @@ func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, c
 	}, done)
 }
 
-// MarkDamage returns a Task that journals a damage mark for one copy that a read found damaged. MarkDamage returns
-// false if no such copy is waiting.
+// MarkDamage returns a Task that writes one copy's damage mark to the journal. A copy waits for this mark after a read
+// has found it damaged. MarkDamage returns false if no copy is waiting.
 func (sd *Stepped) MarkDamage() (*Task, bool) {
 	if len(sd.s.toMark) == 0 {
 		return nil, false

@@ -27,7 +27,7 @@ const (
 	bucketsPerDoubling = 1 << nativeSchema
 )
 
-// A float64 holds a biased exponent above 52 bits of mantissa.
+// The low 52 bits of a float64 are its mantissa. The next bits are its biased exponent.
 const (
 	mantissaBits = 52
 	mantissaMask = 1<<mantissaBits - 1
@@ -136,9 +136,9 @@ func (h Histogram) Observe(v float64, t Trace) {
 	}
 }
 
-// exemplarInterval is the minimum time between two exemplars of a series. It does not apply to a value that exceeds the
-// latest exemplar's. Storing an exemplar is slower than ten calls to Observe, and a scrape reports only one exemplar
-// per bucket anyway.
+// exemplarInterval is the minimum time between two exemplars of a series. Storing an exemplar is slower than ten calls
+// to Observe, and a scrape reports only one exemplar per bucket anyway. As an exception, a value is stored at once if
+// it is larger than the latest exemplar.
 const exemplarInterval = time.Second
 
 // recordExemplar stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls

@@ -118,7 +118,8 @@ func (m *Metrics) Gather() ([]*dto.MetricFamily, error) {
 }
 
 // Handler answers scrapes in the form that the scraper asks for: text, OpenMetrics (with exemplars) or protobuf (with
-// native histograms). The handler runs one Gather call at a time. Scrapes that arrive meanwhile share its result.
+// native histograms). The handler runs one Gather call at a time. Scrapes that arrive during a call share that call's
+// result.
 func (m *Metrics) Handler() http.Handler {
 	return promhttp.HandlerFor(m, promhttp.HandlerOpts{
 		ErrorHandling:       promhttp.ContinueOnError,

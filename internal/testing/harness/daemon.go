@@ -1,8 +1,8 @@
 // Package harness runs the daemon as users do: as a real process on real sockets and a real disk. Tests can kill or
 // freeze it, cut its power, or fill its disk.
 //
-// A Daemon is one such process, which can be restarted. A Cluster is several of them, and a Balancer is Caddy in front
-// of them. The acceptance tests, the bench, `make cluster` and `make chaos` use these types.
+// A Daemon is one such process, which can be restarted. A Cluster is several Daemons, and a Balancer is Caddy in front
+// of a Cluster. The acceptance tests, the bench, `make cluster` and `make chaos` use these types.
 //
 // Clients check the product's guarantees in two ways. First, if a key has a single writer, that writer keeps a ledger
 // of acknowledged writes (see [KeyLedger]). After a crash, a read of the key must return the last acknowledged write or
@@ -125,8 +125,8 @@ const (
 )
 
 // Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the error of the last attempt
-// that finished in time. If no attempt did, it returns the error of the first attempt. The pauses grow over time,
-// because each attempt uses CPU time on the nodes.
+// that finished in time. If even the first attempt finished too late, Await returns that attempt's error. The pauses
+// grow over time, because each attempt uses CPU time on the nodes.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
 	var lastErr error

@@ -24,7 +24,7 @@ type Server interface{ Address() string }
 // A Result is the outcome of a request.
 type Result int
 
-// The results. Only an Unknown request may still take effect.
+// The results. A request may still take effect later only if its result is Unknown.
 const (
 	OK      Result = iota
 	Refused        // 412: the condition did not hold

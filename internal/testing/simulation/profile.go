@@ -60,7 +60,7 @@ type profile struct {
 	tamperRate         int
 	leaves             int // number of digest leaves that the keys share; if 0, each key has its own
 	damageRate         int // chance, every 30 ms, that a copy is damaged
-	majorityDamageRate int // chance of allowing damage that leaves a key without a majority of intact copies
+	majorityDamageRate int // chance that damage goes ahead even if the key then has no majority of intact copies
 	diskErrorRate      int // rate of failing disk calls
 	// Most downtimes after a crash last at most shortDowntime. The others last at most maxDowntime.
 	shortDowntime, maxDowntime time.Duration
@@ -236,7 +236,7 @@ var profiles = []struct {
 		movesProfile(r, p)
 		p.slowSyncRate, p.maxSlowSync, p.dropRate, p.roundTimeout = 300, pick(r, 200*time.Millisecond, 2*time.Second), pick(r, 30, 150), 100*time.Millisecond
 	}},
-	// Nodes leave a partition while they are down, and rejoin it after deletes and purges.
+	// A partition moves away from a node that is down, and moves back after deletes and purges.
 	{"there and back", func(r *rand.Rand, p *profile) {
 		ms := time.Millisecond
 		movesProfile(r, p)

@@ -100,9 +100,9 @@ func (c *cpuComparison) add(other cpuComparison) {
 	}
 }
 
-// formatRatio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval,
-// and then the ratio of the totals. The median ignores outliers, but also misses real costs that occur in only a few
-// rounds. The totals include those costs.
+// formatRatio formats a side's cost relative to the baseline. It shows the median of the rounds' ratios, that median's
+// confidence interval, and the ratio of the total costs. The median ignores outliers, but also misses real costs that
+// occur in only a few rounds. The totals include those costs.
 func (c cpuComparison) formatRatio(side int) string {
 	ratios := make([]float64, len(c.costs[side]))
 	var total, baselineTotal float64

@@ -25,10 +25,10 @@ type journalDamage struct {
 	refused, served int    // how often a node with a damaged journal refused to start, and how often it served
 }
 
-// damageJournal kills a node and flips a bit of its journal. Half of the time, it picks a bit in the last batch. Before
-// flipping the bit, it backs up the whole data directory, because restarting the node can also change files outside the
-// journal. For example, a node that has lost its last batch deletes the staged values that the batch referred to. Only
-// afterwards does the node learn from its peers that it must not serve requests.
+// damageJournal kills a node and flips a bit of its journal. Half of the time, the bit is in the last batch. The whole
+// data directory is backed up before the flip, because the restart can also change files outside the journal. For
+// example, a node that has lost its last batch deletes the staged values that the batch referred to. Only afterwards
+// does the node learn from its peers that it must not serve requests.
 func (t *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()

@@ -53,7 +53,7 @@ func (b board) build() dashboard.Dashboard {
 			IncludeVars(true).
 			KeepTime(true))
 	built := must(d.Build())
-	built.Links[0].Placement = nil // show the links beside the variables, not in a menu (the builder's default)
+	built.Links[0].Placement = nil // show the links beside the variables; by default the builder puts them in a menu
 	built.Panels = b.layoutPanels()
 	return built
 }

@@ -33,7 +33,7 @@ func latencyBoard() board {
 			}},
 			{title: "Request latency by stage, p99", panels: panels{
 				barGauge(10, "Write latency by stage", units.Seconds,
-					"Each stage is either part of the stage above it or comes after that stage. Normal: the disk sync takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it.",
+					"A stage is either a part of the stage above it, or the next step. Normal: the disk sync takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it.",
 					instantQuery("request, including waits for the client", recentP99("estorajed_http_request_duration_seconds", keyRequests+`,method=~"POST|PUT",code_class="2xx"`)),
 					instantQuery("operation", recentP99(opDuration, `$nodes,op="put"`)),
 					instantQuery("- waits for the key's lock", recentP99("estorajed_coordinator_turn_wait_seconds", "$nodes")),
@@ -46,7 +46,7 @@ func latencyBoard() board {
 					instantQuery("    - disk sync", recentP99("estorajed_journal_sync_duration_seconds", "$nodes"))).
 					Span(half).Height(11),
 				barGauge(11, "Read latency by stage", units.Seconds,
-					"Each stage is either part of the stage above it or comes after that stage. Normal: asking a majority of replicas for the key's version takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it.",
+					"A stage is either a part of the stage above it, or the next step. Normal: asking a majority of replicas for the key's version takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it.",
 					instantQuery("request, including waits for the client", recentP99("estorajed_http_request_duration_seconds", keyRequests+`,method="GET",code_class="2xx"`)),
 					instantQuery("operation", recentP99(opDuration, `$nodes,op="get"`)),
 					instantQuery("- forwarded to another node", recentP99("estorajed_peer_request_duration_seconds", `$nodes,kind="get"`)),
@@ -119,7 +119,7 @@ func latencyBoard() board {
 					query("written", p99("estorajed_http_request_body_bytes", `$nodes,route="/{key}"`)),
 					query("read", p99("estorajed_http_response_body_bytes", `$nodes,route="/{key}"`))),
 				graph(42, "Writes forwarded due to contention", units.OpsPerSecond,
-					"Writes that a replica forwarded because other clients were writing the same key. The series 'with a promise' counts forwarded writes that carried a Paxos promise. Only the first release of estorajed sends such writes. Normal: a small part of all writes. If not, keys are hot, or an upgrade is unfinished.",
+					"Writes that a replica forwarded because other clients were writing the same key. The series 'with a promise' counts forwarded writes that carried a Paxos promise. Only the first release of estorajed attaches a promise. Normal: only a small part of all writes is forwarded. If not, keys are hot, or an upgrade is unfinished.",
 					query("forwarded", rate("estorajed_coordinator_forwards_total", `$nodes,reason="preferred"`)),
 					query("with a promise", rate("estorajed_coordinator_promises_total", "$nodes"))),
 				graph(43, "Writes without a known outcome", units.OpsPerSecond,
