@@ -13,7 +13,7 @@ import (
 
 // A conn (this package's wrapper for a client connection) works both below and above TLS. Below TLS, it times out TCP
 // connections that make no progress (stall.go). Above TLS, it sees the plain text of HTTP/1.1, so that it can replace
-// net/http's error responses. HTTP/2 bypasses this upper layer, because net/http needs the *tls.Conn itself. http2.go
+// net/http's error responses. HTTP/2 has no conn above TLS, because net/http needs the *tls.Conn itself. http2.go
 // enforces the timeouts for each HTTP/2 request.
 
 // A recordConn is the transport below TLS: it reads and writes TLS records on a conn's socket.

@@ -111,7 +111,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_takeovers_total", Unit: "turns", Labels: []telemetry.Label{Takeovers}, Target: &f.Takeovers,
 			Help: "Times that another coordinator took over an unfinished operation.",
-			Use:  "The causes 'late' and 'lost' mean that the previous coordinator hung or died during the operation. 'unreachable' means that it was down, and this node had not noticed yet.",
+			Use:  "The causes 'late' and 'lost' mean that the previous coordinator hung or died during the operation. 'unreachable' means that the coordinator was already down, but this node had not noticed yet.",
 		},
 		{
 			Name: "coordinator_hedges_total", Unit: "messages", Target: &f.Hedges,
@@ -160,7 +160,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_overwrites_total", Unit: "writes", Target: &f.RegisterOverwrites,
-			Help: "Writes that replaced an unreadable value, one with too many damaged copies.",
+			Help: "Writes that replaced a value after damage to too many copies had made it unreadable.",
 			Use:  "The old value is lost, unless it survives in quarantine/ or in an older copy. Check the disks.",
 		},
 	}
@@ -170,7 +170,7 @@ func (f *families) replica() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "replica_wait_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Buckets: telemetry.DurationBuckets(), Target: &f.ReplicaWait,
-			Help: "Time that messages waited for the disk I/O of another message for the same key.",
+			Help: "Time that messages waited for a key's lock while another message held it for disk I/O.",
 			Use:  "High values mean many concurrent requests for the same keys.",
 		},
 		{
@@ -295,7 +295,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_impaired_partitions", Unit: "partitions", Labels: []telemetry.Label{Impairments}, Essential: true, Target: &f.RingImpaired,
-			Help: "Partitions, cluster-wide, with a replica that this node sees as down; the state is 'degraded' if a majority is still up, and 'unavailable' otherwise.",
+			Help: "Partitions of the whole ring that have a replica down, as seen by this node; the state is 'degraded' if a majority is still up, and 'unavailable' otherwise.",
 			Use:  "Keys in unavailable partitions cannot be read or written, so start the nodes that are down. A degraded partition may become unavailable if one more node fails.",
 		},
 	}

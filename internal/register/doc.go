@@ -38,7 +38,7 @@
 // # Takeover
 //
 // A coordinator may fail in the middle of a write. To make a takeover safe, the entry node sets a last ballot when it
-// delegates a write to another node. The last ballot is the highest ballot that this coordinator may use. If the
+// delegates a write to another node. That node becomes the coordinator, and may use no ballot above the last ballot. If the
 // coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each later
 // coordinator uses ballots above those of its predecessors. Once the later coordinator has promises from a majority,
 // its predecessors cannot change the state that it has found. The later coordinator completes the write, or proves that
@@ -68,8 +68,7 @@
 // # Invariants, and why they hold
 //
 // Chosen records persist. A record is chosen once a majority has accepted it at the same ballot. While a partition
-// moves, this takes a majority of the old set and a majority of the new set (ring.Set). Every record that is accepted
-// at a higher ballot is that record or descends from it. This is Lamport's P2c ('Paxos Made Simple', 2001, 2.2): a
+// moves, this takes a majority of the old set and a majority of the new set (ring.Set). Any record accepted at a higher ballot is either the chosen record or one of its descendants. This is Lamport's P2c ('Paxos Made Simple', 2001, 2.2): a
 // round builds its proposal on the newest record in a majority of promises, and a replica that has promised a ballot
 // refuses all lower ones. Two conditions must hold:
 //
@@ -77,15 +76,13 @@
 //     looks (see [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
 //   - Ballots are unique. To ensure this, a restarted node only draws ballots above its durable ceiling (see [Clock]).
 //
-// Promises need not be synced to disk. A replica that restarts has forgotten its promises. Its new floor is its old
-// ceiling, which lies above all of those promises, and the replica refuses every ballot that is not above its floor. An
+// Promises need not be synced to disk. A replica that restarts has forgotten its promises. But its old ceiling lies above all those promises, and becomes its new floor. So the replica still refuses every ballot that it had promised to refuse. An
 // acceptor also forgets old promises as time passes, or when it holds too many. Before it forgets such a promise, it
 // raises its floor above that promise (see [Acceptor]).
 //
 // Reads return chosen records. If a majority shows the same ballot, the record is chosen, and its proposer has seen
 // whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. The same
-// rules apply to a write whose condition fails. The condition is checked against the newest state that the quorum
-// showed, never against an older state, even a chosen one.
+// rules apply to a write whose condition fails. The condition is checked against the newest state that the quorum showed. An older state is never used, even if it is known to be chosen.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is the
@@ -96,15 +93,14 @@
 // coordinator uses only higher ballots (see [Delegation]). A coordinator may extend a history with earlier chosen
 // records that it remembers (see [Lineage]). This is safe, because the predecessor of a chosen state never changes.
 //
-// Teaching is safe. A replica may store a record that is known to be chosen, whatever the replica has promised. Any
+// Teaching is safe. If a record is known to be chosen, a replica may store it even after promising a higher ballot. Any
 // round at a higher ballot has seen this record, or a descendant, at some replica of its majority. A record that is not
 // known to be chosen is only ever sent as a proposal.
 //
 // # Why no deleted key returns
 //
 // Take a tombstone T at ballot t. T is purged only after a proof that all replicas hold it (Survey.Proof). The proof
-// consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All
-// answers come from the same epoch, in which the partition does not move. Each replica reads its copy first, then its
+// consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All answers must come from the same epoch, and the partition must not be moving in that epoch. Each replica reads its copy first, then its
 // clock, and reports both. Let P be the latest of these clock readings. Each replica is then told of the proof. If it
 // still holds T in that epoch, it marks T as proven. Once its floor has passed P, it locks the key and purges T (see
 // [Acceptor.DueUnlinks]).
@@ -120,8 +116,7 @@
 //   - By a lesson. A lesson is based on evidence: the replicas' answers to a survey that started at time E. If E is
 //     below the floor of i, i refuses the lesson. Otherwise E is above P, because the floor of i is above P. Each
 //     replica j that gave evidence had advanced its clock to E before it read its copy, since the survey's request
-//     carries E. A restart does not set the clock back below E, since the ceiling lies above E. So j read its copy for
-//     the lesson after it had answered for the proof, and by then j had stored T. This is why evidence carries the
+//     carries E. A restart does not set the clock back below E, since the ceiling lies above E. But when j answered for the proof, its clock was at most P, and thus below E. So j read its copy for the lesson later, when it had already stored T. This is why evidence carries the
 //     survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
 //     their clock readings.
 //   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. But such
@@ -147,22 +142,16 @@
 //
 // # Damaged copies
 //
-// A replica does not answer from a damaged copy, since it may have acknowledged a newer record than any other replica
-// shows. Instead it runs a round among the other replicas and stores the outcome (NewMend). With n replicas, the round
-// needs a majority of the n-1 others, that is, ceil(n/2) replicas. Consider any other round whose majority included the
-// damaged copy. That majority shares a replica with the mend's majority, and the shared replica is never the damaged
+// A replica does not answer from a damaged copy. The lost record may have been acknowledged, and may be newer than any that the other replicas show. Instead of answering, the replica runs a round among the other replicas and stores the outcome (NewMend). With n replicas, the round
+// needs a majority of the n-1 others, that is, ceil(n/2) replicas. Consider any other round R whose majority included the damaged copy. R's majority shares a replica with the mend's majority, and the shared replica is never the damaged
 // one. There are two cases:
 //
-//   - If that round's ballot is below the mend's, the shared replica either shows that round's record to the mend or
-//     refuses that round's remaining messages.
-//   - If that round's ballot is above the mend's, that round sees the mend's record.
+//   - If R's ballot is below the mend's, the shared replica either shows R's record to the mend or refuses R's remaining messages.
+//   - If R's ballot is above the mend's, R sees the mend's record.
 //
-// Merely reading the same replicas would not be enough: an accept that the damaged copy has acknowledged may still be
-// on its way to them.
+// A mend needs a full round, not just a read of the other replicas. The damaged replica may have acknowledged an accept that is still on its way to the others.
 //
-// A mend's outcome replaces only the damaged copy that the mend began with. Another record may have been stored since,
-// and been damaged too. That record may have been newer than the outcome. For example, it may have been a tombstone
-// that the other replicas have purged since. Storing the outcome could then bring back a deleted value. So a mend is
+// A mend's outcome replaces only the damaged copy that the mend began with. Suppose that the replica stores a newer record during the mend, and this record is damaged too. It might be a tombstone that the other replicas have purged by now. Storing the outcome could then bring back a deleted value. So a mend is
 // valid only for the damaged copy that it found (Acceptor.mends), and only in the epoch of its round. While the copy
 // stays damaged, no new tombstone of this key can be proven: a proof needs an answer from every replica, and a damaged
 // copy gives none.
@@ -175,8 +164,7 @@
 // the other replicas list their keys of that leaf (package repair, KeyUnion). Every key on any of the lists is mended.
 // A key on none of the lists becomes 'no record' without a round, for two reasons:
 //
-//   - The lost copy cannot have been part of the quorum for a record that still exists. Such a quorum would include one
-//     of the other replicas that sent a list, so the key would be on that list. The lists are requested only after
+//   - Any quorum that included the lost copy also included another replica that sent a list. If that quorum's record still existed, the key would be on that list. The lists are requested only after
 //     every earlier accept has arrived or been abandoned.
 //   - Whatever these replicas have purged lies below their floors, and the node raises its own floor to theirs first.
 //
@@ -188,7 +176,7 @@
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below Acceptor.maxStored; everything stored earlier
-// lies below the ceiling that the node read at startup. At the first request for the key, the damaged replica treats
+// lies below the ceiling that the node read at startup. When it answers the first prepare of an unconditional write, the damaged replica treats
 // this bound as a promised ballot (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot
 // above the bound. It behaves like any other replica, except that it shows the bound instead of a record.
 //
@@ -207,12 +195,10 @@
 // has the following consequences:
 //
 //   - No acknowledged write is lost, except those that the blind write replaces anyway. The blind write is ordered
-//     after the old state, whether or not that state is known. An accept that is still on its way to the sound replicas
-//     may yet complete its write, and the client then receives a success response. That write then comes right before
-//     the blind one.
+//     after the old state, whether or not that state is known. An earlier write may still succeed, if its accepts are on their way to the sound replicas. That write is then ordered right before the blind one.
 //   - Other writes are applied at most once. Suppose that all attempts of a write W used ballots at or below the bound.
 //     The blind write may or may not have replaced W. The coordinator of W finds that the history does not reach back
-//     far enough, and reports an unknown outcome. An attempt above the bound was not replaced.
+//     far enough, and reports an unknown outcome. If an attempt of W used a ballot above the bound, the blind write did not replace that attempt.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
 //     collects new bounds. If it finds an earlier attempt whose ballot lies above all the new bounds, it completes that

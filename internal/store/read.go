@@ -17,8 +17,7 @@ import (
 //
 // Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
 // number. If that number rose while the file was read, Head always tries again. Read does so only if the file also
-// appeared damaged, missing or outdated. Head is stricter because writers use it to find the record that they replace.
-// They must remove exactly that record from the digest.
+// appeared damaged, missing or outdated. Head is stricter because a writer uses it to find the key's previous record. The writer must remove exactly that record from the digest.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -54,7 +53,7 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 		switch {
 		case err != nil:
 			return register.Record{}, v.seq, s.reportDamage(ctx, k, err)
-		// The file is outdated. Return the record that was last written, because the digest includes that one.
+		// The file is outdated. Return the record that was last written, because the digest holds that record's hash.
 		case outdated && allowUntrusted:
 			return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, v.seq, nil
 		case outdated:

@@ -13,8 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// Put stores rec as the record of k, replacing any previous record. It returns when the journal entry is on stable
-// storage, and takes effect at that moment. Once the entry is queued, Put waits for the result even if ctx ends. The
+// Put stores rec as the record of k, replacing any previous record. It returns when the journal entry is on stable storage. The record becomes visible at that moment. Once the entry is queued, Put waits for the result even if ctx ends. The
 // caller must ensure that successive records of a key have increasing ballots.
 //
 // If the value is neither inline nor staged, Put reuses the local copy's bytes. In that case, the local copy's Version
@@ -170,12 +169,11 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	return nil, nil
 }
 
-// errEarlierEpoch is returned for a record that was accepted before the partition's records were discarded. Storing the
+// errEarlierEpoch means that the partition's records were discarded after the given record was accepted. Storing the
 // record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. The
-// write must remove the replaced record from the digest, so loadPrior reads even an untrusted copy. If the file is
+// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. loadPrior reads even an untrusted copy, because the write must remove the old record's hash from the digest. If the file is
 // unreadable, only the record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
@@ -272,7 +270,7 @@ func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Sta
 		}
 		if ballot.IsZero() {
 			if pending := s.m.isPending(k) && s.m.slots[k].last.Kind != journal.Mark; pending || !it.Damaged {
-				return it.Entry, errNotDamaged // Clear must fail, because the copy is not removed
+				return it.Entry, errNotDamaged // not errNothingToPurge, which Clear would report as success
 			}
 			return it.Entry, nil
 		}

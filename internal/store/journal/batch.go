@@ -29,7 +29,7 @@ func (p Position) before(q Position) bool {
 }
 
 // offsetBits is the width of the offset in a log sequence number; segments are shorter than 2^32 bytes. The other 32
-// bits hold the segment number. At one new segment per second, they last for over a century.
+// bits hold the segment number. At one new segment per second, segment numbers last for over a century.
 const offsetBits = 32
 
 // LSN returns the log sequence number of p. A later position has a higher number.

@@ -112,7 +112,7 @@ func (c *Counts) String() string {
 	}
 	fmt.Fprintf(&b, "%d seeds, %d operations: %d reads, %d writes\n", c.Seeds, c.Operations, c.Reads, c.Writes)
 	fmt.Fprintf(&b, "answers: %d done, %d nothing to delete, %d refused, %d without effect, %d unknown\n", c.Done, c.Absent, c.Refused, c.NoEffect, c.Unknown)
-	fmt.Fprintf(&b, "writes with unknown outcome: %s in runs with faults, %s in runs without; %d are unknown because the key's history no longer mentions them\n",
+	fmt.Fprintf(&b, "writes with unknown outcome: %s in runs with faults, %s in runs without; %d outcomes cannot be determined (history too short, or too many copies damaged)\n",
 		percent(c.Unknown-c.FaultlessUnknown, c.Writes-c.FaultlessWrites), percent(c.FaultlessUnknown, c.FaultlessWrites), c.Undeterminable)
 	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d retries\n", c.FinalReads, c.FinalRetries)
 	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settle rounds, %d epoch mismatches\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)

@@ -8,7 +8,7 @@
 //
 // An in-memory network connects the nodes (network.go, link.go). Messages are late, lost or duplicated, and links are
 // cut in one direction or both. A node that is silent for peer.DownAfter is considered down. Nodes are killed or lose
-// power, even during recovery, and restart from their disks. They may freeze for long enough that all timeouts expire.
+// power, even during recovery, and restart from their disks. Nodes may also freeze for long enough that all timeouts expire.
 // Their clocks are skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use different
 // timeouts (clients.go, faults.go).
 //

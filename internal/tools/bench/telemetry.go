@@ -71,7 +71,7 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 }
 
 // startFromCopy starts a cluster from its own copy of a binary. Two identical copies of a binary can run at speeds that
-// differ by a few percent. If all repetitions ran the same file, pooling them would not average out that difference.
+// differ by a few percent. Each repetition therefore runs a new copy, so that this difference averages out.
 func (b *bench) startFromCopy(ctx context.Context, s *side, binary, collectorURL string, flags ...string) error {
 	program, err := os.ReadFile(binary)
 	if err != nil {
