@@ -16,7 +16,7 @@ import (
 )
 
 // A changeCommand is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the
-// admin port of a node on this machine. The user selects that node by passing the flags that the node runs with.
+// admin port of a node on this machine. To select the node, the user gives the command the same flags as that node.
 type changeCommand struct{ path string }
 
 // changeArgs lists the arguments of each command.

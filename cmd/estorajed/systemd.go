@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/node"
 )
 
-// reportInterval is the interval between reports to systemd. The actual interval is capped at half the watchdog
-// timeout.
+// reportInterval is the interval between reports to systemd. If half the watchdog timeout is shorter, that is used
+// instead.
 const reportInterval = time.Second
 
 // handoverExtension is the extra time to request from systemd while a stopping node hands over its partitions. It is
@@ -48,8 +48,8 @@ func reportToSystemd(ctx context.Context, n *node.Node, drainDelay time.Duration
 	}
 }
 
-// stoppingMessage returns the message that tells systemd that the node is shutting down. The message also asks systemd
-// to wait for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
+// stoppingMessage returns the message that announces the node's shutdown to systemd. The message also asks systemd to
+// wait for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
 func stoppingMessage(drainDelay time.Duration) string {
 	return daemon.SdNotifyStopping + extendTimeoutLine(drainDelay+time.Minute)
 }

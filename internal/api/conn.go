@@ -64,9 +64,10 @@ func (l *listener) Close() error {
 
 // A conn is one client's connection. It times out uploads and downloads that stop making progress (stall.go). It also
 // replaces net/http's built-in responses to malformed requests (malformed.go). net/http writes those responses without
-// calling a handler, so a conn assumes that any write outside a handler is such a response. A conn deliberately does
-// not implement io.ReaderFrom, which would enable sendfile. Values must pass through this process, because their
-// checksums are verified while they are sent.
+// calling a handler, so a conn assumes that any write outside a handler is such a response.
+//
+// A conn deliberately does not implement io.ReaderFrom, which would enable sendfile. Values must pass through this
+// process, because their checksums are verified while they are sent.
 type conn struct {
 	net.Conn      // the underlying TCP connection
 	server        *Server
@@ -120,11 +121,12 @@ func connState(c net.Conn, state http.ConnState) {
 	}
 }
 
-// Read skips empty lines before the first request, as RFC 9112 asks (section 2.2). Between two requests net/http skips
-// them itself, but only after a POST. No client is known to send empty lines after other methods.
+// Read skips empty lines before the first request, as RFC 9112 asks (section 2.2). Before later requests, net/http
+// itself skips empty lines, but only if the previous request was a POST. No client is known to send empty lines after
+// other methods.
 func (c *conn) Read(p []byte) (int, error) {
-	// net/http uses a one-byte read to detect a disconnect. That read starts before the body's last Read returns, so
-	// c.readingBody is still set. The length check exempts the one-byte read from the body's stall timeout.
+	// net/http uses a one-byte read to detect a disconnect. That read must not get the body's stall timeout. But it
+	// starts before the body's last Read returns, while c.readingBody is still set. So it is recognised by its length.
 	if c.readingBody.Load() && len(p) > 1 {
 		return c.readBody(p)
 	}

@@ -21,7 +21,7 @@
 // The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
 // with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices that only if another voter
 // happens to answer at that moment. In this package, a voter without files starts its etcd only after every other voter
-// has answered. If one of them remembers an earlier run of that etcd, the voter without files refuses to start.
+// has answered. It refuses to start if any answer shows that its etcd has run before.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
@@ -141,8 +141,8 @@ type Cluster struct {
 	supervisor atomic.Pointer[supervisor] // nil: this node does not vote
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
 	monitor    *voterMonitor
-	// predecessorFirstSeen and predecessorLastSeen record when another live node with this node's name was first and
-	// last seen. Only Form uses them.
+	// predecessorFirstSeen and predecessorLastSeen record when the predecessor was first and last seen alive. The
+	// predecessor is another node with this node's name. Only Form uses these fields.
 	predecessorFirstSeen, predecessorLastSeen time.Time
 
 	mu         sync.Mutex

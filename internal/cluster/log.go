@@ -29,8 +29,9 @@ func ignoredWarnings() []string {
 	}
 }
 
-// newLogger makes a logger for etcd's code. It passes messages of level warn and above to logFunc. Where etcd would
-// exit or panic, the logger instead calls fatalFunc with the reason, and ends only the calling goroutine.
+// newLogger makes a logger for etcd's code. It passes messages of level warn and above to logFunc. A fatal or panic
+// message would normally end the process. This logger instead calls fatalFunc with the reason, and ends only the
+// calling goroutine.
 func newLogger(logFunc func(level, message string, fields []any), fatalFunc func(error)) *zap.Logger {
 	core := zapcore.NewSamplerWithOptions(logCore{logFunc: logFunc}, logPeriod, logBurst, 0)
 	hook := fatalHook(fatalFunc)

@@ -75,8 +75,9 @@ func (c *Cluster) defragment(ctx context.Context, embedded *embed.Etcd) {
 	}
 }
 
-// watchQuota makes etcd accept changes again after its database reached the quota. Only one node should free the space:
-// the node that runs etcd's leader. The nodes cannot use a lock in etcd instead, because a full etcd accepts no writes.
+// watchQuota makes etcd accept changes again after its database reached the quota. Only one node should free the space.
+// A lock in etcd cannot select that node, because a full etcd accepts no writes. So the node that runs etcd's leader
+// does the work.
 func (c *Cluster) watchQuota(ctx context.Context) error {
 	wasFull := false
 	for {
@@ -155,9 +156,9 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 }
 
 // awaitCompaction waits until all voters have dropped the old revisions; before that, defragmentation cannot shrink
-// their files. A successful Compact call proves this only for the voter that handled the call. All voters hold the same
-// data, so the others are done once all report a similar number of bytes in use. awaitCompaction returns the voters
-// that answer.
+// their files. After a successful Compact call, only the voter that handled the call is known to be done. The other
+// voters hold the same data, so they are done once they use about as many bytes as that voter. awaitCompaction returns
+// the voters that answer.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
 		reachable = nil

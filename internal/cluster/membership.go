@@ -78,8 +78,8 @@ func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, 
 		return err
 	}
 	now := time.Now()
-	// Start timing again if the previous check was too long ago. An etcd election may have happened since then, and an
-	// election renews all leases, even those of dead nodes.
+	// Restart the wait of 2*leaseTTL if the previous check was too long ago. An etcd election may have happened since
+	// then, and an election renews all leases, even those of dead nodes.
 	if now.Sub(c.predecessorLastSeen) > leaseTTL/2 {
 		c.predecessorFirstSeen = now
 	}
@@ -91,8 +91,8 @@ func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, 
 	return errWaiting
 }
 
-// dropCopies returns the ring table without the copies held by the given nodes, and the resulting data loss. The copies
-// of unregistered nodes count as lost, too.
+// dropCopies computes what happens if the given nodes lose their copies. It returns the new ring table and the data
+// loss. The copies of unregistered nodes count as lost, too.
 func (v *View) dropCopies(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
 	remaining := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return slices.Contains(nodes, m.Node) })
 	gone := func(n ring.NodeID) bool {
@@ -152,8 +152,8 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 	}
 	conditions := append(a.unchanged(tableKey, wishesKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
 	if len(changes) == 0 {
-		// Only Retire passes no changes. A retiring node keeps running until it learns of its removal, so drop the last
-		// condition, which requires the node to be down.
+		// If there are no additional changes, the caller is Retire. A retiring node keeps running until it learns of
+		// its removal. So drop the last condition, which requires the node to be down.
 		conditions = conditions[:len(conditions)-1]
 	}
 	return c.commit(ctx, etcd, conditions, append(

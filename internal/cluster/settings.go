@@ -30,8 +30,8 @@ func (s Settings) validate() error {
 	return nil
 }
 
-// checkFlags returns a *RefusalError if fromFlags differs from the cluster's settings s. It skips zero fields of
-// fromFlags, which stand for unset flags.
+// checkFlags returns a *RefusalError if fromFlags differs from the cluster's settings s. A field of fromFlags is 0 if
+// its flag is unset; such fields are not compared.
 func (s Settings) checkFlags(fromFlags Settings) error {
 	for _, f := range []struct {
 		flag        string

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A bodyReader feeds the body of a write to one replica. All bodyReaders of a write share one spread struct, which
-// buffers a sliding window of the body's chunks.
+// A bodyReader feeds the body of a write to one replica. All bodyReaders of a write share one struct of type spread,
+// which buffers a sliding window of the body's chunks.
 type bodyReader struct {
 	*spread
 	node      ring.NodeID

@@ -23,11 +23,11 @@
 // Execute and Get, which serve forwarded requests, never forward again.
 //
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
-// competing with their ballots. If the key does not seem contended, whichever replica receives a write coordinates it.
-// But contention may begin at any moment, and retries at several replicas would compete. So only the first replica
-// retries. Any other replica tries just one round (the optimistic round). If that round fails, the first replica takes
-// the write over. The first replica remembers the key's recent states (Lineage), so it can tell whether the optimistic
-// round's proposal was applied, even if many writes have followed.
+// preempting each other's ballots. If the key does not seem contended, the replica that receives a write coordinates
+// that write itself. But contention may begin at any moment, and retries at several replicas would compete. So only the
+// first replica retries. Any other replica tries just one round (the optimistic round). If that round fails, the first
+// replica takes the write over. The first replica remembers the key's recent states (Lineage), so it can tell whether
+// the optimistic round's proposal was applied, even if many writes have followed.
 //
 // # Takeover
 //
@@ -71,7 +71,7 @@ const (
 	DefaultTimeout = 5 * time.Second // default time limit of an operation, once its body is staged
 	phaseTimeout   = 1 * time.Second // time limit of one phase; then a new round begins
 	retryAfter     = 2 * time.Second // retry delay suggested to clients when there is no quorum
-	fetchesMax     = 4               // maximum read attempts if the value keeps changing before it is fetched
+	fetchesMax     = 4               // maximum attempts of a read; it retries if the value changes before it is fetched
 
 	contentionWindow  = 50 * time.Millisecond // a key counts as contended for this long after a write
 	assignmentTimeout = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over

@@ -14,7 +14,8 @@ const lineageMax = 28 << 10
 //
 // A coordinator that takes over a write must find out whether an earlier attempt was applied. Dozens of writes may have
 // followed that attempt, and a record's history lists only the last eight. The lineage is in memory only, and covers
-// only what this coordinator has seen. If the search hits a gap in the lineage, the write's outcome is unknown.
+// only what this coordinator has seen. If the search for the attempt hits a gap in the lineage, the write's outcome is
+// unknown.
 //
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {

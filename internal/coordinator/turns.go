@@ -13,9 +13,9 @@ import (
 // turnWaitersMax is how many writes may wait for one key's turn, that is, for the lock on that key.
 const turnWaitersMax = 1024
 
-// turns is a set of per-key locks. It runs the writes of one key at this node one at a time, in order of arrival.
-// Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key: Paxos resolves
-// those conflicts.
+// turns is a set of per-key locks. With these locks, this node runs each key's writes one at a time, in order of
+// arrival. Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key: Paxos
+// resolves those conflicts.
 type turns struct {
 	mu      sync.Mutex                  // guards the fields below
 	queues  map[key.Key][]chan struct{} // the queue of waiting writes for each key that is being written

@@ -14,8 +14,8 @@
 // need no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node
 // uses it. So a restart never brings back an older ring table than the node has used.
 //
-// Before the node and its etcd take part in the cluster, the other nodes confirm that the data directory was not
-// replaced by an older copy (rollback.go).
+// The data directory could have been replaced by an older copy. The node checks this with the other nodes
+// (rollback.go). Only then do the node and its etcd take part in the cluster.
 //
 // commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node

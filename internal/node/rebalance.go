@@ -74,7 +74,8 @@ func (n *Node) publishTable(ctx context.Context, prev, next *ring.Table) error {
 
 const retireInterval = time.Second
 
-// retireRemoved unregisters the nodes that are being removed, once no ring table in use includes them.
+// retireRemoved unregisters the nodes that are being removed. A node stays registered while it appears in any ring
+// table that is still in use.
 func (n *Node) retireRemoved(ctx context.Context) error {
 	tick := time.NewTicker(retireInterval)
 	defer tick.Stop()
@@ -111,7 +112,7 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 		return
 	}
 	if _, err := n.drainNode(ctx, n.identity.Name, n.identity.Start); err != nil {
-		n.logger.Warn("this node keeps its partitions while it is stopped", "why", err)
+		n.logger.Warn("the drain cannot start, so this node stops and keeps its partitions", "why", err)
 		return
 	}
 	began, remaining, lastProgress := time.Now(), n.countHeldPartitions(), time.Now()

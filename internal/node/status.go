@@ -71,7 +71,7 @@ type Etcd struct {
 	IsVoter   bool    `json:"votes"` // the answering node is a voter
 	Voters    []Voter `json:"voters"`
 	HasLeader bool    `json:"has_leader"`
-	Connected bool    `json:"connected"` // the answering node watches etcd for changes
+	Connected bool    `json:"connected"` // the answering node has a working watch on etcd
 	Problem   string  `json:"trouble,omitempty"`
 	Revision  int64   `json:"revision"`
 	Bytes     int64   `json:"bytes"`

@@ -94,7 +94,7 @@ func (o *Observer) recordRecovery(r store.Recovered) {
 	o.logger.Info("journal replayed", "segments", r.Segments, "batches", r.Batches, "entries", r.Entries, "bytes", r.Bytes,
 		"torn_bytes", r.Torn, "pending_files", r.Pending, "staged_cleared", r.Staged, "took", r.Took.String())
 	if r.UsedBackup {
-		o.logger.Warn("the checkpoint was damaged and its spare copy was used; check the disk")
+		o.logger.Warn("the checkpoint was damaged and its backup copy was used; check the disk")
 	}
 }
 

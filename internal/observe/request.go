@@ -27,9 +27,9 @@ import (
 // excluded, because a slow connection is not the node's fault.
 const minTransferRate = 1 << 20 // bytes a second
 
-// maxLogLinesPerSecond bounds the log lines per second about requests that failed or were slow. If the disk is full or
-// a quorum is missing, all requests fail for the same reason and would flood the log. The metrics still count every
-// request. Internal errors are bugs and are always logged.
+// maxLogLinesPerSecond limits how many failed or slow requests are logged per second. If the disk is full or a quorum
+// is missing, all requests fail for the same reason and would flood the log. The metrics still count every request.
+// Internal errors are bugs and are always logged.
 const maxLogLinesPerSecond = 100
 
 // Requests returns the callbacks that instrument the API's requests. Each request is counted, timed, logged and
@@ -61,8 +61,8 @@ type requestObserver struct {
 	handshakeLogLimiter intervalLimiter
 }
 
-// handshakeLogInterval is the minimum time between two log lines about clients whose TLS handshake failed. Without a
-// limit, anybody could flood the log.
+// handshakeLogInterval is the minimum time between two log lines about failed TLS handshakes. Without a limit, anybody
+// could flood the log.
 const handshakeLogInterval = 10 * time.Second
 
 // requestContext is a context.Context that also holds the telemetry state of one HTTP request.

@@ -106,7 +106,7 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_scrub_due_timestamp_seconds", Unit: "seconds", Target: &f.ScrubDue,
 			Help: "Unix time by which the scrub pass should finish, given -scrub-period; 0 before the first pass.",
-			Use:  "If it is in the past, the scrub is late. Either an error blocks it (see the log), or there is too much data to read in one period.",
+			Use:  "If it is in the past, the scrub is late. Either an error blocks the scrub (see the log), or there is too much data to read in one period.",
 		},
 		{
 			Name: "store_scrub_last_success_timestamp_seconds", Unit: "seconds", Essential: true, Target: &f.ScrubFinished,
@@ -171,7 +171,7 @@ func (f *families) journal() []telemetry.Metric {
 		{
 			Name: "journal_wait_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.JournalWait,
 			Help: "How long a put waited in the queue before its batch was written.",
-			Use:  "If it exceeds the duration of a sync, the journal is full and is waiting for a checkpoint.",
+			Use:  "If the wait is longer than a sync, the journal is full and is waiting for a checkpoint.",
 		},
 		{
 			Name: "journal_written_bytes_total", Unit: "bytes", Target: &f.JournalWritten,
@@ -181,7 +181,7 @@ func (f *families) journal() []telemetry.Metric {
 		{
 			Name: "journal_size_bytes", Unit: "bytes", Target: &f.JournalBytes,
 			Help: "Size of the journal's live segments.",
-			Use:  "Writes block when it reaches journal_limit_bytes.",
+			Use:  "Writes block when this size reaches journal_limit_bytes.",
 		},
 		{
 			Name: "journal_limit_bytes", Unit: "bytes", Target: &f.JournalLimit,
@@ -260,7 +260,7 @@ func (f *families) disk() []telemetry.Metric {
 		},
 		{
 			Name: "disk_inodes", Unit: "inodes", Target: &f.DiskInodes,
-			Help: "Total number of inodes; 0 if the file system does not report it.",
+			Help: "Total number of inodes; 0 if the file system reports no total.",
 			Use:  "Every key uses one inode.",
 		},
 		{

@@ -23,8 +23,8 @@ type sentTimes [32]atomic.Int64
 // suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
 //
 // Under load, heartbeats are slower. A heartbeat passes through several goroutines
-// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that this
-// loop measures on this node, and with the round-trip time of earlier heartbeats.
+// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with two measurements: this node's
+// scheduling delay, and the round-trip time of earlier heartbeats.
 func (s *session) heartbeatLoop() {
 	ticker := time.NewTicker(silenceCheckInterval)
 	defer ticker.Stop()

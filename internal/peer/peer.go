@@ -11,18 +11,19 @@
 // values.
 //
 // Heartbeats (Pulse) tell whether the other node is alive. They share the connection of the small operations, but have
-// a stream of their own. They therefore overtake queued operations, and a dedicated goroutine answers them. A session
-// is an established link to a peer. It ends when its connection breaks, or when nothing was received for DownAfter (or
-// longer, if the nodes are overloaded). When a session ends, all pending operations fail at once. Until the next
-// session begins, new operations also fail at once. Errors that match register.ErrUnreachable guarantee that the other
-// node did not start the operation. After any other error, the operation may have started.
+// a stream of their own. They therefore overtake queued operations, and a dedicated goroutine answers them.
+//
+// A session is an established link to a peer. It ends when its connection breaks, or when nothing was received for
+// DownAfter (or longer, if the nodes are overloaded). When a session ends, all pending operations fail at once. Until
+// the next session begins, new operations also fail at once. Errors that match register.ErrUnreachable guarantee that
+// the other node did not start the operation. After any other error, the operation may have started.
 //
 // A life is one run of a node's process, and the node's start number counts its lives. A session connects one life of
 // this node to one life of the peer. Each stream begins with a Hello, which names both nodes, the cluster, the version
-// of the wire protocol and the start numbers. A node refuses the stream if any of these is wrong. For example, the
-// sender may be unknown, belong to another cluster, or have a lower start number than before. A node whose start number
-// has gone backwards was most likely restored from an old disk image. The handshake ensures that an envelope addressed
-// to one life of a node never reaches another life. No envelope is sent twice.
+// of the wire protocol and the start numbers. A node refuses the stream if any of these is wrong. For example, it
+// refuses a sender that is unknown, belongs to another cluster, or has a lower start number than before. A node whose
+// start number has gone backwards was most likely restored from an old disk image. The handshake ensures that an
+// envelope addressed to one life of a node never reaches another life. No envelope is sent twice.
 //
 // For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress has four
 // parts: the start number, the life's random name, the journal's log sequence number, and the ring table's epoch. Every
@@ -109,7 +110,7 @@ type Config struct {
 	LSN          func() uint64 // current log sequence number of the store; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into
 	// this node's clock. When this node forwards a write, it computes the deadline from its own clock. Without the
-	// merge, a coordinator whose clock is ahead could treat such a write as expired. May be nil.
+	// merge, that clock could lag so far that the coordinator treats the write as expired. May be nil.
 	OnPeerState func(State)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.

@@ -19,8 +19,8 @@ const counterBits = 16
 // catches up.
 const counterTick = 32 * time.Nanosecond
 
-// maxElapsed is the most real time that the counter takes into account between two readings of the wall clock. A longer
-// jump may be a clock correction.
+// maxElapsed caps the elapsed time that the counter takes into account between two readings of the wall clock. A longer
+// gap may be a clock correction.
 const maxElapsed = time.Second
 
 // TimeOf converts t to a hybrid time whose counter is zero.
@@ -37,7 +37,7 @@ func (t Time) Add(d time.Duration) Time { return t + Time(d.Milliseconds())<<cou
 const MaxAhead = 24 * time.Hour
 
 // A Clock is the hybrid logical clock of one node. Each stamp that it generates is unique in the cluster, and lies
-// above all stamps that the clock has generated or received before. A stamp may leave the node only if it lies below
+// above all stamps that the clock has generated or received before. The node may send out only stamps that lie below
 // the ceiling, an upper bound that the node keeps on disk (Acceptor.Covers). After a restart the clock begins at that
 // ceiling. So no stamp is generated twice, even if the wall clock was set back.
 //

@@ -42,8 +42,8 @@ type Certificates struct {
 	etcdCopy atomic.Pointer[etcdCopy]
 }
 
-// An etcdCopy describes etcd's copy of the certificate files. etcd needs this copy because it reads certificates
-// from disk. The copy is updated only after the node has validated new files, so etcd never sees rejected ones.
+// An etcdCopy describes etcd's copy of the certificate files. The copy exists because etcd reads certificates from
+// disk. The copy is updated only after the node has validated new files, so etcd never sees rejected ones.
 type etcdCopy struct {
 	folder string
 	cas    []byte // the contents of ca.crt at the time Copy was called

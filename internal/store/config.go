@@ -102,8 +102,8 @@ func (c *Config) segmentSize() int64 { return c.SegmentBytes + 2*c.BatchBytes }
 type Events struct {
 	// Synced: a batch of the journal has become durable, or its write or sync has failed.
 	Synced func(Synced)
-	// Durable: the journal entry written by a method call, such as a Put, is durable. The callback receives the number
-	// of the entry's batch, and how long the entry waited for that batch to start.
+	// Durable: a call such as Put wrote a journal entry, and that entry is now durable. The callback receives the
+	// number of the entry's batch, and how long the entry waited for that batch to start.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
 	// WrittenBack: a background write of a key file has succeeded or failed.
 	WrittenBack func(bytes int64, took time.Duration, err error)

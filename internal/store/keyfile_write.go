@@ -72,8 +72,8 @@ func (s *Store) removeOtherFile(it *item, target, other string) error {
 	return nil
 }
 
-// newerOnDisk reports whether the key's file has a higher ballot than a record that was replayed from the journal. Such
-// a file is kept. It can exist only if an operator has restored it by hand.
+// newerOnDisk compares the key's file with a record replayed from the journal. It returns true if the file has the
+// higher ballot. Such a file is kept. It can exist only if an operator has restored it by hand.
 func (s *Store) newerOnDisk(job fileJob) (bool, error) {
 	file, err := s.openKey(job.folder, job.key)
 	var damage *register.DamageError
@@ -163,7 +163,7 @@ func (s *Store) isInstalled(job fileJob, target string) (bool, error) {
 }
 
 // isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file
-// already holds the new record. It must not be mistaken for the old damaged copy and moved to quarantine.
+// already holds the new record. The caller must not quarantine that file as if it were the old damaged copy.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
 		return false
@@ -206,8 +206,8 @@ func (s *Store) installInline(job fileJob, target string) error {
 }
 
 // overwrite writes the new contents into the existing file. This costs a fraction of creating a new file and removing
-// the old one. The journal holds the record until the next checkpoint. If a crash tears the file, recovery rewrites it
-// before any read uses it. A concurrent reader detects the write through a sequence number, and retries (see
+// the old one. The journal holds the record until the next checkpoint. So if a crash tears the file, recovery can
+// rewrite it before the first read. A concurrent reader detects the write through a sequence number, and retries (see
 // Store.racedWithWrite and Store.readConsistent).
 //
 // overwrite returns false if the caller must replace the file instead:
@@ -244,8 +244,8 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 }
 
 // maxMkdirAttempts bounds how often a missing folder is created for one file. A second try is needed only if
-// removeIfEmpty removed the folder again. However, some file systems also report 'not found' when they cannot store a
-// name. The limit prevents an endless loop there.
+// removeIfEmpty removed the folder again. But some file systems report 'not found' for a name that they cannot store.
+// That error looks like a missing folder, so without the limit the loop would never end.
 const maxMkdirAttempts = 100
 
 // replaceKeyFile writes a temporary file beside the target, then renames that file over the target. One common folder

@@ -144,9 +144,9 @@ const (
 	checkpointMagic       = checkpointMagicPrefix + "3\n"
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
 	sparseMagic = checkpointMagicPrefix + "4\n"
-	// maxDensePartitions is the largest ring size that the first release supports. That release reads only the dense
-	// format, which stores all leaves. So rings up to this size still use the dense format. Larger rings use the sparse
-	// format.
+	// maxDensePartitions is the largest partition count that the first release supports. That release reads only the
+	// dense format, which stores all leaves. Rings up to this size keep the dense format, so that the first release can
+	// read their checkpoints. Larger rings use the sparse format.
 	maxDensePartitions = 1 << 14
 )
 

@@ -75,7 +75,7 @@ func Open(root string) (*FS, error) {
 }
 
 // syncfsReportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback
-// errors since 5.8, and errors of the file system's journal since 5.17. If release cannot be parsed,
+// errors since 5.8, and errors of the file system's journal since 5.17. If the release string cannot be parsed,
 // syncfsReportsErrors returns false.
 func syncfsReportsErrors(release string) bool {
 	var major, minor int

@@ -239,8 +239,8 @@ func (d *Disk) find(op, name string) (*inode, error) {
 
 // persistEntries makes the entries of a folder durable. The caller holds mu.
 func (d *Disk) persistEntries(dir string) {
-	// Earlier changes to the same names become durable, too. If they stayed pending, applying them later could undo the
-	// changes synced here.
+	// A synced change may touch a name outside dir, as a rename can. Earlier changes to that name become durable, too.
+	// If they stayed pending, applying them later could undo the synced change.
 	persist := make([]bool, len(d.pending))
 	names := make(map[string]bool)
 	for i, c := range slices.Backward(d.pending) {

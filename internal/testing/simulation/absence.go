@@ -55,8 +55,8 @@ func (w *world) beginAbsence(n *node, crashes, clockStops bool) {
 }
 
 // skipTime advances the wall clocks by d, while simulated time stands still. Each node's clock jumps after a short
-// random delay. So some clocks jump before others. To a node that is still behind, their timestamps look too far in the
-// future.
+// random delay. So some clocks jump before others. Until its own clock jumps, a node may receive timestamps that look
+// too far in the future.
 func (w *world) skipTime(d time.Duration) {
 	w.skipped += d
 	w.logf("wall clocks skip %v", d)

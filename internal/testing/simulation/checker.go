@@ -28,7 +28,7 @@ type checker struct {
 	namedParent map[register.Stamp]register.Stamp   // by version: the predecessor that the record itself names
 	parent      map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
 	tombstones  []register.Record                   // the proven tombstones, sorted by ballot
-	// holders maps a ballot and an epoch to the nodes that durably held the ballot's record, with one bit per node.
+	// holders records which nodes durably held a ballot's record in an epoch. Each value has one bit per node.
 	holders        map[epochBallot]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
@@ -145,7 +145,7 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 	}
 }
 
-// checkDiscarded checks that discarding a partition also removed a record that was stored before the discard.
+// checkDiscarded checks that an old record is gone. The node stored that record, and then discarded its partition.
 func (w *world) checkDiscarded(n *node, c *checker, old *register.Record) {
 	if r, err := n.store.Head(c.key); err == nil && r.Ballot == old.Ballot && n.durable[c] != old.Ballot {
 		w.fail("%v has discarded its copies of partition %d, but still holds ballot %v of %s, which it accepted before the discard", n.id, c.part, old.Ballot, c.key)
@@ -233,8 +233,8 @@ func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.St
 	return version
 }
 
-// newestTombstone returns the version that r stands for, normally r.Version. But 'no record' stands for the newest
-// proven tombstone, if there is one.
+// newestTombstone returns the version of the newest proven tombstone if r is 'no record', because that tombstone may
+// have been purged. If r is a real record, or no tombstone is proven, it returns r.Version.
 func (c *checker) newestTombstone(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version
@@ -347,8 +347,8 @@ func (c *checker) isAncestor(candidate, version register.Stamp) bool {
 	return candidate.IsZero()
 }
 
-// checkReturned checks that the version returned to a client is chosen. It also checks that the version equals
-// newestSeen or descends from it. newestSeen is the newest version that any client had seen when the operation began.
+// checkReturned checks the version in an answer to a client: that version must be chosen. It must also equal newestSeen
+// or descend from it. newestSeen is the newest version that any client had seen when the operation began.
 func (w *world) checkReturned(c *checker, newestSeen, version register.Stamp, opName string) {
 	if !c.isAncestor(newestSeen, version) {
 		w.fail("%s: a %s returned version %v, though clients had seen version %v before the operation began", c.key, opName, version, newestSeen)

@@ -90,8 +90,7 @@ func (w *world) pickIfMatch(op *clientOp) register.Tags {
 	return register.Tags{Sent: true, Versions: []register.Stamp{v}}
 }
 
-// noteVersion records the version that a client received with a value. All clients must see the same version for that
-// value.
+// noteVersion records that a client was told a value's version. All clients must see the same version for that value.
 func (w *world) noteVersion(op *clientOp, version register.Stamp, value int32) {
 	c := op.checker
 	if other, ok := c.versions[value]; ok && other != version {

@@ -174,10 +174,10 @@ func (w *world) jumpClock(n *node) fault {
 	return f
 }
 
-// damageCopy damages a copy of a key on disk. Usually at most a minority of the copies is damaged, but some runs exceed
-// that limit. Runs with tampering (tamper.go) never exceed it, for the following reason. Damage can make the key's
-// whole leaf suspect, and a leaf is trusted again only once all its keys are repaired. So one key beyond repair would
-// leave the leaf's other keys untrusted forever.
+// damageCopy damages a copy of a key on disk. Usually a majority of the copies stays intact, but some runs damage a
+// majority. Runs with tampering (tamper.go) never do, for the following reason. Damage can make the key's whole leaf
+// suspect, and a leaf is trusted again only once all its keys are repaired. So one key beyond repair would leave the
+// leaf's other keys untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
 	tolerable := w.canLoseLeaf(n, c)
 	if !tolerable && (w.profile.tamperRate > 0 || !w.chance(w.profile.majorityDamageRate)) {

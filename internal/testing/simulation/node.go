@@ -39,7 +39,7 @@ type node struct {
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
 	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
-	clearing     map[inventory.Suspect]bool  // leaves with a ClearSuspect call that is pending, but may already have taken effect
+	clearing     map[inventory.Suspect]bool  // by leaf: a ClearSuspect call is pending, and may already have taken effect
 	away         bool                        // it reaches no node, and no node reaches it
 	clockStopped bool                        // its wall clock does not jump with the others during an absence
 	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards

@@ -167,8 +167,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// If a record's key file is not written yet, its staged bytes may be lost without the store knowing. The store
-	// finds out only when it writes the file. Until then, rely on n.maybeSuspect instead of asking the store.
+	// A record's staged bytes may be lost, but the store finds that out only when it writes the key file. Until then,
+	// rely on n.maybeSuspect instead of asking the store.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}

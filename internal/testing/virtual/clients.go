@@ -101,7 +101,7 @@ func (c *client) runOp(ctx context.Context, n *life, slot int, kind history.Kind
 		c.seen[k] = observation{op.Value, out.Version}
 	}
 	if answered && op.Result == history.Unknown && !isUnknownOutcome(err) {
-		return // the write reportedly had no effect; omit it from the history, so that any read that sees it fails the check
+		return // the write reportedly had no effect; omit it from the history, so that the check fails if a read returns its value
 	}
 	ended := c.logicalClock.Add(1)
 	if op.Result == history.Unknown {

@@ -23,7 +23,8 @@ type operation struct {
 //
 // The round trips for etcd are derived as follows. Two thirds of the clients talk to a follower, which forwards puts
 // and linearizable reads to the leader. Forwarding costs one round trip. The leader then needs one round trip to its
-// followers, for a put as well as for a linearizable read. Concurrent reads share that round trip (Raft, section 6.4).
+// followers, for a put as well as for a linearizable read. Concurrent reads share the leader's round trip (Raft,
+// section 6.4).
 func operations() []operation {
 	const forwardedShare = float64(numNodes-1) / numNodes
 	return []operation{

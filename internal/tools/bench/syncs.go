@@ -30,7 +30,7 @@ func (b *bench) measureSyncs(ctx context.Context) error {
 		fmt.Println("Not measured: strace is not installed.")
 		return nil
 	}
-	fmt.Printf("| %d connections | req/s | p50 | p99 | system calls per acknowledged write | journal syncs per acknowledged write |\n", syncWriters)
+	fmt.Printf("| %d connections | req/s | p50 | p99 | sync system calls per acknowledged write | journal syncs per acknowledged write |\n", syncWriters)
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: |")
 	plainRow, err := b.countSyncs(ctx, "no added delay, under strace", load{Count: syncWrites})
 	if err != nil {
@@ -38,7 +38,7 @@ func (b *bench) measureSyncs(ctx context.Context) error {
 	}
 	fmt.Println(plainRow)
 	inject := fmt.Sprintf("inject=fdatasync,fsync,syncfs:delay_exit=%d", syncDelay.Microseconds())
-	delayedRow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Duration: 2 * b.duration}, "-e", inject)
+	delayedRow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f syncs per write)", syncDelay, syncTarget), load{Keys: sharedKeys, Duration: 2 * b.duration}, "-e", inject)
 	if err != nil {
 		return err
 	}

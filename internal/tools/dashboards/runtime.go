@@ -34,7 +34,7 @@ func runtimeBoard() board {
 					"CPU usage of each node, where 100 % is one core. Normal: similar on all nodes. If one node stands out, it is coordinating, repairing or serving more than the others.",
 					query(byNode, `rate(process_cpu_seconds_total{$nodes}[$__rate_interval])`)),
 				graph(11, "Memory", units.BytesIEC,
-					"Resident memory. Normal: steady. If memory grows for hours while the numbers of keys and requests do not, that indicates a leak; please report it.",
+					"Resident memory. Normal: steady. Growth over hours, without more keys or requests, indicates a leak; please report it.",
 					query(byNode, `process_resident_memory_bytes{$nodes}`)),
 				graph(12, "Scheduler latency, p99", units.Seconds,
 					"Time that runnable goroutines waited to be scheduled. Normal: below 10 ms. If not, the machine has too few cores for its load.",
