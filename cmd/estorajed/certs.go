@@ -125,7 +125,8 @@ func (cmd *certsCommand) holders(c Config) (list []security.Holder, err error) {
 	return list, err
 }
 
-// nodeHosts returns the hosts that a node's certificate must cover. These are the given hosts, the node's name and the loopback addresses. The additions let subcommands connect from the node's own machine.
+// nodeHosts returns the hosts that a node's certificate must cover. These are the given hosts, the node's name and the
+// loopback addresses. The additions let subcommands connect from the node's own machine.
 func nodeHosts(name string, hosts ...string) []string {
 	for _, extra := range []string{name, "localhost", "127.0.0.1", "::1"} {
 		if _, err := parseHost(extra); err == nil && !slices.Contains(hosts, extra) {

@@ -18,7 +18,8 @@ type semaphore chan struct{}
 //
 // Only a few refusals run at a time. Without that limit, thousands of clients that arrived together would all be
 // refused simultaneously. That burst would occupy the processor and delay heartbeats, until other nodes considered this
-// node dead. Each refused request therefore holds a slot in Server.refusals until its response is written. While a request waits to be refused, a slot in sem may become free. The request is then admitted after all.
+// node dead. Each refused request therefore holds a slot in Server.refusals until its response is written. While a
+// request waits to be refused, a slot in sem may become free. The request is then admitted after all.
 func (x *exchange) acquire(sem *semaphore) error {
 	select {
 	case *sem <- struct{}{}:

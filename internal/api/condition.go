@@ -81,7 +81,8 @@ func (c *condition) checkWrite(current *register.Record) (register.Condition, er
 }
 
 // parseTags parses the named header, whose value is either `*` or a list of entity tags. If allowWeak is true, a weak
-// tag (`W/"..."`) compares like a strong one; otherwise a weak tag matches nothing. Our own tags are strong, but a proxy marks them as weak when it compresses a response. Clients then send the weak form back.
+// tag (`W/"..."`) compares like a strong one; otherwise a weak tag matches nothing. Our own tags are strong, but a
+// proxy marks them as weak when it compresses a response. Clients then send the weak form back.
 func parseTags(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 	lines := h[name]
 	if len(lines) == 0 {

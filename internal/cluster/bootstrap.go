@@ -128,8 +128,8 @@ func (b *bootstrap) close() {
 }
 
 // checkAnswer checks another voter's answer against this node's configuration. waitReason describes any mismatch to the
-// operator. waitReason is empty if both voters may start in the same cluster. checkAnswer returns a *RefusalError if the answer
-// shows that this node's etcd has already run with another data directory.
+// operator. waitReason is empty if both voters may start in the same cluster. checkAnswer returns a *RefusalError if
+// the answer shows that this node's etcd has already run with another data directory.
 func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (waitReason string, err error) {
 	if n := a.intro; n != nil {
 		switch {
@@ -161,7 +161,8 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (wai
 }
 
 // meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile,
-// this node's bootstrap server answers their requests. This node looks new, but it may have run before and lost its etcd files. Perhaps only one voter remembers that earlier run, so all voters must answer (see checkAnswer).
+// this node's bootstrap server answers their requests. This node looks new, but it may have run before and lost its
+// etcd files. Perhaps only one voter remembers that earlier run, so all voters must answer (see checkAnswer).
 func (c *Cluster) meetVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	pending := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })

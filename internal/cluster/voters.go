@@ -125,7 +125,8 @@ func (c Config) addresses() []string {
 	return list
 }
 
-// describeDiff describes how list differs from base, for example "it lacks a and it has b". It returns "" if both have the same entries.
+// describeDiff describes how list differs from base, for example "it lacks a and it has b". It returns "" if both have
+// the same entries.
 func describeDiff(base, list []string) string {
 	var parts []string
 	if diff := subtract(base, list); len(diff) > 0 {

@@ -11,7 +11,8 @@ import (
 
 // Replica holds copies of keys, in this process or on another node. It is safe for concurrent use.
 type Replica interface {
-	// Ask returns the replica's answer to one message about k. An error means that there is no answer. If m is an Accept, a *register.NotWrittenError also guarantees that the replica has not stored m's record, and never will.
+	// Ask returns the replica's answer to one message about k. An error means that there is no answer. If m is an
+	// Accept, a *register.NotWrittenError also guarantees that the replica has not stored m's record, and never will.
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	// Read returns the replica's own copy and, if the record is Present, its bytes. The caller closes body.
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
@@ -58,8 +59,8 @@ type Peer interface {
 	KeepsLineage() bool
 }
 
-// Clock generates this node's stamps. The method Stamp returns a stamp later than the time passed to it. Each stamp lies below a
-// durable upper bound (the node's ceiling), so that none repeats after a restart.
+// Clock generates this node's stamps. The method Stamp returns a stamp later than the time passed to it. Each stamp
+// lies below a durable upper bound (the node's ceiling), so that none repeats after a restart.
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
 	// Merge advances the clock to a time received from another node. It fails if that time is too far ahead.

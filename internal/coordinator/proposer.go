@@ -23,7 +23,8 @@ type proposer struct {
 	fanout *fanout  // made when other nodes are first asked
 }
 
-// run drives the operation until it is decided. Until an accept is sent, run may return an error: ctx ended, no ballot could be generated, or the ring table is outdated. All other failures are recorded in p.op.
+// run drives the operation until it is decided. Until an accept is sent, run may return an error: ctx ended, no ballot
+// could be generated, or the ring table is outdated. All other failures are recorded in p.op.
 func (p *proposer) run(ctx context.Context) error {
 	for !p.op.Decided() {
 		if err := p.beginRound(ctx); err != nil {
@@ -55,7 +56,8 @@ func (p *proposer) runRound(ctx context.Context) error {
 
 var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another node must coordinate")
 
-// beginRound starts a round if one is due. It pauses before every round except the first. If this node's ring table is outdated, that may be why the previous round failed. beginRound then returns errOutdated instead of retrying.
+// beginRound starts a round if one is due. It pauses before every round except the first. If this node's ring table is
+// outdated, that may be why the previous round failed. beginRound then returns errOutdated instead of retrying.
 func (p *proposer) beginRound(ctx context.Context) error {
 	if !p.op.Idle() {
 		return nil

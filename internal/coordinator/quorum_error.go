@@ -37,7 +37,8 @@ func (c *Coordinator) newQuorumError(k key.Key, set ring.Set, cause error, excha
 }
 
 // fillQuorumError fills in a quorum error's partition, and lists the replicas that failed to answer. An operation gives
-// up as soon as a quorum is impossible, so it may not have heard from every live replica. A replica that the operation did not wait for is not at fault, and counts as having answered.
+// up as soon as a quorum is impossible, so it may not have heard from every live replica. A replica that the operation
+// did not wait for is not at fault, and counts as having answered.
 func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *register.QuorumError, exchanges []exchange) {
 	quorumErr.Partition, _ = c.locate(k)
 	quorumErr.RetryAfter = retryAfter
@@ -66,7 +67,8 @@ func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *regist
 // overwriteAdvice is added to the error if damaged copies prevent a quorum.
 const overwriteAdvice = "a PUT, POST or DELETE without a condition makes the key usable again"
 
-// noAnswerReason returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered, or counts as having answered (see fillQuorumError).
+// noAnswerReason returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered,
+// or counts as having answered (see fillQuorumError).
 func (c *Coordinator) noAnswerReason(node ring.NodeID, exchanges []exchange) string {
 	reached := c.isUp(node)
 	if i := slices.IndexFunc(exchanges, func(ex exchange) bool { return ex.node == node }); i >= 0 {

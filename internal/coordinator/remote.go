@@ -24,7 +24,8 @@ func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) 
 }
 
 // errExpired says that a delegated write (a register.Order) arrived after its deadline, Entry.MaxBallot, or too close
-// to it. The order was in transit for too long, or the two nodes' clocks are far apart. Execute returns this node's time in Report.Clock, so that the entry node can set Entry.MaxBallot high enough in its next order.
+// to it. The order was in transit for too long, or the two nodes' clocks are far apart. Execute returns this node's
+// time in Report.Clock, so that the entry node can set Entry.MaxBallot high enough in its next order.
 var errExpired = errors.New("the forwarded write arrived after its deadline or too close to it")
 
 func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) register.Report {

@@ -141,8 +141,8 @@ func (n *Node) outdatedTable() error {
 }
 
 // onPeerEpoch is called on learning that another node uses the ring table of the given epoch. If this node's table is
-// older, onPeerEpoch starts to fetch the newer one from a peer, because etcd may report the change late. onPeerEpoch also retries a failed write
-// of the view.
+// older, onPeerEpoch starts to fetch the newer one from a peer, because etcd may report the change late. onPeerEpoch
+// also retries a failed write of the view.
 func (n *Node) onPeerEpoch(epoch uint64) {
 	t, view := &n.tables, n.view.Load()
 	if view == nil {
@@ -170,7 +170,8 @@ func (n *Node) onPeerEpoch(epoch uint64) {
 var errNoTable = errors.New("no peer gave a newer table")
 
 // fetchTable adopts a ring table of at least the given epoch. If the latest view could not be written to disk,
-// fetchTable first retries that write. If there was no unsaved view, or if that view's table is too old, fetchTable asks the peers for their table.
+// fetchTable first retries that write. If there was no unsaved view, or if that view's table is too old, fetchTable
+// asks the peers for their table.
 func (n *Node) fetchTable(epoch uint64) error {
 	var latest *cluster.View
 	unchanged := func(v *cluster.View) *cluster.View { latest = v; return v }

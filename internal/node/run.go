@@ -82,7 +82,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	return nil
 }
 
-// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it, so it must stop completely before they do.
+// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it,
+// so it must stop completely before they do.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
 	stopTask := func(t *task) { errs = append(errs, t.stop()) }

@@ -31,8 +31,9 @@ func (o *Observer) syncedCallback() func(store.Synced) {
 }
 
 // traceCommit creates the spans for a journal batch that has already finished. A batch is a group of writes that share
-// one sync. The batch gets the span `journal commit`, which links to each sampled write. Each sampled write gets the child span `journal sync`, which links back to `journal commit`. traceCommit returns the commit's trace, or the zero Trace if no
-// write is sampled.
+// one sync. The batch gets the span `journal commit`, which links to each sampled write. Each sampled write gets the
+// child span `journal sync`, which links back to `journal commit`. traceCommit returns the commit's trace, or the zero
+// Trace if no write is sampled.
 func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {

@@ -27,7 +27,8 @@ type server struct {
 }
 
 // Serve answers other nodes until ctx ends. It then refuses new operations and tells the peers that it is stopping. It
-// returns when it has answered all operations in progress, or after drainTimeout. Serve closes l, and must be called only once.
+// returns when it has answered all operations in progress, or after drainTimeout. Serve closes l, and must be called
+// only once.
 func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	s := &server{peers: p}
 	options := append(p.serverOptions(), grpc.StreamInterceptor(s.admit))

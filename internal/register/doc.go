@@ -38,8 +38,8 @@
 // # Takeover
 //
 // A coordinator may fail in the middle of a write. To make a takeover safe, the entry node sets a last ballot when it
-// delegates a write to another node. That node becomes the coordinator, and may use no ballot above the last ballot. If the
-// coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each later
+// delegates a write to another node. That node becomes the coordinator, and may use no ballot above the last ballot. If
+// the coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each later
 // coordinator uses ballots above those of its predecessors. Once the later coordinator has promises from a majority,
 // its predecessors cannot change the state that it has found. The later coordinator completes the write, or proves that
 // the write was never applied and never will be, or reports that the outcome is unknown. To recognize an earlier
@@ -68,21 +68,24 @@
 // # Invariants, and why they hold
 //
 // Chosen records persist. A record is chosen once a majority has accepted it at the same ballot. While a partition
-// moves, this takes a majority of the old set and a majority of the new set (ring.Set). Any record accepted at a higher ballot is either the chosen record or one of its descendants. This is Lamport's P2c ('Paxos Made Simple', 2001, 2.2): a
-// round builds its proposal on the newest record in a majority of promises, and a replica that has promised a ballot
+// moves, this takes a majority of the old set and a majority of the new set (ring.Set). Any record accepted at a higher
+// ballot is either the chosen record or one of its descendants. This is Lamport's P2c ('Paxos Made Simple', 2001, 2.2):
+// a round builds its proposal on the newest record in a majority of promises, and a replica that has promised a ballot
 // refuses all lower ones. Two conditions must hold:
 //
 //   - A replica's answers are durable and in order. To ensure this, requests for one key run one at a time, except for
 //     looks (see [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
 //   - Ballots are unique. To ensure this, a restarted node only draws ballots above its durable ceiling (see [Clock]).
 //
-// Promises need not be synced to disk. A replica that restarts has forgotten its promises. But its old ceiling lies above all those promises, and becomes its new floor. So the replica still refuses every ballot that it had promised to refuse. An
-// acceptor also forgets old promises as time passes, or when it holds too many. Before it forgets such a promise, it
-// raises its floor above that promise (see [Acceptor]).
+// Promises need not be synced to disk. A replica that restarts has forgotten its promises. But its old ceiling lies
+// above all those promises, and becomes its new floor. So the replica still refuses every ballot that it had promised
+// to refuse. An acceptor also forgets old promises as time passes, or when it holds too many. Before it forgets such a
+// promise, it raises its floor above that promise (see [Acceptor]).
 //
 // Reads return chosen records. If a majority shows the same ballot, the record is chosen, and its proposer has seen
 // whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. The same
-// rules apply to a write whose condition fails. The condition is checked against the newest state that the quorum showed. An older state is never used, even if it is known to be chosen.
+// rules apply to a write whose condition fails. The condition is checked against the newest state that the quorum
+// showed. An older state is never used, even if it is known to be chosen.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is the
@@ -100,10 +103,11 @@
 // # Why no deleted key returns
 //
 // Take a tombstone T at ballot t. T is purged only after a proof that all replicas hold it (Survey.Proof). The proof
-// consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All answers must come from the same epoch, and the partition must not be moving in that epoch. Each replica reads its copy first, then its
-// clock, and reports both. Let P be the latest of these clock readings. Each replica is then told of the proof. If it
-// still holds T in that epoch, it marks T as proven. Once its floor has passed P, it locks the key and purges T (see
-// [Acceptor.DueUnlinks]).
+// consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All
+// answers must come from the same epoch, and the partition must not be moving in that epoch. Each replica reads its
+// copy first, then its clock, and reports both. Let P be the latest of these clock readings. Each replica is then told
+// of the proof. If it still holds T in that epoch, it marks T as proven. Once its floor has passed P, it locks the key
+// and purges T (see [Acceptor.DueUnlinks]).
 //
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
@@ -116,9 +120,10 @@
 //   - By a lesson. A lesson is based on evidence: the replicas' answers to a survey that started at time E. If E is
 //     below the floor of i, i refuses the lesson. Otherwise E is above P, because the floor of i is above P. Each
 //     replica j that gave evidence had advanced its clock to E before it read its copy, since the survey's request
-//     carries E. A restart does not set the clock back below E, since the ceiling lies above E. But when j answered for the proof, its clock was at most P, and thus below E. So j read its copy for the lesson later, when it had already stored T. This is why evidence carries the
-//     survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
-//     their clock readings.
+//     carries E. A restart does not set the clock back below E, since the ceiling lies above E. But when j answered for
+//     the proof, its clock was at most P, and thus below E. So j read its copy for the lesson later, when it had
+//     already stored T. This is why evidence carries the survey's start time. It is also why the proof needs an answer
+//     from every replica, and why P is the latest of their clock readings.
 //   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. But such
 //     a message cannot bring V back, because messages and proofs are valid in one epoch only. That includes proofs that
 //     a replica has already recorded. Also, a partition must have finished moving before a proof starts.
@@ -142,19 +147,24 @@
 //
 // # Damaged copies
 //
-// A replica does not answer from a damaged copy. The lost record may have been acknowledged, and may be newer than any that the other replicas show. Instead of answering, the replica runs a round among the other replicas and stores the outcome (NewMend). With n replicas, the round
-// needs a majority of the n-1 others, that is, ceil(n/2) replicas. Consider any other round R whose majority included the damaged copy. R's majority shares a replica with the mend's majority, and the shared replica is never the damaged
-// one. There are two cases:
+// A replica does not answer from a damaged copy. The lost record may have been acknowledged, and may be newer than any
+// that the other replicas show. Instead of answering, the replica runs a round among the other replicas and stores the
+// outcome (NewMend). With n replicas, the round needs a majority of the n-1 others, that is, ceil(n/2) replicas.
+// Consider any other round R whose majority included the damaged copy. R's majority shares a replica with the mend's
+// majority, and the shared replica is never the damaged one. There are two cases:
 //
-//   - If R's ballot is below the mend's, the shared replica either shows R's record to the mend or refuses R's remaining messages.
+//   - If R's ballot is below the mend's, the shared replica either shows R's record to the mend or refuses R's
+//     remaining messages.
 //   - If R's ballot is above the mend's, R sees the mend's record.
 //
-// A mend needs a full round, not just a read of the other replicas. The damaged replica may have acknowledged an accept that is still on its way to the others.
+// A mend needs a full round, not just a read of the other replicas. The damaged replica may have acknowledged an accept
+// that is still on its way to the others.
 //
-// A mend's outcome replaces only the damaged copy that the mend began with. Suppose that the replica stores a newer record during the mend, and this record is damaged too. It might be a tombstone that the other replicas have purged by now. Storing the outcome could then bring back a deleted value. So a mend is
-// valid only for the damaged copy that it found (Acceptor.mends), and only in the epoch of its round. While the copy
-// stays damaged, no new tombstone of this key can be proven: a proof needs an answer from every replica, and a damaged
-// copy gives none.
+// A mend's outcome replaces only the damaged copy that the mend began with. Suppose that the replica stores a newer
+// record during the mend, and this record is damaged too. It might be a tombstone that the other replicas have purged
+// by now. Storing the outcome could then bring back a deleted value. So a mend is valid only for the damaged copy that
+// it found (Acceptor.mends), and only in the epoch of its round. While the copy stays damaged, no new tombstone of this
+// key can be proven: a proof needs an answer from every replica, and a damaged copy gives none.
 //
 // The outcome may be 'no record'. The mended replica then first raises its floor, durably, to the highest floor of the
 // replicas that showed no record. Whatever they have purged lies below that floor.
@@ -164,8 +174,9 @@
 // the other replicas list their keys of that leaf (package repair, KeyUnion). Every key on any of the lists is mended.
 // A key on none of the lists becomes 'no record' without a round, for two reasons:
 //
-//   - Any quorum that included the lost copy also included another replica that sent a list. If that quorum's record still existed, the key would be on that list. The lists are requested only after
-//     every earlier accept has arrived or been abandoned.
+//   - Any quorum that included the lost copy also included another replica that sent a list. If that quorum's record
+//     still existed, the key would be on that list. The lists are requested only after every earlier accept has arrived
+//     or been abandoned.
 //   - Whatever these replicas have purged lies below their floors, and the node raises its own floor to theirs first.
 //
 // # Blind writes
@@ -176,9 +187,10 @@
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below Acceptor.maxStored; everything stored earlier
-// lies below the ceiling that the node read at startup. When it answers the first prepare of an unconditional write, the damaged replica treats
-// this bound as a promised ballot (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot
-// above the bound. It behaves like any other replica, except that it shows the bound instead of a record.
+// lies below the ceiling that the node read at startup. When it answers the first prepare of an unconditional write,
+// the damaged replica treats this bound as a promised ballot (Acceptor.markDamaged). From then on it can truthfully
+// promise and accept any ballot above the bound. It behaves like any other replica, except that it shows the bound
+// instead of a record.
 //
 // This is still Paxos. The replicas that promised the blind write's ballot accept nothing more from rounds at lower
 // ballots. A round at a higher ballot shares a replica with every majority that could accept the blind record. There
@@ -195,10 +207,12 @@
 // has the following consequences:
 //
 //   - No acknowledged write is lost, except those that the blind write replaces anyway. The blind write is ordered
-//     after the old state, whether or not that state is known. An earlier write may still succeed, if its accepts are on their way to the sound replicas. That write is then ordered right before the blind one.
+//     after the old state, whether or not that state is known. An earlier write may still succeed, if its accepts are
+//     on their way to the sound replicas. That write is then ordered right before the blind one.
 //   - Other writes are applied at most once. Suppose that all attempts of a write W used ballots at or below the bound.
 //     The blind write may or may not have replaced W. The coordinator of W finds that the history does not reach back
-//     far enough, and reports an unknown outcome. If an attempt of W used a ballot above the bound, the blind write did not replace that attempt.
+//     far enough, and reports an unknown outcome. If an attempt of W used a ballot above the bound, the blind write did
+//     not replace that attempt.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
 //     collects new bounds. If it finds an earlier attempt whose ballot lies above all the new bounds, it completes that

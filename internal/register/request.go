@@ -84,7 +84,8 @@ func (q *Request) Loaded(newest Record) {
 // Unreadable reports that the key's copy is damaged, and returns whether the request continues. Most requests end here
 // without an answer, because a damaged copy must never be reported as absent. Only these requests continue:
 //   - A Mend, which repairs the copy.
-//   - A prepare for a change that does not depend on the old state (Unconditional). The accepted ballot is unreadable, but the replica knows an upper bound for it, and can promise ballots above that bound.
+//   - A prepare for a change that does not depend on the old state (Unconditional). The accepted ballot is unreadable,
+//     but the replica knows an upper bound for it, and can promise ballots above that bound.
 //   - An accept after such a promise.
 func (q *Request) Unreadable() bool {
 	proceed := q.Message.Phase == Mend
@@ -242,8 +243,8 @@ func (q *Request) write(ks keyState) Step {
 //   - Before the check, no tombstone newer than the record was purged here. Such a purge requires a floor above the
 //     start time, and with that floor the check would have failed.
 //   - After the check, the turn is kept until the record is durable. So no newer tombstone is stored here, and no Look
-//     sees one. Meanwhile no replica can purge a newer tombstone, because all replicas, including this one, must first show it to a Look. A purge at
-//     this replica would also have to wait for the turn.
+//     sees one. Meanwhile no replica can purge a newer tombstone, because all replicas, including this one, must first
+//     show it to a Look. A purge at this replica would also have to wait for the turn.
 func (q *Request) learn(ks keyState) Step {
 	if q.Message.Evidence < q.acceptor.floor {
 		q.unlock(ks)

@@ -13,9 +13,11 @@ import (
 // The result of an old survey must not bring back a deleted value. To prevent this, each request carries the survey's
 // start time, and the replica advances its clock to that time before it reads its copy.
 //
-// Suppose that a replica shows a state older than some tombstone. If that replica stores the tombstone later, its clock is already past the survey's start. A proof of the tombstone (see Proof) needs that replica to confirm that it holds the tombstone. The proof's time is at least the latest clock among the confirmations, so it is also past the survey's start. A replica purges the
-// tombstone only after its floor (Acceptor.Floor) has passed the proof's time. The survey's start is then below the
-// floor, so the replica refuses the survey's result. The older state cannot come back.
+// Suppose that a replica shows a state older than some tombstone. If that replica stores the tombstone later, its clock
+// is already past the survey's start. A proof of the tombstone (see Proof) needs that replica to confirm that it holds
+// the tombstone. The proof's time is at least the latest clock among the confirmations, so it is also past the survey's
+// start. A replica purges the tombstone only after its floor (Acceptor.Floor) has passed the proof's time. The survey's
+// start is then below the floor, so the replica refuses the survey's result. The older state cannot come back.
 type Survey struct {
 	set       ring.Set
 	began     Time
@@ -69,7 +71,8 @@ func (s *Survey) response(node ring.NodeID) *response {
 
 // Verdict reports whether the newest state among the answers is known to be chosen. Won means chosen. Lost means that
 // the state should be proposed again (NewSettle). Open means that too few replicas have answered. Verdict also returns
-// the newest state. That state is the zero Record if the key has no record. A tombstone that all replicas are known to hold counts as no record.
+// the newest state. That state is the zero Record if the key has no record. A tombstone that all replicas are known to
+// hold counts as no record.
 func (s *Survey) Verdict() (ring.Verdict, Record) {
 	answered, noRecord := s.set.Votes(), s.set.Votes()
 	var newest Record

@@ -153,8 +153,8 @@ func (t *tally) isKnownChosen(newest *Record) bool {
 	return false
 }
 
-// holders returns the replicas whose record has the same version as the newest record. It returns nil if the value is inline or
-// empty, since no bytes need to be fetched.
+// holders returns the replicas whose record has the same version as the newest record. It returns nil if the value is
+// inline or empty, since no bytes need to be fetched.
 func (t *tally) holders(newest *Record) (nodes []ring.NodeID) {
 	if newest.Value.Inline != nil || newest.Value.Length == 0 {
 		return nil

@@ -48,7 +48,8 @@ type bucket struct {
 	updatedAt time.Time
 }
 
-// take removes n tokens and returns how long to wait for them. If n is 0 there is no wait, even if the bucket is in debt. For example, a debt of bytes does not delay a caller that asks only for keys.
+// take removes n tokens and returns how long to wait for them. If n is 0 there is no wait, even if the bucket is in
+// debt. For example, a debt of bytes does not delay a caller that asks only for keys.
 func (b *bucket) take(now time.Time, n, rate float64) time.Duration {
 	if n == 0 {
 		return 0
@@ -70,7 +71,9 @@ func (rl *rateLimiter) refund(keys, bytes float64) {
 }
 
 // acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
-// first; then nothing is reserved. Callers with bytes > 0 wait in a queue, and only the caller at the front takes tokens. That caller's wait therefore depends only on how much it asked for and on the current rate, never on the callers behind it.
+// first; then nothing is reserved. Callers with bytes > 0 wait in a queue, and only the caller at the front takes
+// tokens. That caller's wait therefore depends only on how much it asked for and on the current rate, never on the
+// callers behind it.
 func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {

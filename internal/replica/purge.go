@@ -40,8 +40,8 @@ func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 		r.failRequest(k, q)
 		return
 	}
-	// The error can be dropped, because the store has already reported it. After an error, the tombstone stays until package repair confirms again
-	// that every replica holds it.
+	// The error can be dropped, because the store has already reported it. After an error, the tombstone stays until
+	// package repair confirms again that every replica holds it.
 	_ = r.process(ctx, k, q, nil, nil)
 }
 

@@ -16,8 +16,10 @@ import (
 // assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held the partition before,
 // else 1.
 //
-// A flow that fills every place always exists. The ideal shares form such a flow, but with fractions of units. All capacities are whole numbers, so by the integral flow theorem a flow of whole units exists too. Two greedy passes, the methods keepExisting and fill, find most of
-// the flow. A shortest-path search (search.go) finds the rest, and makes the result optimal.
+// A flow that fills every place always exists. The ideal shares form such a flow, but with fractions of units. All
+// capacities are whole numbers, so by the integral flow theorem a flow of whole units exists too. Two greedy passes,
+// the methods keepExisting and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
+// makes the result optimal.
 type assignment struct {
 	places     int     // number of nodes per partition
 	maxPerZone int     // maximum replicas of one partition in one zone
@@ -70,8 +72,10 @@ func (a *assignment) solve() [][]int {
 }
 
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
-// its replica count and the limit per zone. Then each node gives up the partitions beyond its share, leaving an empty place in each of them. The node gives up the fullest partitions first, so that the empty places are spread over many partitions.
-// Two empty places in one partition would need two different nodes, but perhaps only one node has spare capacity.
+// its replica count and the limit per zone. Then each node gives up the partitions beyond its share, leaving an empty
+// place in each of them. The node gives up the fullest partitions first, so that the empty places are spread over many
+// partitions. Two empty places in one partition would need two different nodes, but perhaps only one node has spare
+// capacity.
 func (a *assignment) keepExisting() {
 	for i, list := range a.old {
 		for _, n := range list {
@@ -99,7 +103,8 @@ func (a *assignment) keepExisting() {
 	}
 }
 
-// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node that is furthest above its target (its rounded share).
+// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node that is furthest above
+// its target (its rounded share).
 func (a *assignment) surplusNode(i int, target []int) int {
 	overZoneLimit := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.countInZone(i, a.zone[n]) > a.maxPerZone })
 	if !overZoneLimit && len(a.nodes[i]) <= a.places {
@@ -144,10 +149,11 @@ func (a *assignment) roundedUp(n int) int {
 	return 0
 }
 
-// fill gives each empty place to the neediest node. It compares how far the nodes' zones are below their targets, and then how far the nodes themselves are. A node or zone far below its share still needs many different partitions. It must be
-// served early, while enough partitions are left (Gale and Ryser). A hash breaks ties, so that a node has partitions in
-// common with many other nodes rather than always the same few. That way, if the node fails, many nodes take over its
-// load and rebuild its replicas.
+// fill gives each empty place to the neediest node. It compares how far the nodes' zones are below their targets, and
+// then how far the nodes themselves are. A node or zone far below its share still needs many different partitions. It
+// must be served early, while enough partitions are left (Gale and Ryser). A hash breaks ties, so that a node has
+// partitions in common with many other nodes rather than always the same few. That way, if the node fails, many nodes
+// take over its load and rebuild its replicas.
 func (a *assignment) fill() {
 	target := a.targets()
 	shortfall := make([]int, len(a.zoneNodes)) // by zone: replicas still needed

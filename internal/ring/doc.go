@@ -9,9 +9,10 @@
 // strategy 3; the ring of OpenStack Swift). It separates membership from placement. Partitions move as a whole, balance
 // is exact, and a table can be read, checked and copied like any other value.
 //
-// Plan makes the target table, called the plan, for a given set of members. Plan is a pure function, so any node can check a plan that it
-// did not make. Votes counts the answers of a partition's holders (a Set) and reports when they form a quorum, even in
-// the middle of a move (Ongaro, 'Consensus: Bridging Theory and Practice', 2014, section 4.3, joint consensus).
+// Plan makes the target table, called the plan, for a given set of members. Plan is a pure function, so any node can
+// check a plan that it did not make. Votes counts the answers of a partition's holders (a Set) and reports when they
+// form a quorum, even in the middle of a move (Ongaro, 'Consensus: Bridging Theory and Practice', 2014, section 4.3,
+// joint consensus).
 //
 // Advance makes the intermediate tables that lead to the plan. In each step, it begins, completes or rolls back
 // partition moves, based on the progress that the nodes have reported.
@@ -23,8 +24,9 @@
 // Quorums intersect. Any two majorities of one set share a node, and Paxos (package register) needs no other guarantee
 // from the ring (Lamport, 'The Part-Time Parliament', 1998). While a partition moves, a quorum needs a majority of
 // Current and a majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum
-// from after it, and with every other quorum during it. But a quorum from before the move might not overlap with a quorum from after it. So a move never switches directly from the old holders to the new ones. It goes through a joint set, where
-// both majorities are needed. A node in both Current and Next has a vote in each.
+// from after it, and with every other quorum during it. But a quorum from before the move might not overlap with a
+// quorum from after it. So a move never switches directly from the old holders to the new ones. It goes through a joint
+// set, where both majorities are needed. A node in both Current and Next has a vote in each.
 //
 // Each epoch has one table. Each table replaces its predecessor in one etcd transaction, a compare-and-swap (package
 // cluster). So no two tables have the same epoch, and a higher epoch is a later decision. Each node persists the newest
@@ -33,7 +35,8 @@
 //
 // Each set has an epoch, too: the epoch of the table in which the set's holders last changed. Every message to a
 // replica names this epoch, and a replica with a different epoch for the set refuses the message (package replica). So
-// a Paxos round uses one set from its first message to its last, and a new table disturbs only partitions whose holders changed. The order of the nodes within a set decides which replicas are asked first, not which ones count towards a
+// a Paxos round uses one set from its first message to its last, and a new table disturbs only partitions whose holders
+// changed. The order of the nodes within a set decides which replicas are asked first, not which ones count towards a
 // quorum. So the order may change without a new epoch.
 //
 // Keys stay in their partition. The partition is determined by the key's hash and Q, and neither changes during the

@@ -13,7 +13,8 @@ const reserveBytes = 12 << 10
 // Grow enlarges the calling goroutine's stack enough for the deepest operation. Call it at the start of the goroutine.
 func Grow() { grow(false) }
 
-// grow has a large frame, so the runtime enlarges the stack at the call. The array below exists only to make the frame large. It has that effect even if its branch never runs. So Grow passes false, which saves zeroing the array.
+// grow has a large frame, so the runtime enlarges the stack at the call. The array below exists only to make the frame
+// large. It has that effect even if its branch never runs. So Grow passes false, which saves zeroing the array.
 //
 //go:noinline
 func grow(touchFrame bool) {

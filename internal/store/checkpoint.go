@@ -9,7 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A checkpoint makes the key files durable, so that the journal's old segments (files) can be removed. A checkpoint goes through the phases below, in order.
+// A checkpoint makes the key files durable, so that the journal's old segments (files) can be removed. A checkpoint
+// goes through the phases below, in order.
 type phase int
 
 const (
@@ -214,7 +215,8 @@ func (m *machine) stepDone(st checkpointStep, ok bool) {
 }
 
 // switchSegment directs batches to the next segment, once no batch of the old segment is under way. It also takes the
-// snapshot of the store's state that the checkpoint will save. No batch is under way at that moment, so the snapshot covers exactly the entries of the old segments.
+// snapshot of the store's state that the checkpoint will save. No batch is under way at that moment, so the snapshot
+// covers exactly the entries of the old segments.
 func (m *machine) switchSegment() {
 	c := &m.checkpoint
 	if c.phase != phaseWaiting || m.inFlight != nil {

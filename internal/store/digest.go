@@ -149,7 +149,8 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	return nil
 }
 
-// Tombstones yields the tombstones of a partition, in no particular order. It skips untrusted copies, and may miss keys that are written during the call. It does not touch the disk if the partition has no tombstones.
+// Tombstones yields the tombstones of a partition, in no particular order. It skips untrusted copies, and may miss keys
+// that are written during the call. It does not touch the disk if the partition has no tombstones.
 func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, ballot register.Stamp) error) error {
 	s.mu.RLock()
 	noTombstones := s.m.state.parts[part].Tombstones == 0
@@ -197,8 +198,8 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
 
-// inMemoryEntries returns those inventory entries of the audit's leaves that are known without reading a file. The entries
-// describe records whose key files are not written yet, and copies marked as damaged.
+// inMemoryEntries returns those inventory entries of the audit's leaves that are known without reading a file. The
+// entries describe records whose key files are not written yet, and copies marked as damaged.
 func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

@@ -152,7 +152,9 @@ func (d *doubts) revokeTrust(susp *suspicion, hash uint64) {
 	d.trustedKeys += len(susp.trusted)
 }
 
-// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A copy's share was unknown only if its ballot was unreadable. The leaf has just been recomputed from the files without such copies, so their shares are now known to be 0.
+// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A copy's
+// share was unknown only if its ballot was unreadable. The leaf has just been recomputed from the files without such
+// copies, so their shares are now known to be 0.
 func (d *doubts) clearSuspect(leafID inventory.Suspect) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
@@ -193,9 +195,10 @@ func (d *doubts) suspectLeaves() []inventory.Suspect {
 }
 
 // Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
-// suspect for at least suspectRepairDelay, so the key lists of other nodes include the writes that were in flight when it became suspect (see ClearSuspect).
-// Second, a checkpoint has dropped the journal entries from before the leaf became suspect, so a replay cannot bring
-// their records back. If no such checkpoint has run yet, Suspects requests one.
+// suspect for at least suspectRepairDelay, so the key lists of other nodes include the writes that were in flight when
+// it became suspect (see ClearSuspect). Second, a checkpoint has dropped the journal entries from before the leaf
+// became suspect, so a replay cannot bring their records back. If no such checkpoint has run yet, Suspects requests
+// one.
 func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -222,8 +225,9 @@ func (s *Store) IsSuspect(leafID inventory.Suspect) bool {
 // suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A Recheck
 // entry for the leaf restarts the wait.
 //
-// The wait is needed because this node may have acknowledged a record and then lost it. At another node, the same record may still be queued for writing. That node's key list omits queued records, so repair would miss the lost record if it asked at once. A record stays queued
-// for at most a coordinator's timeout.
+// The wait is needed because this node may have acknowledged a record and then lost it. At another node, the same
+// record may still be queued for writing. That node's key list omits queued records, so repair would miss the lost
+// record if it asked at once. A record stays queued for at most a coordinator's timeout.
 const suspectRepairDelay = 6 * time.Second
 
 var (

@@ -81,9 +81,9 @@ func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 	return f.Rec, nil
 }
 
-// verifyFile reads a whole key file from the disk and returns the record from the file's trailer. If the value is damaged, it returns both the record and an error.
-// If there is no such file, it returns the zero Record and no error. If the pace callback is not nil, verifyFile calls
-// it after each block with the number of bytes read.
+// verifyFile reads a whole key file from the disk and returns the record from the file's trailer. If the value is
+// damaged, it returns both the record and an error. If there is no such file, it returns the zero Record and no error.
+// If the pace callback is not nil, verifyFile calls it after each block with the number of bytes read.
 func (s *Store) verifyFile(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
 	f, err := s.openUncached(name, k)
 	if f == nil || err != nil {

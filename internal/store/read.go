@@ -17,7 +17,8 @@ import (
 //
 // Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
 // number. If that number rose while the file was read, Head always tries again. Read does so only if the file also
-// appeared damaged, missing or outdated. Head is stricter because a writer uses it to find the key's previous record. The writer must remove exactly that record from the digest.
+// appeared damaged, missing or outdated. Head is stricter because a writer uses it to find the key's previous record.
+// The writer must remove exactly that record from the digest.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.

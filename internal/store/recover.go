@@ -98,7 +98,8 @@ func checkConsecutive(live []uint64, first uint64) error {
 }
 
 // readSegment reads a segment from the disk, not from the page cache. After a failed sync, the page cache may hold data
-// that never reached the disk. readSegment syncs the file before reading it, because recovered records must be durable before the store serves them.
+// that never reached the disk. readSegment syncs the file before reading it, because recovered records must be durable
+// before the store serves them.
 func (s *Store) readSegment(id uint64, salt uint32) (journal.Segment, error) {
 	f, err := s.fs.Open(journal.FileName(id))
 	if err != nil {
@@ -208,7 +209,9 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 // recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. It is
 // the end of the last entry, or the start of the first segment if the journal is empty.
 //
-// Empty segments must not count, because every start creates one. When a node is restored from an old backup, its LSN drops, and that is how peers detect the restore. If empty segments counted, that node could hide the drop just by restarting.
+// Empty segments must not count, because every start creates one. When a node is restored from an old backup, its LSN
+// drops, and that is how peers detect the restore. If empty segments counted, that node could hide the drop just by
+// restarting.
 func (m *machine) recoveredPosition() journal.Position {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {

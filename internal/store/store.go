@@ -21,8 +21,9 @@
 // memory until the file is rewritten. Leftovers in the staging folder are cleared only after the replay.
 //
 // The name of a partition's folder ends in a generation number (7 in keys/p0311.g7). To discard a partition, the store
-// journals an entry that raises this number. Older generations are ignored, both in a replay and in folders that still await removal. So discarded records cannot reappear. Tombstones are kept in the subfolder deleted/, so they
-// can be listed without reading any values.
+// journals an entry that raises this number. Older generations are ignored, both in a replay and in folders that still
+// await removal. So discarded records cannot reappear. Tombstones are kept in the subfolder deleted/, so they can be
+// listed without reading any values.
 //
 // A state machine (type machine) decides what happens in which order. It has no goroutines, no clock and no disk: it
 // takes events and returns work. The methods of Store carry the work out. A simulation carries out the same work in any
@@ -48,7 +49,8 @@ import (
 )
 
 // stripeCount is the number of stripes, the hash buckets into which keys are divided. A reader checks the sequence
-// number of the key's stripe before and after it reads a key file. If the number has changed, a write may have interfered.
+// number of the key's stripe before and after it reads a key file. If the number has changed, a write may have
+// interfered.
 const stripeCount = 1024
 
 // A stripe is the state that all keys of one hash bucket share.
@@ -182,8 +184,10 @@ func notify(c chan struct{}) {
 // every durable write, and a restart does not reset it. It decreases only if the data directory is replaced with an
 // older copy. A peer that has seen a higher LSN from this node can therefore detect the rollback.
 //
-// The LSN rises because entries are only appended, and each new segment has a higher number than all earlier ones. Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart with an empty journal does not lower the LSN either. The LSN is then
-// the start of the oldest remaining segment. All entries dropped by checkpoints lie before that position.
+// The LSN rises because entries are only appended, and each new segment has a higher number than all earlier ones.
+// Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart with an
+// empty journal does not lower the LSN either. The LSN is then the start of the oldest remaining segment. All entries
+// dropped by checkpoints lie before that position.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.

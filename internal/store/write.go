@@ -13,8 +13,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// Put stores rec as the record of k, replacing any previous record. It returns when the journal entry is on stable storage. The record becomes visible at that moment. Once the entry is queued, Put waits for the result even if ctx ends. The
-// caller must ensure that successive records of a key have increasing ballots.
+// Put stores rec as the record of k, replacing any previous record. It returns when the journal entry is on stable
+// storage. The record becomes visible at that moment. Once the entry is queued, Put waits for the result even if ctx
+// ends. The caller must ensure that successive records of a key have increasing ballots.
 //
 // If the value is neither inline nor staged, Put reuses the local copy's bytes. In that case, the local copy's Version
 // must equal rec.Version. The epoch argument is the epoch of the replica set that accepted the record. Put refuses the
@@ -173,8 +174,9 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 // record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. loadPrior reads even an untrusted copy, because the write must remove the old record's hash from the digest. If the file is
-// unreadable, only the record's kind is known: the folder shows whether it is a value or a tombstone.
+// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit.
+// loadPrior reads even an untrusted copy, because the write must remove the old record's hash from the digest. If the
+// file is unreadable, only the record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false

@@ -46,7 +46,8 @@ type Tracer struct {
 	limits sdktrace.SpanLimits // per-span limits, from OpenTelemetry's environment variables
 }
 
-// maxClientSampleRate limits how many traces per second are sampled at the request of clients. A client asks for sampling with the sampled flag of its traceparent header.
+// maxClientSampleRate limits how many traces per second are sampled at the request of clients. A client asks for
+// sampling with the sampled flag of its traceparent header.
 const maxClientSampleRate = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
@@ -135,7 +136,8 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 // honored for at most maxClientSampleRate traces a second. Above that rate, the flag is ignored, and the sampler
 // decides as it does for a new trace.
 //
-// c must point to a zero Context. Begin makes c a child of parent, and returns c. It allocates nothing for an unsampled trace.
+// c must point to a zero Context. Begin makes c a child of parent, and returns c. It allocates nothing for an unsampled
+// trace.
 func (t *Tracer) Begin(parent context.Context, c *Context, traceparent, tracestate string) context.Context {
 	c.Context = parent
 	t.begin(c, traceparent, tracestate, t.clientSampleLimiter.Allow)

@@ -75,7 +75,8 @@ func (l *KeyLedger) Check(got Response) error {
 	return nil
 }
 
-// DropOpenWrites declares that the open writes can no longer take effect. Call it only after the daemon that received these writes has died, and a later read has shown none of them.
+// DropOpenWrites declares that the open writes can no longer take effect. Call it only after the daemon that received
+// these writes has died, and a later read has shown none of them.
 func (l *KeyLedger) DropOpenWrites() {
 	l.openWrites = nil
 	l.Note("restart")

@@ -10,7 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator acts on each hand-over at most once, and ignores hand-overs that were sent before it last restarted.
+// A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator acts on each
+// hand-over at most once, and ignores hand-overs that were sent before it last restarted.
 type handOverID struct {
 	operation  register.Stamp
 	assignment int

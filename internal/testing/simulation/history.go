@@ -108,7 +108,8 @@ func (w *world) checkHistory() {
 // without an answer.
 //
 // A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
-// too slow. To narrow the search, historyOf finds out what became of each unanswered write, using the checker's sequence of chosen states.
+// too slow. To narrow the search, historyOf finds out what became of each unanswered write, using the checker's
+// sequence of chosen states.
 //
 // A write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw. For a chosen
 // write, the call and return times are both set to the earliest moment at which it can have taken effect. By that

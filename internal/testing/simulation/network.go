@@ -38,7 +38,8 @@ func (w *world) send(from, to *node, onArrival, onRefused func()) {
 	}
 }
 
-// replyTo returns a function that sends an answer to a node. The answer is dropped if that node has restarted since the call of replyTo, because a restarted node has forgotten its requests.
+// replyTo returns a function that sends an answer to a node. The answer is dropped if that node has restarted since the
+// call of replyTo, because a restarted node has forgotten its requests.
 func (w *world) replyTo(to *node) func(from *node, fn func()) {
 	life := to.life
 	return func(from *node, fn func()) {

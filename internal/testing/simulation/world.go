@@ -16,7 +16,8 @@ const (
 	maxSimTime       = 400 * time.Hour  // limit of simulated time
 	finalReadTimeout = 30 * time.Second // time limit for a read once faults have ended
 	workInterval     = 1 * time.Second  // interval of a node's periodic work
-	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. periodicWork keeps the ceiling ahead of the clock by ceilingLead. Package replica also keeps such a lead.
+	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. periodicWork keeps
+	// the ceiling ahead of the clock by ceilingLead. Package replica also keeps such a lead.
 	ceilingLead   = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
 	startUnixTime = 1_000_000_000 // start of simulated time, in Unix seconds

@@ -8,9 +8,9 @@
 //
 // An in-memory network connects the nodes (network.go, link.go). Messages are late, lost or duplicated, and links are
 // cut in one direction or both. A node that is silent for peer.DownAfter is considered down. Nodes are killed or lose
-// power, even during recovery, and restart from their disks. Nodes may also freeze for long enough that all timeouts expire.
-// Their clocks are skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use different
-// timeouts (clients.go, faults.go).
+// power, even during recovery, and restart from their disks. Nodes may also freeze for long enough that all timeouts
+// expire. Their clocks are skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use
+// different timeouts (clients.go, faults.go).
 //
 // Porcupine checks that the clients' history is linearizable. When the faults are over, the cluster must converge:
 // every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle

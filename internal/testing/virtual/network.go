@@ -33,8 +33,8 @@ type netPath struct {
 	lastHeartbeat time.Time // time of the last successful heartbeat; used only by netPath.sendHeartbeat
 }
 
-// A session is a connection between two nodes. It does not survive a restart of either node. When a session ends, requests in
-// flight get no answer.
+// A session is a connection between two nodes. It does not survive a restart of either node. When a session ends,
+// requests in flight get no answer.
 type session struct {
 	*netPath
 	from, to   *life

@@ -16,7 +16,8 @@ const (
 	optimalConns        = 128              // with this many connections, three nodes sharing one core are near their peak rate
 )
 
-// overloadConns returns the connection counts that overload the cluster. With the larger count, more requests arrive at a time than the nodes admit.
+// overloadConns returns the connection counts that overload the cluster. With the larger count, more requests arrive at
+// a time than the nodes admit.
 func overloadConns() []int { return []int{10 * optimalConns, 75 * optimalConns} }
 
 // measureOverloads overloads three nodes, and measures the throughput and latency of the requests that they still

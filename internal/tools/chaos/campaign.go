@@ -21,7 +21,8 @@ import (
 )
 
 // Parameters of the client load. Most clients share a few hot keys. Each step (one injection of faults, and the
-// recovery) uses new hot keys. The remaining clients are ledger clients. A ledger client has many keys to itself and writes each of them rarely. It checks each answer against its own writes.
+// recovery) uses new hot keys. The remaining clients are ledger clients. A ledger client has many keys to itself and
+// writes each of them rarely. It checks each answer against its own writes.
 const (
 	hotKeysPerStep  = 8
 	directClients   = 1 // hot-key clients connected directly to each node

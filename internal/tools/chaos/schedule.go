@@ -59,8 +59,8 @@ func commonKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, diskFull, syncFailed, filesDamaged, wiped, skewed}
 }
 
-// safetyOnlyKinds returns the kinds during which the product may be unavailable. For these, only safety (no wrong answers)
-// is checked.
+// safetyOnlyKinds returns the kinds during which the product may be unavailable. For these, only safety (no wrong
+// answers) is checked.
 func safetyOnlyKinds() []faultKind {
 	return []faultKind{majorityKilled, majorityPaused, split, allIsolated, clusterPowerCut}
 }
