@@ -54,8 +54,9 @@ type Peer interface {
 	// Ready reports whether the node is up and willing to coordinate operations. A draining node still acts as a
 	// replica, but coordinates no new operations.
 	Ready() bool
-	// KeepsLineage reports whether the node remembers the earlier states of hot keys in a Lineage. Nodes that run
-	// estorajed's first release do not.
+	// KeepsLineage reports whether the node remembers the earlier states of frequently written keys (see Lineage). When
+	// the node takes over a write, those states tell it whether an earlier attempt was applied. Nodes that run
+	// estorajed's first release keep no Lineage.
 	KeepsLineage() bool
 }
 

@@ -25,8 +25,9 @@ type Lineage struct {
 	young, old map[register.HistoryEntry]register.HistoryEntry
 }
 
-// Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least
-// HistoryDepth/2 times within DefaultTimeout before the record's ballot.
+// Note remembers the history of a chosen record, if its key is hot. A key is hot if that history lists at least four
+// (HistoryDepth/2) recent writes. A write is recent if its version is at most DefaultTimeout older than the record's
+// ballot.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

@@ -14,8 +14,8 @@ import (
 
 // A fault is an error encoded for the wire. The errors listed in sentinels and encodePart survive encoding, so
 // errors.Is and errors.As also match them on the receiving node. Other errors are sent as text only, because they could
-// mislead the receiving node. For example, register.ErrUnreachable means that the sender cannot reach a third node, but
-// the receiver may still reach it.
+// mislead the receiving node. Suppose that node A calls B, and B fails because it cannot reach C. If B's error still
+// matched register.ErrUnreachable, A would wrongly conclude that its request never reached B.
 
 // errOtherLife is returned if an operation is addressed to an earlier run of the server's process. It matches
 // register.ErrUnreachable on both client and server.

@@ -54,8 +54,9 @@ func (r *refusal) GRPCStatus() *status.Status {
 	return status.New(codes.FailedPrecondition, r.Error())
 }
 
-// handshake returns this node's Hello for another node. wantStart is the start number that the other node must
-// have, or 0 if any will do. When the server answers a Hello, it passes 0 for both arguments.
+// handshake returns this node's Hello for another node. The recipient refuses the Hello unless its own start number
+// equals wantStart. A wantStart of 0 skips that check. A Hello sent in reply names no recipient, so both arguments are
+// then 0.
 func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,

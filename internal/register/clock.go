@@ -64,7 +64,8 @@ func (c *Clock) Now(wall time.Time) Stamp {
 	return Stamp{c.last, c.node}
 }
 
-// Time is the hybrid time at the given moment. Later stamps lie above it.
+// Time advances the clock, given a new reading of the wall clock, and returns the resulting hybrid time. Later stamps
+// lie above that time.
 func (c *Clock) Time(wall time.Time) Time {
 	if elapsed := wall.Sub(c.wall); elapsed > 0 && !c.wall.IsZero() {
 		c.last += Time(min(elapsed, maxElapsed) / counterTick)
@@ -78,7 +79,7 @@ func (c *Clock) Time(wall time.Time) Time {
 // accepted. A later time is rejected with *SkewError if it exceeds the wall clock by more than MaxAhead. The caller
 // must then ignore the message that carried the time.
 func (c *Clock) Merge(remote Time, wall time.Time) error {
-	if remote <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time
+	if remote <= c.Time(wall) { // c.Time advances the clock by the elapsed time, which must not be added to remote
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}
 	if remote > TimeOf(wall.Add(MaxAhead)) {

@@ -9,15 +9,15 @@ import (
 // A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from
 // the client.
 type Report struct {
-	// Outcome is the result for the client. A failed optimistic attempt (Entry.Optimistic) may also set Outcome. That
-	// outcome is provisional: it applies only if a later round completes the attempt's proposal.
+	// Outcome is the result for the client. After a failed optimistic round (see Delegation), Outcome holds the result
+	// that a success would have had. The client gets that result only if a later round completes the same proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Sent stays false if this coordinator
 	// only completes an earlier coordinator's proposal. The Delegation already knows that the earlier proposal may have
 	// been sent.
 	Sent           bool
-	Undeterminable bool  // Err is an *UnknownError, and no other coordinator could determine the outcome
+	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
 	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time. This
 	// ensures that the next ballot limit (Entry.MaxBallot) lies above this coordinator's clock.
@@ -50,11 +50,15 @@ type Order struct {
 //		or call d.GiveUp
 //	}
 //
+// The first assignment may be an optimistic round (Entry.Optimistic): the entry node tries a single round itself, to
+// avoid forwarding the write. Even if that round fails, its proposal may have reached a replica. A later round may then
+// complete the proposal.
+//
 // Two coordinators may work at the same time, since an earlier one may merely be slow. Each remote coordinator gets a
-// ballot limit, called its last ballot. This limit keeps coordinators from undoing each other's work. The earlier
-// coordinator prepares nothing above its last ballot, and the later coordinator uses only higher ballots. Replicas that
-// have promised such a higher ballot refuse the earlier coordinators. So once a quorum has promised, earlier
-// coordinators cannot change the state that the later one found.
+// ballot limit (lastBallot). This limit keeps coordinators from undoing each other's work. The earlier coordinator
+// prepares nothing above its limit, and the later coordinator uses only higher ballots. Replicas that have promised
+// such a higher ballot refuse the earlier coordinators. So once a quorum has promised, earlier coordinators cannot
+// change the state that the later one found.
 //
 // A report that the write was applied is final, whichever coordinator sent it, since a write is applied at most once. A
 // refusal (a failed condition, or nothing to delete) is final only if it comes from the current coordinator. An earlier
@@ -62,10 +66,10 @@ type Order struct {
 type Delegation struct {
 	operation         Stamp
 	assignment        int
-	lastBallot        Stamp   // last ballot of the current assignment; zero if the entry node itself has the assignment
+	lastBallot        Stamp   // ballot limit of the current assignment; zero if the entry node itself coordinates
 	minClock          Time    // the entry node's clock must pass this time before the next assignment
 	sent              bool    // some coordinator may have sent an accept
-	optimisticOutcome Outcome // outcome of the first assignment's proposal, if that assignment was optimistic and failed
+	optimisticOutcome Outcome // the client's result if a later round completes the optimistic round's proposal
 	decided           bool
 	report            Report
 }
@@ -115,9 +119,9 @@ func (d *Delegation) HandleReport(assignment int, r Report) {
 	}
 }
 
-// markInFlight records that Accept messages from the current coordinator may still be in flight, with ballots up to its
-// last ballot. The coordinator's clock may be ahead of the entry node's, so even the last ballot may already be in use.
-// The next coordinator must therefore start above that ballot.
+// markInFlight records that Accept messages from the current coordinator may still be in flight. That coordinator's
+// clock may be ahead of the entry node's, so its ballots may already have reached their limit (Delegation.lastBallot).
+// The next coordinator must therefore start above that limit.
 func (d *Delegation) markInFlight() {
 	d.sent = true
 	d.minClock = max(d.minClock, d.lastBallot.Time)

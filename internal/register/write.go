@@ -55,9 +55,9 @@ func (o *Operation) decide() {
 var errTooManyDamaged = errors.New("cannot tell whether the write was applied: too many copies are damaged")
 
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. lostBound is an upper
-// bound of the old state's ballot. If an earlier attempt of this write has a version at or below lostBound, a damaged
-// copy may have held that attempt. Clients may have read that attempt, so writing again could apply the change twice.
-// In this case the write ends with an unknown outcome instead.
+// bound of the ballots that those copies had accepted. If an earlier attempt of this write has a version at or below
+// lostBound, a damaged copy may have held that attempt. Clients may have read that attempt, so writing again could
+// apply the change twice. In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lostBound Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
@@ -164,10 +164,10 @@ func (o *Operation) minVersion() Stamp {
 }
 
 // finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. This result
-// depends on the newest state, and may be reported only once that state is chosen. finishUnchanged settles the state
-// unless it is known to be chosen. It settles even a chosen state if an earlier attempt of this write may have reached
-// a replica. Settling uses a higher ballot, which prevents the earlier attempt from ever being chosen. If such an
-// attempt may exist but there is no record to settle, the outcome is unknown.
+// depends on the newest state, and may be reported only once that state is chosen. finishUnchanged first settles the
+// state in two cases: if the state is not known to be chosen, or if an earlier attempt of this write may have reached a
+// replica. Settling uses a higher ballot, which prevents the earlier attempt from ever being chosen. If such an attempt
+// may exist but there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, noRecord := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()

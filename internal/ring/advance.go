@@ -34,7 +34,8 @@ func (p *Progress) Report(node NodeID, partition int, epoch uint64, hasAll bool)
 
 // Advance returns the next table on the way from the current table to the target. It returns the current table if there
 // is nothing to do yet. A single call may change many partitions, by beginning, completing or rolling back their moves.
-// A move exchanges at most one node for another. maxMoves limits the concurrent moves that one node takes part in.
+// A move either replaces one node, adds one or more nodes, or removes one or more nodes. maxMoves limits the concurrent
+// moves that one node takes part in.
 func Advance(current, target *Table, p *Progress, maxMoves int) *Table {
 	next := &Table{Epoch: current.Epoch + 1, Sets: slices.Clone(current.Sets)}
 	moves := map[NodeID]int{}
@@ -180,9 +181,9 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 }
 
 // nextHasAllRecords reports whether every record that was committed before the move is on a majority of Next. Such a
-// record is on a majority of Current. In the worst case, that majority includes all leaving nodes. Only the rest of
-// that majority stays in Next. For example, if one of three nodes leaves, only one staying node is certain to have the
-// record. In addition, every node whose copies are complete has the record.
+// record is on a majority of Current. In the worst case, each leaving node takes one of those copies away. For example,
+// two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. In addition, every
+// node whose copies are complete has the record.
 func (s Set) nextHasAllRecords(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

@@ -23,8 +23,9 @@ import (
 //   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
 //
 // A write updates both the digest and the files, so it does not change the difference between them. A difference that
-// the audit finds can therefore be corrected later, despite further writes. The difference remains valid until the
-// partition is discarded or the leaf's suspect status is cleared.
+// the audit finds can therefore be corrected later, despite further writes. Meanwhile the store marks the leaf as
+// suspect: its hash does not match its files. Only two events make the difference outdated: discarding the partition,
+// and clearing the suspect mark.
 type audit struct {
 	s      *Store
 	part   int
@@ -223,7 +224,8 @@ func (a *audit) readKey(path string) (key.Key, error) {
 }
 
 // readConsistent reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If
-// that write has not reached the file yet, its record is still in memory, and readConsistent returns the zero Record.
+// that write has not reached the file yet, readConsistent returns the zero Record and no error, so that the audit skips
+// the file. The audit takes that key's initial state from memory or from a journal entry instead.
 func (s *Store) readConsistent(k key.Key, read func() (register.Record, error)) (register.Record, error) {
 	for {
 		before, _ := s.view(k)
@@ -306,8 +308,9 @@ func (a *audit) surplus() (diff journal.Tally, ok bool) {
 }
 
 // assumeDurable treats queued entries as if they were already durable. Once durable, an entry removes its key's
-// previous record (Entry.Prior) from the digest. The audit must therefore account for that previous record. The caller
-// holds the store's lock.
+// previous record (Entry.Prior) from the digest. So the audit must count that record even if its file is missing.
+// Otherwise the record would be removed twice: by the entry, and by the audit's correction. The caller holds the
+// store's lock.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
 		a.provisional = a.provisional || it.HasKey() && it.Part == a.part
@@ -315,9 +318,10 @@ func (a *audit) assumeDurable(items []*item) {
 	}
 }
 
-// staleHashes checks the trusted keys of a suspect leaf: those that were rewritten after the leaf became suspect. It
-// returns the hash of each such key whose file lacks the latest write. It skips keys written during the audit: their
-// records are still in memory, or a later audit will check them. The preconditions of audit.differences apply.
+// staleHashes checks the trusted keys of a suspect leaf: those that were rewritten after the leaf became suspect. A
+// trusted key is stale if its file lacks the key's latest write. staleHashes returns the hashes of the stale keys. Keys
+// written during the audit are left for a later audit, because their new records may not have reached the files yet.
+// The preconditions of audit.differences apply.
 func (a *audit) staleHashes(leaf int) (hashes []uint64) {
 	susp := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if susp == nil || a.inconclusive[leaf] {

@@ -174,8 +174,8 @@ func kindName(k history.Kind) string {
 	return [...]string{history.Get: "get", history.Put: "put", history.Delete: "delete", history.PutIfMatch: "if-match", history.PutIfAbsent: "if-absent"}[k]
 }
 
-// do sends one request and adds it to the history. A request that is known to have had no effect is left out. The
-// method returns false if the request failed or its outcome is unknown. An unmet condition does not count as a failure.
+// do sends one request and adds it to the history. A request whose result is Failed is left out. The method returns
+// false if the result is Failed or Unknown.
 func (c *HistoryClient) do(ctx context.Context, kind history.Kind, n, generation int) bool {
 	rec := c.recorder
 	op := history.Operation{Key: rec.key(n, generation), Kind: kind}
@@ -237,8 +237,8 @@ func resultOf(op *history.Operation, inHistory bool) Result {
 	return OK
 }
 
-// recordResponse records an answer in op. It returns false if op is not part of the history: a write that is known to
-// have had no effect, or a read without an answer.
+// recordResponse records an answer in op. It returns false if op is not part of the history: a failed read, or a failed
+// write that is known to have had no effect. An unmet condition (412) is not a failure.
 func (c *HistoryClient) recordResponse(op *history.Operation, resp Response, err error) (inHistory bool) {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):

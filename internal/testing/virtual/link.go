@@ -153,8 +153,8 @@ func stripForWire(a register.Answer) register.Answer {
 }
 
 // toWireError converts a remote node's error to the form in which the real network would deliver it. The result no
-// longer matches register.ErrUnreachable. Suppose that node A calls B, and B cannot reach C. ErrUnreachable would tell
-// A that its own connection failed, although A may be able to reach both B and C.
+// longer matches register.ErrUnreachable. Suppose that node A calls B, and B fails because it cannot reach C. If B's
+// error still matched ErrUnreachable, A would wrongly conclude that its request never reached B.
 func toWireError(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err

@@ -22,7 +22,7 @@ type clientRequest struct {
 // precondition (412) counts as a success. Requests to servers that the fault affected are ignored. The clients keep
 // sending requests for every key, so a long gap means that the key was unavailable.
 func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
-	lastSuccess := map[string]time.Time{} // time of each key's last success, indexed by path.Dir(key); see below
+	lastSuccess := map[string]time.Time{} // a key and its replacements share one entry, named by path.Dir(key)
 	var longest time.Duration
 	recordGap := func(keyDir string, until time.Time) {
 		began := from
@@ -36,8 +36,8 @@ func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
 	}
 	sorted := slices.SortedFunc(slices.Values(requests), func(a, b clientRequest) int { return a.Ended.Compare(b.Ended) })
 	for _, req := range sorted {
-		// When too many writes to a key have an unknown outcome, the clients switch to a new key. The two keys differ
-		// only after the last slash, and count as one key here.
+		// When too many writes to a key have an unknown outcome, the clients replace it with a new key. The two keys
+		// differ only after the last slash, and count as one key here.
 		keyDir := path.Dir(req.Key)
 		if _, known := lastSuccess[keyDir]; !known {
 			lastSuccess[keyDir] = time.Time{}
