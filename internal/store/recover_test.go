@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
@@ -224,6 +226,24 @@ func TestCheckpointRoundTripAndDamage(t *testing.T) {
 		if _, err := decodeSnapshot(c); err == nil {
 			t.Fatalf("a change to byte %d was not detected", i)
 		}
+	}
+}
+
+// The first release could put a value of register.InlineMax+1 bytes into the journal.
+func TestOversizedInlineValueIsRecovered(t *testing.T) {
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
+	value, b := bytes.Repeat([]byte("v"), register.InlineMax+1), register.Stamp{Time: 1, Node: 1}
+	rec := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data}
+	rec.Value = register.Value{Length: int64(len(value)), Sum: xxhash.Sum64(value), Inline: value}
+	if err := s.Put(t.Context(), "k", maxEpoch, rec); err != nil {
+		t.Fatal(err)
+	}
+	crashed := d.Clone()
+	for range 2 { // the first start replays the journal, and the second has only the key file
+		s = startStore(t, Config{FS: crashed})
+		s.mustGet("k", value)
+		s.stop()
 	}
 }
 

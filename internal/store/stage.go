@@ -36,11 +36,14 @@ func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, si
 	if err != nil {
 		return register.Value{}, err
 	}
-	if eof {
+	if eof && len(prefix) <= register.InlineMax {
 		return register.Value{Length: int64(len(prefix)), Sum: xxhash.Sum64(prefix), Inline: prefix}, nil
 	}
 	if err := s.Writable(max(size, register.InlineMax+1)); err != nil {
 		return register.Value{}, err
+	}
+	if eof {
+		return s.stageFile(ctx, id, bytes.NewReader(prefix))
 	}
 	return s.stageFile(ctx, id, io.MultiReader(bytes.NewReader(prefix), body))
 }

@@ -67,7 +67,8 @@ func (s *suite) record(kind register.Kind, value string) register.Record {
 
 func (s *suite) stage(value string) register.Value {
 	s.Helper()
-	v, err := s.store.Stage(s.Context(), s.stamp(), strings.NewReader(value), int64(len(value)))
+	body := iotest.DataErrReader(strings.NewReader(value)) // like net/http, it returns io.EOF with the last bytes
+	v, err := s.store.Stage(s.Context(), s.stamp(), body, int64(len(value)))
 	if err != nil {
 		s.Fatalf("Stage of %d bytes: %v", len(value), err)
 	}

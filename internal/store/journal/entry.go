@@ -200,7 +200,8 @@ func (e Entry) decodeRecord(b []byte) (Entry, []byte, error) {
 		e.Rec.Value.Stage = register.DecodeStamp(b)
 		return e, b[register.StampSize:], nil
 	}
-	if e.Rec.Value.Length > register.InlineMax || int64(len(b)) < e.Rec.Value.Length {
+	// The length is not checked against register.InlineMax, because the first release could exceed that by one byte.
+	if int64(len(b)) < e.Rec.Value.Length {
 		return Entry{}, nil, errMalformed
 	}
 	e.Rec.Value.Inline = b[:e.Rec.Value.Length:e.Rec.Value.Length]

@@ -2,10 +2,15 @@ package acceptance
 
 import (
 	"context"
+	"fmt"
+	"io"
 	"math/rand/v2"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -50,6 +55,40 @@ func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
 		}
 	}
 	t.Logf("%d operations acknowledged, %d kills", load.total(), kills)
+}
+
+// Values take another path above register.InlineMax, and are split into blocks of that size.
+func TestValuesOfBoundaryLengthsSurviveAKill(t *testing.T) {
+	t.Parallel()
+	for _, nodes := range []int{1, 3} {
+		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
+			c := newTestCluster(t, nodes)
+			c.start(nil)
+			values := map[string]string{}
+			put := func(key, value string, body io.Reader) {
+				values[key] = value
+				if got, err := c.client(0, 1).Do(t.Context(), http.MethodPut, key, body); err != nil || got.Status != http.StatusCreated {
+					t.Fatalf("PUT %s: %v, %v", key, got, err)
+				}
+			}
+			for _, boundary := range []int{1, 4096, register.InlineMax, 2 * register.InlineMax} {
+				for length := boundary - 1; length <= boundary+2; length++ {
+					value := strings.Repeat("v", length)
+					put(fmt.Sprint("sized/", length), value, strings.NewReader(value))
+					put(fmt.Sprint("chunked/", length), value, io.MultiReader(strings.NewReader(value)))
+				}
+			}
+			for _, d := range c.Nodes {
+				d.Kill()
+			}
+			c.start(nil)
+			for key, want := range values {
+				if got, err := c.client(nodes-1, 1).Get(t.Context(), key); err != nil || got.Status != http.StatusOK || string(got.Body) != want {
+					t.Errorf("GET %s: status %d with %d bytes, %v", key, got.Status, len(got.Body), err)
+				}
+			}
+		})
+	}
 }
 
 // underLoad runs the writers until the given number of additional operations has been acknowledged. It then calls
