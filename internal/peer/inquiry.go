@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,8 +18,29 @@ import (
 // hashes that summarize a node's copies, and List returns one entry per key. If the two nodes disagree about a
 // partition's replica set, the answer has neither digests nor entries.
 
-// Digests returns digests of the peer's copies.
-func (p *Peer) Digests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error) {
+// Digests returns digests of the peer's copies. A large ring has more partitions than fit into one request, so Digests
+// may send several. If the peer rejects any of them, Digests returns that rejection.
+func (p *Peer) Digests(ctx context.Context, inquiry inventory.Inquiry) (all inventory.Digests, _ error) {
+	if len(inquiry.Places) <= digestsMax {
+		return p.requestDigests(ctx, inquiry)
+	}
+	var floors []register.Time
+	for places := range slices.Chunk(inquiry.Places, digestsMax) {
+		d, err := p.requestDigests(ctx, inventory.Inquiry{Epoch: inquiry.Epoch, Depth: inquiry.Depth, Places: places})
+		if err != nil || d.Epoch != inquiry.Epoch {
+			return d, err
+		}
+		d.Values = append(all.Values, d.Values...)
+		all, floors = d, append(floors, d.Floor)
+	}
+	all.Floor = slices.Max(floors)
+	if slices.Contains(floors, 0) {
+		all.Floor = 0 // the caller must know if any digests came from the first release, which reports no floor
+	}
+	return all, nil
+}
+
+func (p *Peer) requestDigests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeInquiry(&inquiry)})
 	if err != nil {
 		return inventory.Digests{}, fmt.Errorf("requesting digests from %v: %w", p.node, err)

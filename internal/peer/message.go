@@ -13,7 +13,7 @@ import (
 // These functions convert the types of package register to messages and back. The decoders validate their input. They
 // return either errMalformed or a value that package register can handle.
 
-var errMalformed = errors.New("the envelope is broken")
+var errMalformed = errors.New("the message is malformed")
 
 func malformed(detail string) error { return fmt.Errorf("%w: %s", errMalformed, detail) }
 
