@@ -179,7 +179,7 @@ func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
 	}
 	holders := 0
 	for _, m := range v.Members {
-		if m.State == ring.Active && m.Weight > 0 && !downFor(m, goneAfter) {
+		if m.State == ring.Active && m.Weight > 0 && !downFor(m, min(goneAfter, r.config.ReplaceAfter)) {
 			holders++
 		}
 	}

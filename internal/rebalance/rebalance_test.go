@@ -236,11 +236,16 @@ func TestOthersReplaceNodeThatStaysDown(t *testing.T) {
 }
 
 func TestMissingNodeStaysIfNobodyCanReplaceIt(t *testing.T) {
-	c := newFakeCluster(t, 3, 64)
-	c.view.Members[2].Up = false
-	c.advance(30 * 60)
-	if c.numPublished != 0 {
-		t.Errorf("%d tables were published; want 0, because dropping the node would leave each key with fewer copies", c.numPublished)
+	for _, replaceAfter := range []time.Duration{15 * time.Minute, goneAfter / 10} {
+		c := newFakeCluster(t, 3, 64)
+		for _, r := range c.nodes {
+			r.config.ReplaceAfter = replaceAfter
+		}
+		c.view.Members[2].Up = false
+		c.advance(30 * 60)
+		if c.numPublished != 0 {
+			t.Errorf("with ReplaceAfter %v, %d tables were published; want 0, because dropping the node would leave each key with fewer copies", replaceAfter, c.numPublished)
+		}
 	}
 }
 
