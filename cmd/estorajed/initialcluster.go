@@ -68,7 +68,7 @@ func parseMember(part string) (Member, error) {
 	h, p, err := parseHostPort(rest)
 	if _, hostErr := parseHost(strings.Trim(rest, "[]")); err != nil && hostErr == nil && !strings.HasSuffix(rest, ":") {
 		rest = net.JoinHostPort(strings.Trim(rest, "[]"), defaultEtcdPeerPort) // only the port is missing
-		err = fmt.Errorf("write %s=http://%s", name, rest)
+		err = fmt.Errorf("write %s=%s://%s", name, scheme, rest)
 	}
 	useTLS := strings.EqualFold(scheme, "https")
 	switch {

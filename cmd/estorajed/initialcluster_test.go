@@ -24,6 +24,7 @@ func TestParseMembers(t *testing.T) {
 		{"n/1=http://a:2380", "! n/1=http://a:2380: a name is 1 to 63 characters from A-Z a-z 0-9 . _ -"},
 		{"n1=a:2380", "! n1=a:2380: the address must begin with http://: write n1=http://a:2380"},
 		{"n1=http://a", "! n1=http://a: write n1=http://a:2380"},
+		{"n1=https://a", "! n1=https://a: write n1=https://a:2380"},
 		{"n1=a", "! n1=a: the address must begin with http://: write n1=http://a:2380"},
 		{"n1=http://::1", "! n1=http://::1: write n1=http://[::1]:2380"},
 		{"n1=http://a:0", "! n1=http://a:0: a port is a number from 1 to 65535"},
