@@ -192,6 +192,7 @@ profile: ## record cmd/estorajed/default.pgo, for profile-guided optimisation, f
 lint: ## format, vet, modern idioms, staticcheck, dead code, go.mod
 	@test -z "$$($(TOOL) gofumpt -l . | tee -a /dev/stderr)" || { echo 'gofumpt would change these: $(TOOL) gofumpt -w .'; exit 1; }
 	go vet -tags system,mutants,profile ./...
+	go vet -tags unobserved ./internal/node
 	@test -z "$$(go fix -tags system,mutants,profile -diff ./... | tee -a /dev/stderr)" || { echo 'there are newer idioms: go fix ./...'; exit 1; }
 	$(TOOL) staticcheck -tags system,mutants,profile ./...
 	@test -z "$$($(TOOL) deadcode -tags system,mutants,profile -test ./... | tee -a /dev/stderr)" || { echo 'these functions are unreachable'; exit 1; }

@@ -62,7 +62,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: o.Keys(readiness{n}), MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		Events: o.Requests(), Traceparent: observe.AppendTraceparent, Hop: o.Hop,
+		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
 		Nodes:  n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
@@ -113,7 +113,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	p.peers = peer.New(peer.Config{
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
 		Life: n.identity.Life, InitialProgress: p.progressAtStart, Known: peerProgress, WaitForBegin: true, LSN: p.store.LSN, OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
-		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, HighestStart: n.startNumberOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
+		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, HighestStart: n.startNumberOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,

@@ -35,3 +35,7 @@ func (instrumentation) Peer(next observe.Peer) coordinator.Peer               { 
 func (instrumentation) Local(next peer.Local) peer.Local                      { return next }
 func (instrumentation) PeerEvents() peer.Events                               { return peer.Events{} }
 func (instrumentation) Extract(ctx context.Context, _ string) context.Context { return ctx }
+
+func (instrumentation) Inject(context.Context) string                        { return "" }
+func (instrumentation) Hop(context.Context) (string, int)                    { return "", 0 }
+func (instrumentation) AppendTraceparent(_ context.Context, b []byte) []byte { return b }

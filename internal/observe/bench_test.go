@@ -70,7 +70,7 @@ func BenchmarkSampledGet(b *testing.B) {
 		st.Read(ctx, "k")
 		for range 2 {
 			client.Ask(ctx, "k", look)
-			remoteCtx := o.Extract(context.Background(), observe.Inject(ctx))
+			remoteCtx := o.Extract(context.Background(), o.Inject(ctx))
 			server.Ask(remoteCtx, "k", look)
 			st.Head(remoteCtx, "k")
 		}

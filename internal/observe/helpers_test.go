@@ -90,7 +90,7 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },
 	})
 	server, err := api.New(api.Config{
-		Keys: o.Keys(coord), MaxValueSize: 1 << 20, Events: o.Requests(), Traceparent: observe.AppendTraceparent, Metrics: s.metrics.Handler(),
+		Keys: o.Keys(coord), MaxValueSize: 1 << 20, Events: o.Requests(), Traceparent: o.AppendTraceparent, Metrics: s.metrics.Handler(),
 		Writable: func(int64) error { return st.Writable(-1) },
 	})
 	if err != nil {

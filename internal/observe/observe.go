@@ -96,7 +96,7 @@ func New(c Config) *Observer {
 }
 
 // AppendTraceparent appends the traceparent of ctx to b. It appends nothing if ctx has no trace.
-func AppendTraceparent(ctx context.Context, b []byte) []byte {
+func (*Observer) AppendTraceparent(ctx context.Context, b []byte) []byte {
 	if t := telemetry.TraceOf(ctx); !t.IsZero() {
 		return t.AppendTraceparent(b)
 	}

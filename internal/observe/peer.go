@@ -20,7 +20,7 @@ import (
 
 // Inject returns the traceparent of ctx, so that another node can continue the trace. It returns "" if the trace is not
 // sampled.
-func Inject(ctx context.Context) string {
+func (*Observer) Inject(ctx context.Context) string {
 	if t := telemetry.TraceOf(ctx); t.Sampled {
 		return t.Traceparent()
 	}

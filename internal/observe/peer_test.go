@@ -152,7 +152,7 @@ func connectPeers(t *testing.T, o *observe.Observer, local *fakeLocal) (coordina
 	}
 	config := func(id ring.NodeID) peer.Config {
 		return peer.Config{
-			Cluster: "c", Node: id, Name: id.String(), Start: 1, Local: o.Local(local), Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
+			Cluster: "c", Node: id, Name: id.String(), Start: 1, Local: o.Local(local), Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
 			Address: func(ring.NodeID) (string, bool) { return l.Addr().String(), true },
 		}
 	}

@@ -111,6 +111,7 @@ func (ro *requestObserver) started(ctx context.Context, r *http.Request, route s
 	if !ro.tracer.IsSampled(&state.Context) {
 		return state
 	}
+	// The span's context is a child of state, so requestOf still finds state.
 	ctx, state.span = ro.tracer.StartWithOptions(state, ro.spanNames[routeIndex][Methods.Index(r.Method)], serverSpanOptions)
 	return ctx
 }

@@ -59,15 +59,13 @@ func TestPercentile(t *testing.T) {
 	}
 }
 
-// The expected ranks come from the binomial distribution.
-func TestMedianInterval(t *testing.T) {
-	for _, tc := range []struct{ n, low, high float64 }{{1, 1, 1}, {20, 6, 15}, {100, 40, 61}} {
-		var samples []float64
-		for v := tc.n; v > 0; v-- {
-			samples = append(samples, v)
-		}
-		if low, high := medianInterval(samples); low != tc.low || high != tc.high {
-			t.Errorf("1 to %v: the interval is %v to %v, want %v to %v", tc.n, low, high, tc.low, tc.high)
-		}
+func TestFormatRatio(t *testing.T) {
+	steady := cpuComparison{costs: [][]float64{{1, 2, 1}, {1.1, 2.2, 1.1}}}
+	withOutlier := cpuComparison{costs: [][]float64{{1, 1, 2}, {1.3, 7.7, 2.6}}}
+	if got, want := formatRatio(1, steady), "**1.100**, total 1.100"; got != want {
+		t.Errorf("one repetition: %q, want %q", got, want)
+	}
+	if got, want := formatRatio(1, steady, withOutlier, steady), "**1.100** (1.100 to 1.300), total 1.700"; got != want {
+		t.Errorf("three repetitions: %q, want %q", got, want)
 	}
 }

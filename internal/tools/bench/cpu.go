@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
+	"math/rand/v2"
 	"slices"
 	"time"
 )
@@ -39,10 +39,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idl
 	}
 	l.Count, l.Duration = requests, 0
 
-	order := make([]int, len(sides))
-	for i := range order {
-		order[i] = i
-	}
+	order := rand.Perm(len(sides)) // the same in all rounds, so that all sides rest equally long between their loads
 	usedBefore, loadEnded := make([]float64, len(sides)), make([]time.Time, len(sides))
 	for round := range rounds + 1 { // the extra round only ends the measurement of the round before it
 		for _, i := range order {
@@ -59,7 +56,6 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idl
 			}
 			usedBefore[i], loadEnded[i] = used, time.Now()
 		}
-		slices.Reverse(order[1:]) // a side should not always run after the same neighbour
 	}
 	return c, nil
 }
@@ -90,37 +86,28 @@ func idleCost(ctx context.Context, s *side) (float64, error) {
 	return median(costs), nil
 }
 
-// add appends the rounds of another comparison of the same sides.
-func (c *cpuComparison) add(other cpuComparison) {
-	if c.costs == nil {
-		c.costs = make([][]float64, len(other.costs))
-	}
-	for side, costs := range other.costs {
-		c.costs[side] = append(c.costs[side], costs...)
-	}
-}
-
-// formatRatio formats a side's cost relative to the baseline. It shows the median of the rounds' ratios, that median's
-// confidence interval, and the ratio of the total costs. The median ignores outliers, but also misses real costs that
-// occur in only a few rounds. The totals include those costs.
-func (c cpuComparison) formatRatio(side int) string {
-	ratios := make([]float64, len(c.costs[side]))
+// formatRatio formats a side's cost relative to the baseline, over one or more repetitions of a comparison. It shows:
+//
+//   - The median ratio of all rounds. The median ignores outliers.
+//   - The lowest and the highest median of a single repetition, if there are several. They show the noise.
+//   - The ratio of the total costs. Unlike the median, it includes real costs that occur in only a few rounds.
+func formatRatio(side int, repetitions ...cpuComparison) string {
+	var ratios, medians []float64
 	var total, baselineTotal float64
-	for round, cost := range c.costs[side] {
-		ratios[round] = cost / c.costs[0][round]
-		total += cost
-		baselineTotal += c.costs[0][round]
+	for _, c := range repetitions {
+		first := len(ratios)
+		for round, cost := range c.costs[side] {
+			ratios = append(ratios, cost/c.costs[0][round])
+			total += cost
+			baselineTotal += c.costs[0][round]
+		}
+		medians = append(medians, median(ratios[first:]))
 	}
-	low, high := medianInterval(ratios)
-	return fmt.Sprintf("**%.3f** (%.3f to %.3f), total %.3f", median(ratios), low, high, total/baselineTotal)
-}
-
-// medianInterval returns the 95 % confidence interval of the median of independent samples. The number of samples below
-// the true median is binomially distributed, so the bounds lie 1.96·√n/2 ranks from the middle.
-func medianInterval(samples []float64) (low, high float64) {
-	sorted, n := slices.Sorted(slices.Values(samples)), float64(len(samples))
-	rank := max(int(math.Round((n-1.96*math.Sqrt(n))/2)), 1)
-	return sorted[rank-1], sorted[len(sorted)-rank]
+	spread := ""
+	if len(medians) > 1 {
+		spread = fmt.Sprintf(" (%.3f to %.3f)", slices.Min(medians), slices.Max(medians))
+	}
+	return fmt.Sprintf("**%.3f**%s, total %.3f", median(ratios), spread, total/baselineTotal)
 }
 
 // cpuMillis returns the CPU time that all servers of a side have used so far.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -36,7 +37,7 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 		return err
 	}
 	defer collector.stop()
-	results := make([]cpuComparison, len(operations()))
+	results := make([][]cpuComparison, len(operations())) // by operation and repetition
 	var sides []*side
 	stop := func() {
 		for _, s := range sides {
@@ -63,8 +64,11 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: |")
 	for i, op := range operations() {
-		c := results[i]
-		fmt.Printf("| %s | %d | %.3f | %s | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.formatRatio(1), c.formatRatio(2))
+		var baseline []float64
+		for _, c := range results[i] {
+			baseline = append(baseline, c.costs[0]...)
+		}
+		fmt.Printf("| %s | %d | %.3f | %s | %s |\n", op.title, len(baseline), median(baseline), formatRatio(1, results[i]...), formatRatio(2, results[i]...))
 	}
 	fmt.Println("\n| scrape | time, ms | bytes |\n| --- | ---: | ---: |")
 	return b.measureScrapes(ctx, sides[1])
@@ -96,7 +100,7 @@ const (
 )
 
 // compareTelemetry measures each operation on the three sides, and adds the rounds to that operation's result.
-func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results []cpuComparison) error {
+func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results [][]cpuComparison) error {
 	idle, err := idleCost(ctx, sides[0])
 	if err != nil {
 		return err
@@ -110,9 +114,23 @@ func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results []c
 		if err != nil {
 			return err
 		}
-		results[i].add(c)
+		results[i] = append(results[i], c)
 	}
-	return sides[2].checkSpans()
+	return errors.Join(sides[0].checkUnobserved(), sides[2].checkSpans())
+}
+
+// checkUnobserved fails if the baseline has counted its requests. Telemetry would then look cheaper than it is.
+func (s *side) checkUnobserved() error {
+	for _, name := range []string{"estorajed_http_requests_total", "estorajed_store_ops_total", "estorajed_peer_messages_total"} {
+		n, err := scrapeMetric(s.servers[0].metricsURL, name, "")
+		if err != nil {
+			return err
+		}
+		if n != 0 {
+			return fmt.Errorf("%s is %.0f in the build without telemetry, want 0", name, n)
+		}
+	}
+	return nil
 }
 
 // checkSpans fails unless the side has exported all its spans. Lost spans would make tracing look cheaper than it is.

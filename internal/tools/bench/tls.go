@@ -68,7 +68,7 @@ func (b *bench) measureTLS(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %d | %.3f | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.formatRatio(1))
+		fmt.Printf("| %s | %d | %.3f | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), formatRatio(1, c))
 	}
 	return nil
 }
