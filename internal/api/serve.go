@@ -93,7 +93,7 @@ func (l errorLog) Write(line []byte) (int, error) {
 
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	stack.Grow()
+	stack.Grow() // a new connection's goroutine starts with a small stack
 	if !s.beginRequest() {
 		panic(http.ErrAbortHandler) // the server has stopped and has already closed the connection
 	}

@@ -37,14 +37,14 @@
 //
 // # Takeover
 //
-// A coordinator may fail in the middle of a write. To make a takeover safe, the entry node sets a last ballot when it
-// delegates a write to another node. That node becomes the coordinator, and may use no ballot above the last ballot. If
-// the coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each later
-// coordinator uses ballots above those of its predecessors. Once the later coordinator has promises from a majority,
-// its predecessors cannot change the state that it has found. The later coordinator completes the write, or proves that
-// the write was never applied and never will be, or reports that the outcome is unknown. To recognize an earlier
-// attempt, it searches the newest record and its history for the write's unique ID (Record.Operation). So a write is
-// applied at most once.
+// A coordinator may fail in the middle of a write. To make a takeover safe, the entry node sets a ballot limit when it
+// delegates a write to another node. That node becomes the coordinator, and may use no ballot above the ballot limit.
+// If the coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each
+// later coordinator uses ballots above those of its predecessors. Once the later coordinator has promises from a
+// majority, its predecessors cannot change the state that it has found. The later coordinator completes the write, or
+// proves that the write was never applied and never will be, or reports that the outcome is unknown. To recognize an
+// earlier attempt, it searches the newest record and its history for the write's unique ID (Record.Operation). So a
+// write is applied at most once.
 //
 // An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
 // fails, the next coordinator takes over by the same rules.
@@ -92,7 +92,7 @@
 // stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. This
 // stamp is drawn before any of the write's ballots, so it is lower than any version that the write can get. Suppose
 // that a history reaches back to a version below the stamp, but does not contain the stamp. Then the write was not
-// applied. Nor will it be applied later: no earlier coordinator prepares above its last ballot, and the later
+// applied. Nor will it be applied later: no earlier coordinator prepares above its ballot limit, and the later
 // coordinator uses only higher ballots (see [Delegation]). A coordinator may extend a history with earlier chosen
 // records that it remembers (see [Lineage]). This is safe, because the predecessor of a chosen state never changes.
 //

@@ -204,7 +204,7 @@ func AddToken(path string, t Token) (token string, err error) {
 		return "", old.errorf("no entry can be appended: remove any enclosing {}, and begin each entry with 'NAME:' at the start of a line")
 	}
 	if err := updated.write(); err != nil {
-		return "", updated.errorf("it cannot be written: %w; nothing was changed", err)
+		return "", updated.errorf("it cannot be written: %w; no token was issued", err)
 	}
 	return TokenPrefix + t.Name + "_" + secret, nil
 }

@@ -47,8 +47,9 @@ var boundMantissas = func() (m [bucketsPerDoubling]uint64) {
 func nativeIndex(v float64) int {
 	bits := math.Float64bits(v)
 	i := (int(bits>>mantissaBits) - exponentBias) * bucketsPerDoubling
+	mantissa := bits & mantissaMask
 	for _, bound := range &boundMantissas {
-		i += int((bound - bits&mantissaMask) >> 63) // adds 1 if the bound is below v's mantissa
+		i += int((bound - mantissa) >> 63) // adds 1 if bound < mantissa, because the subtraction then wraps around
 	}
 	return i
 }

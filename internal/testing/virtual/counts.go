@@ -54,7 +54,7 @@ func RequiredEvents() []string {
 		"clients who hung up", "slow uploads", "uploads broken off",
 		"coordinator: hedges", "coordinator: takeovers", "coordinator: forwarded", "coordinator: conflicts", "coordinator: settled", "coordinator: waited",
 		"staged", "unstaged", "fetched from others", "ceilings", "checkpoints",
-		"files that rot", "repair: mended", "repair: hints", "repair: taught", "repair: settled", "repair: purges told",
+		"files that rot", "repair: mended", "repair: hints", "repair: taught", "repair: settled", "repair: purges sent",
 		"requests lost", "answers lost", "messages doubled", "messages late", "messages into a cut", "values cut off", "sessions lost", "refused: down",
 	}
 	for f := range faultCount {

@@ -72,6 +72,6 @@ func (l *life) repairEvents() repair.Events {
 		Key: func(_ context.Context, _ key.Key, _ repair.Cause, result repair.Result, _ int64, _ error) {
 			l.counts.inc("repair: " + string(result))
 		},
-		Purging: func(context.Context, key.Key, error) { l.counts.inc("repair: purges told") },
+		Purging: func(context.Context, key.Key, error) { l.counts.inc("repair: purges sent") },
 	}
 }

@@ -122,7 +122,10 @@ func (c *campaign) checkCopiesEqual(ctx context.Context) error {
 		if err == nil {
 			err = json.Unmarshal([]byte(body), &s)
 		}
-		if err != nil || len(s.Repair.Peers) != len(c.members)-1 {
+		if err == nil && len(s.Repair.Peers) != len(c.members)-1 {
+			err = errors.New("the number of peers is wrong")
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("/_cluster_status of %s says %q: %w", m, body, err))
 			continue
 		}
