@@ -110,8 +110,8 @@ func (c *Cluster) watchQuota(ctx context.Context) error {
 }
 
 // reclaimSpace drops all old revisions, defragments the healthy voters one after the other, and clears etcd's NOSPACE
-// alarm. It skips a voter that does not answer, since the voter may have gone down a moment ago. Such a voter raises
-// the alarm again if it comes back with a database that is too large.
+// alarm. A voter that counts as healthy may have just gone down, so reclaimSpace skips voters that do not answer. A
+// skipped voter raises the alarm again if it comes back with a database that is too large.
 func (c *Cluster) reclaimSpace(ctx context.Context) error {
 	etcd, err := c.etcdClient()
 	if err != nil {

@@ -26,16 +26,16 @@ const (
 //   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
 //     cache, marked clean. A new etcd would read data that no disk holds, treat it as durable, and acknowledge it to
 //     the other voters. So an operator must check the disk first. Any error that might come from a sync counts as a
-//     failed sync (see retryable). This includes errors that occur while a failed etcd is being closed.
+//     failed sync (see retryable). The rule also applies to errors that occur while a failed etcd is being closed.
 //   - All files are synced before each start. They may hold data that the last etcd wrote but did not sync, and the new
 //     etcd would treat that data as durable.
 //   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may run
 //     forever. While they hold the lock on the write-ahead log (WAL), they may still vote. While they hold the lock on
 //     the database, they may still write to it. So before each start, the supervisor checks that nobody holds these
 //     locks.
-//   - The files must not have been replaced since etcd last ran (before its first run: since the node started). An
-//     operator who replaces them must restart the node, which then asks its peers whether its data directory is an
-//     outdated copy.
+//   - The files must be those that etcd's last run left. For the first run, they must be those that the node found at
+//     startup. An operator who replaces the files must restart the node. The node then asks its peers whether its data
+//     directory is an outdated copy.
 //   - Some failures are never retried: damaged files, a panic, an interrupted first start, and removal from etcd's
 //     members.
 type supervisor struct {

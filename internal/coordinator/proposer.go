@@ -23,8 +23,9 @@ type proposer struct {
 	fanout *fanout  // made when other nodes are first asked
 }
 
-// run drives the operation until it is decided. Until an accept is sent, run may return an error: ctx ended, no ballot
-// could be generated, or the ring table is outdated. All other failures are recorded in p.op.
+// run drives the operation until it is decided. It returns an error only if no accept has been sent. The error means
+// that ctx ended, that no ballot could be generated, or that the ring table is outdated. All other failures are
+// recorded in p.op.
 func (p *proposer) run(ctx context.Context) error {
 	for !p.op.Decided() {
 		if err := p.beginRound(ctx); err != nil {
@@ -57,7 +58,8 @@ func (p *proposer) runRound(ctx context.Context) error {
 var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another node must coordinate")
 
 // beginRound starts a round if one is due. It pauses before every round except the first. If this node's ring table is
-// outdated, that may be why the previous round failed. beginRound then returns errOutdated instead of retrying.
+// outdated, beginRound returns errOutdated instead of retrying. The outdated table may be why the previous round
+// failed.
 func (p *proposer) beginRound(ctx context.Context) error {
 	if !p.op.Idle() {
 		return nil
@@ -73,8 +75,8 @@ func (p *proposer) beginRound(ctx context.Context) error {
 			return err
 		}
 	}
-	// Each round uses one ring table, the newest. If a replica finds that table outdated, the next round can use a
-	// newer table.
+	// A round uses one ring table throughout: the newest that this node has now. If a replica reports a newer table,
+	// only a later round can use it.
 	_, p.set = p.locate(p.k)
 	var ballot register.Stamp
 	if p.op.NeedsBallot() {

@@ -128,9 +128,9 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 
 // tryOptimisticRound runs a single round locally, which avoids forwarding the write to the first live replica. The
 // round runs only if this node holds a copy and nobody else seems to be writing the key. If the round fails, the first
-// live replica takes over. That replica must then find out whether the round was applied, which requires a memory of
-// the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs a release without
-// Lineage.
+// live replica takes over. That replica must then find out whether the round applied the write. To do so, it must
+// remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs a release
+// without Lineage.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := d.nextCoordinator(ctx)
 	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {
@@ -154,7 +154,7 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 
 // nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the first live replica
 // in preference order. After that, this node is preferred if it holds a copy, because a local report cannot be lost.
-// Then come the other live replicas. If this node has no copy, it comes last.
+// Then come the other live replicas. This node comes last if it has no copy.
 func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
 	if len(d.assignees) >= coordinatorsMax || d.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
 		return 0, false

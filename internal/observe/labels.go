@@ -158,7 +158,7 @@ const (
 
 // Values of the "cause" and "result" labels of repaired keys. Only the values that the code refers to are listed.
 const (
-	RepairDamage  = 2 // index in RepairCauses; causes from here on ("damage", "suspect") concern damaged copies
+	RepairDamage  = 2 // index in RepairCauses; this cause ("damage") and the next ("suspect") concern damaged copies
 	RepairMended  = 3 // this and the constants below are indexes in RepairResults
 	RepairBlocked = 4
 	RepairError   = 5

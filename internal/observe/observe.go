@@ -16,7 +16,7 @@
 //	    store put           until the write was durable
 //	      journal sync      the journal batch that contained the write
 //
-// Work on other nodes belongs to the same trace. Each request to another node has two spans of the same name, one at
+// The trace also covers the work of other nodes. Each request to another node has two spans of the same name, one at
 // each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. `peer carry` is a
 // forwarded write; its children show the work of the remote coordinator.
 //

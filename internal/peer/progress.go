@@ -51,9 +51,9 @@ func (k KnownProgress) DescribeLead(p Progress) string {
 	return ""
 }
 
-// merge combines two progress reports about the same node. Normally the later life wins. But if the LSN went
-// backwards between the two lives, the later life must have run from an old copy of the directory. In that case the
-// earlier life's progress is kept.
+// merge combines two progress reports about the same node. Normally the later life wins. But the later life may have
+// started at a lower LSN than the earlier life had reached. Then the later life ran from an old copy of the directory,
+// so the earlier life's progress is kept.
 func (k KnownProgress) merge(other KnownProgress) KnownProgress {
 	earlier, later := k, other
 	if other.Start < k.Start {
@@ -132,10 +132,10 @@ var ErrForeign = errors.New("it belongs to another cluster")
 // ErrExpelled means that this node was removed from the cluster, or replaced.
 var ErrExpelled = errors.New("this node is no longer a member")
 
-// Recall asks the node at address what it knows about the progress of other nodes. It works while either node is still
-// starting, that is, before Peers.Begin. If the other node's release does not track progress, the result is empty. A
-// rejected request returns ErrForeign or ErrExpelled. After any other error, the caller should act as if the node had
-// not answered.
+// Recall asks the node at address what it knows about the progress of other nodes. It works even if one or both nodes
+// are still starting, that is, before Peers.Begin. If the other node's release does not track progress, the result is
+// empty. A rejected request returns ErrForeign or ErrExpelled. After any other error, the caller should act as if the
+// node had not answered.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
 	if err != nil {

@@ -79,7 +79,7 @@ func (c *Clock) Time(wall time.Time) Time {
 // accepted. A later time is rejected with *SkewError if it exceeds the wall clock by more than MaxAhead. The caller
 // must then ignore the message that carried the time.
 func (c *Clock) Merge(remote Time, wall time.Time) error {
-	if remote <= c.Time(wall) { // c.Time advances the clock by the elapsed time, which must not be added to remote
+	if remote <= c.Time(wall) { // advance the clock first, or the time already elapsed would later be added on top of remote
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}
 	if remote > TimeOf(wall.Add(MaxAhead)) {

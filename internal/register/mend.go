@@ -5,11 +5,12 @@ import (
 )
 
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
-// the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum that
-// this node may have been part of. While the partition moves, this overlap holds for both the current and the next
-// replica set. Consider a proposal with a lower ballot than the mend. Its quorum shares a replica with the mend's
-// quorum. If that replica accepts the proposal first, it shows the record to the mend. If it promises to the mend
-// first, it refuses the proposal. So if the proposal ever succeeds, the mend has seen its record.
+// the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum,
+// even a quorum that included this node. While the partition moves, this overlap holds for both the current and the
+// next replica set. Consider a proposal with a lower ballot than the mend. Its quorum shares a replica with the mend's
+// quorum. If the proposal reaches that replica first, the replica shows the accepted record to the mend. If the mend's
+// prepare arrives first, the replica refuses the proposal. So if the proposal ever succeeds, the mend has seen its
+// record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
 // record, while the same accept is still on its way to another replica. That replica could then complete the write,
@@ -43,9 +44,9 @@ func (q *Request) Gathered(res MendResult) {
 }
 
 // install replaces a damaged copy, in two steps. First it registers the mend, releases the key's turn and asks the
-// caller to run the round. Starting the round only now ensures that its ballot is generated after the damage was found.
-// Second, install stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile
-// may be newer than the outcome. Such a record must not be replaced, even if it is now damaged too.
+// caller to run the round. The round cannot start earlier, because its ballot must be generated after the damage was
+// found. Second, install stores the round's outcome, but only if nothing else was stored meanwhile. A record stored
+// meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is now damaged too.
 func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged

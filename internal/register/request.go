@@ -241,10 +241,10 @@ func (q *Request) write(ks keyState) Step {
 // the value's bytes may come from another replica. So the floor may pass the start time before the record is durable.
 // That is safe:
 //   - Before the check, no tombstone newer than the record was purged here. Such a purge requires a floor above the
-//     start time, and with that floor the check would have failed.
-//   - After the check, the turn is kept until the record is durable. So no newer tombstone is stored here, and no Look
-//     sees one. Meanwhile no replica can purge a newer tombstone, because all replicas, including this one, must first
-//     show it to a Look. A purge at this replica would also have to wait for the turn.
+//     start time (Survey explains why). With that floor, the check would have failed.
+//   - After the check, the turn is kept until the record is durable. Until then, this replica cannot store a newer
+//     tombstone, and so cannot show one to a Look. A tombstone is purged only after all replicas have shown it. So no
+//     replica can purge a newer tombstone meanwhile. A purge at this replica would also have to wait for the turn.
 func (q *Request) learn(ks keyState) Step {
 	if q.Message.Evidence < q.acceptor.floor {
 		q.unlock(ks)

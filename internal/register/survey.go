@@ -15,9 +15,10 @@ import (
 //
 // Suppose that a replica shows a state older than some tombstone. If that replica stores the tombstone later, its clock
 // is already past the survey's start. A proof of the tombstone (see Proof) needs that replica to confirm that it holds
-// the tombstone. The proof's time is at least the latest clock among the confirmations, so it is also past the survey's
-// start. A replica purges the tombstone only after its floor (Acceptor.Floor) has passed the proof's time. The survey's
-// start is then below the floor, so the replica refuses the survey's result. The older state cannot come back.
+// the tombstone. Each confirmation carries its sender's clock, and the proof's time is no earlier than any of these
+// clocks. So the proof's time is also past the survey's start. No replica purges the tombstone until its own floor
+// (Acceptor.Floor) has passed the proof's time. So a replica that has purged the tombstone has a floor above the
+// survey's start, and refuses the survey's result. The older state cannot come back.
 type Survey struct {
 	set       ring.Set
 	began     Time

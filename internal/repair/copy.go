@@ -96,8 +96,8 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 }
 
 // Begin starts a survey of the given replica set. The stamp is sent with the update, so that the receiver can tell how
-// old the survey is. The caller must read the wall-clock time (now) before it generates the stamp, so that Step never
-// underestimates the stamp's age.
+// old the survey is. Step measures the survey's age from the argument now, and must never underestimate that age. So
+// the caller must read the wall clock before it generates the stamp.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound

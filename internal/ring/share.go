@@ -30,8 +30,8 @@ func ExpectedShares(members []Member, replicas, partitions int) map[NodeID]float
 // idealShares divides all replicas of all partitions among the nodes by weight, within the limits per node and per zone
 // (rule 1 of Plan). perZone is the number of replicas of one partition that a zone may hold.
 //
-// The method is max-min fairness (Bertsekas and Gallager, 'Data Networks', 1992, section 6.5.2). Think of connected
-// vessels that are filled with water. A node is a vessel as wide as its weight, and the water level is the number of
+// The method is max-min fairness (Bertsekas and Gallager, 'Data Networks', 1992, section 6.5.2). Think of water being
+// poured into connected vessels. A node is a vessel as wide as its weight, and the water level is the number of
 // replicas per unit of weight. A node is full once it holds every partition, and a zone is full at its limit of
 // replicas. Water that does not fit into full vessels raises the level in the others.
 //
@@ -117,9 +117,9 @@ func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 	return sum >= limits.zone*l.weight
 }
 
-// evenShares helps to fill the partitions' preference orders, one position at a time. It computes in how many
-// partitions each node should get the next position. unranked[i] lists the holders of partition i that have no position
-// yet. places is the number of unfilled positions per partition. A node that appears in n lists gets the share
+// evenShares helps to fill the partitions' preference orders, one position at a time. A node's share is the number of
+// partitions in which it should get the next position. unranked[i] lists the holders of partition i that have no
+// position yet. places is the number of unfilled positions per partition. A node that appears in n lists gets the share
 // n/places.
 func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)

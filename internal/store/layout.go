@@ -90,9 +90,9 @@ func isInternalName(name string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a staged value once a record refers to it. The file is already a complete key file, and
-// only needs to be renamed. The id is normally newly generated. For a value copied from the local key file, the id is
-// the record's ballot. In both cases the path is never reused, so the delayed removal of an old staged file cannot
-// delete a newer one.
+// only needs to be renamed. An uploaded value has a fresh id. A value copied from the local key file uses the record's
+// ballot as its id. In both cases the path is never reused, so the delayed removal of an old staged file cannot delete
+// a newer one.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the
@@ -202,8 +202,8 @@ func (s *Store) createFirstCheckpoint() (snapshot, error) {
 }
 
 // Some file systems treat 'Foo' and 'foo' as the same name. This applies to macOS and Windows, even inside a container,
-// and is an option of ext4 and XFS. On such a file system, the store names a key's file after the key's hash if the key
-// contains a capital letter. This keeps 'Foo' and 'foo' in separate files.
+// and is an option of ext4 and XFS. On such a file system, a key with a capital letter gets a file name made from the
+// key's hash. This keeps 'Foo' and 'foo' in separate files.
 
 // detectCaseFolding finds out whether the file system ignores case, and renames key files to the matching naming
 // scheme. Files may follow the wrong scheme if the directory was copied from another file system, or written by a

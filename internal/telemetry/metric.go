@@ -108,8 +108,8 @@ func (m *Metric) SeriesCount() int {
 // (methods, status codes), the last value stands for all that are not listed. Keys, addresses and raw paths are never
 // labels.
 //
-// The values of the "peer" label are few, but known only at run time. So its Values field is nil, and only
-// ScrapedCounter and ScrapedGauge metrics use it.
+// The values of the "peer" label are few, but known only at run time. So its Values field is nil. Only ScrapedCounter
+// and ScrapedGauge metrics use this label.
 type Label struct {
 	Name   string
 	Values []string

@@ -18,7 +18,7 @@ const (
 	Put     Kind = 1 // a record, followed by the bytes of its value, if any
 	Staged  Kind = 2 // a record whose value is in a synced file in the staging folder
 	Discard Kind = 3 // discards the partition's records; later records carry the new generation number Gen
-	Ceiling Kind = 4 // raises the ceiling: the highest ballot time that this node may promise or accept
+	Ceiling Kind = 4 // raises the ceiling: this node promises and accepts only ballots below that time
 	Purge   Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
 	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
 	// Recheck makes some keys of a suspect leaf untrusted again, because their files changed after repair.
@@ -200,7 +200,8 @@ func (e Entry) decodeRecord(b []byte) (Entry, []byte, error) {
 		e.Rec.Value.Stage = register.DecodeStamp(b)
 		return e, b[register.StampSize:], nil
 	}
-	// The length is not checked against register.InlineMax, because the first release could exceed that by one byte.
+	// The length is not checked against register.InlineMax, because the first release could write inline values one
+	// byte longer than that limit.
 	if int64(len(b)) < e.Rec.Value.Length {
 		return Entry{}, nil, errMalformed
 	}

@@ -22,6 +22,6 @@
 //
 // Two things differ from a real node. First, a goroutine of a frozen node blocks only when it uses the disk, clock,
 // network or clients. Until then it keeps running, and the node's timers still fire. Second, a starting node does not
-// ask a majority whether its data directory is up to date. Package node makes that check in the product. These runs do
-// not need it, because they never replace a disk with an older one.
+// ask a majority whether its data directory is up to date. In the product, package node performs this check. The runs
+// here do not need the check, because they never replace a disk with an older one.
 package virtual

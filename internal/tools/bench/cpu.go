@@ -23,8 +23,8 @@ type cpuComparison struct {
 //   - Key files are written after the responses are sent, so this work outlasts the load. Therefore a side is charged
 //     for all its CPU time until its next load starts.
 //
-// A side also uses some CPU time while it merely waits for its next load. That time is subtracted, because it would add
-// the same amount to every side and so pull all ratios towards 1. The parameter idle is the idle CPU use in
+// A side also uses some CPU time while it merely waits for its next load. That time is subtracted. Otherwise it would
+// add the same amount to every side, and so pull all ratios towards 1. The parameter idle is the idle CPU use in
 // milliseconds per second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
