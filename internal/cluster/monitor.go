@@ -242,8 +242,8 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns the members that are not learners. Each voter's health is copied from the previously known voter
-// with the same URL.
+// votersAmong returns the members that are not learners. If the known list has a voter with the same URL, that voter's
+// health is carried over.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {

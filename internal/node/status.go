@@ -61,7 +61,7 @@ type PeerCopies struct {
 	Name      string `json:"name"`
 	OwedKeys  int    `json:"owed_keys"`            // keys whose writes the peer missed and has not received yet
 	Differing int    `json:"differing_partitions"` // partitions that differed at the last comparison
-	// AgreedSeconds is the time since the copies of both nodes last matched. It is 0 if they have not matched since the
+	// AgreedSeconds is the time since the copies of both nodes last matched. It is 0 until the first match after the
 	// peer came up.
 	AgreedSeconds float64 `json:"agreed_seconds,omitempty"`
 }
@@ -103,7 +103,7 @@ type Member struct {
 	Primary    int      `json:"primary"`                       // partitions for which the node is first in preference order
 	Expected   float64  `json:"expected_partitions,omitempty"` // the node's fair share of partitions; set only for the answering node
 	Storage    *Storage `json:"storage,omitempty"`             // set only for the answering node
-	Requests   uint64   `json:"requests_total,omitempty"`      // key requests since startup; set only for the answering node
+	Requests   uint64   `json:"requests_total,omitempty"`      // requests for keys since startup; set only for the answering node
 }
 
 // Storage is the state of a node's disk.
@@ -300,7 +300,7 @@ func countPartitions(t *ring.Table) (held, primary map[ring.NodeID]int) {
 	return held, primary
 }
 
-// memberStatus returns a member's status from its registration. For this node, it adds the live state.
+// memberStatus builds a status from a member's registration. If the member is this node, the live state is added.
 func (n *Node) memberStatus(m cluster.Member) Member {
 	member := Member{Node: toAPINode(m), State: stateUnknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
 	if m.Name != n.identity.Name {

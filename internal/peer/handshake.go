@@ -109,8 +109,8 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 	return nil
 }
 
-// admit checks a Hello received from a client or a server. It also records how up to date the sender's data directory
-// is.
+// admit checks another node's Hello, whichever node opened the connection. It also records the progress of the sender's
+// data directory, so that an older copy of that directory can be refused later.
 func (p *Peers) admit(h *wire.Hello) error {
 	if err := p.checkSender(h); err != nil {
 		return err

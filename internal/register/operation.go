@@ -21,8 +21,8 @@ const (
 // which received the write from the client.
 type Entry struct {
 	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
-	// MaxBallot is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means
-	// no limit, and is used when no other coordinator will take over.
+	// MaxBallot is the highest ballot that this coordinator may use. Higher ballots are reserved for later
+	// coordinators. Zero means no limit, and is used when no other coordinator will take over.
 	MaxBallot  Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
 	// Optimistic limits the write to one round. The flag is never sent to another node, because it is set only when the
@@ -218,7 +218,7 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 	case o.lookNext:
 		o.beginPhase(looking, Message{Phase: Look})
 	case !o.entry.MaxBallot.IsZero() && o.entry.MaxBallot.Less(ballot):
-		o.cause = errBallotLimit // the entry node may have delegated the write again
+		o.cause = errBallotLimit // the entry node may have assigned another coordinator
 		o.giveUp()
 	default:
 		o.ballot = ballot
@@ -257,8 +257,8 @@ func (o *Operation) Outbox() []Message {
 	return o.outbox
 }
 
-// Deliver processes a replica's answer to a message of the given round. Only each replica's first answer in the current
-// round counts.
+// Deliver processes a replica's answer. The round argument is the Message.Round of the message being answered. Only a
+// replica's first answer in the current phase counts.
 func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	if o.stage == decided || round != o.round || o.seen(from) {
 		return

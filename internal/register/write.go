@@ -96,7 +96,7 @@ func (o *Operation) finishUndecidable(reason error) {
 // any coordinator. This is necessary because an interrupted attempt may have reached a minority of the replicas, and
 // another round may complete that attempt. resolveEarlierAttempts either decides the operation, or proves that no
 // attempt was applied or ever will be. In the second case notApplied is true, and the change may be evaluated. If the
-// last attempt built on the state that is still the newest, that attempt's version is returned for reuse. Otherwise the
+// newest state has not changed since the last attempt, that attempt's version is returned for reuse. Otherwise the
 // returned version is zero.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
@@ -163,8 +163,8 @@ func (o *Operation) minVersion() Stamp {
 	return o.entry.Operation
 }
 
-// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. This result
-// depends on the newest state, and may be reported only once that state is chosen. finishUnchanged first settles the
+// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. The result
+// depends on the newest state, so it must not be reported until that state is chosen. finishUnchanged first settles the
 // state in two cases: if the state is not known to be chosen, or if an earlier attempt of this write may have reached a
 // replica. Settling uses a higher ballot, which prevents the earlier attempt from ever being chosen. If such an attempt
 // may exist but there is no record to settle, the outcome is unknown.
@@ -181,7 +181,7 @@ func (o *Operation) finishUnchanged(newest *Record, err error) {
 	}
 }
 
-// proposeChange proposes the change on top of the newest state. If an earlier attempt built on the same state, the
+// proposeChange proposes the change on top of the newest state. If an earlier attempt was based on the same state, the
 // caller passes that attempt's version. Otherwise it passes a zero version. hasValue is true if the key has a value, or
 // may have one.
 func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue bool) {
@@ -234,8 +234,9 @@ func (a *attempts) attempt(version Stamp, replaces bool) {
 }
 
 // success returns the result to report if the attempt with the given version was applied. That attempt need not be the
-// latest: another round may have completed an abandoned one. If another coordinator made the attempt, this coordinator
-// does not know whether the key had a value. Replaced is then true, so that the client is not told that the key is new.
+// latest, because another round may have completed an earlier attempt. If another coordinator made the attempt, this
+// coordinator does not know whether the key had a value. Replaced is then true, so that the client is not told that the
+// key is new.
 func (o *Operation) success(version Stamp) result {
 	res := result{outcome: Outcome{Version: version, Replaced: true}, changed: true}
 	for _, a := range o.attempted {

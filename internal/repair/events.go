@@ -66,7 +66,7 @@ type Events struct {
 	Key func(ctx context.Context, k key.Key, cause Cause, result Result, bytes int64, err error)
 	// Round is called when this node has compared its copies with those of another node.
 	Round func(ctx context.Context, r Round)
-	// Listed is called when a listing arrives from another node. It receives the number of entries.
+	// Listed is called when another node has sent a listing of its keys, with the number of entries in that listing.
 	Listed func(node ring.NodeID, entries int)
 	// CaughtUp is called when this node has caught up after a restart or disconnection: its copies match those of all
 	// other nodes that are up.

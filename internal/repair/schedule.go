@@ -11,11 +11,11 @@ import (
 type schedule struct {
 	peers  map[ring.NodeID]*peerSchedule
 	jitter func(time.Duration) time.Duration
-	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up.
-	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
-	// copies agree with those of all other nodes that are up. While this node catches up, the others postpone their
-	// rounds with it. A round only pulls records, so it would be useless: the others already have this node's records.
-	// If two nodes are catching up, the one that came back later fetches its missing keys first.
+	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up. Catching
+	// up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the copies
+	// agree with those of all other nodes that are up. While this node catches up, the others postpone their rounds
+	// with it. Their rounds would be useless: a round only pulls records, and the others already have this node's
+	// records. If two nodes are catching up, the one that came back later fetches its missing keys first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
 }
@@ -39,8 +39,7 @@ func newSchedule(jitter func(time.Duration) time.Duration) schedule {
 	return schedule{peers: map[ring.NodeID]*peerSchedule{}, jitter: jitter}
 }
 
-// updatePeers updates the schedule's list of peers. The map has an entry for each peer, which is true if the peer is
-// reachable.
+// updatePeers updates the schedule's list of peers. The up argument has an entry for every peer; true means reachable.
 func (s *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
 	if !s.begun {
 		s.begun, s.catchUpStart = true, now

@@ -9,22 +9,22 @@ import (
 )
 
 // A Verification tracks whether this node has complete copies of the partitions that are moving to it. A partition's
-// next set of holders can take over from the current set only once enough copies are complete (ring.Advance). Each node
+// next set of holders cannot take over from the current set until enough copies are complete (ring.Advance). Each node
 // of the next set compares its copies with a majority of the current set. If the node is also in the current set, its
 // own copies count towards that majority. The comparison pulls missing records like any repair round, so it also
 // transfers the data to a new node.
 //
 // A complete copy has every record that was chosen before the move. A majority of the current set holds each such
 // record, and any two majorities share a node. Concurrent writes do not break this guarantee. During the move, a write
-// needs a majority of both sets (the joint set). A write from before the move carries an earlier epoch, and a replica
-// serves only its current epoch. A replica must be in the joint set's epoch to answer the comparison. From then on, it
-// acknowledges no such write.
+// needs a majority of both sets (the joint set). A delayed write from before the move carries an earlier epoch. A
+// replica answers the comparison only after it has entered the joint set's epoch. From then on, the replica
+// acknowledges no write from an earlier epoch.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
 	node       ring.NodeID
 	moves      map[int]*move       // by partition
-	lastPicked map[ring.NodeID]int // for each node, the value of the picks field when Next last picked it
+	lastPicked map[ring.NodeID]int // when Next last picked each node, counted in picks
 	picks      int                 // number of times that Next has picked a node
 }
 
@@ -32,8 +32,8 @@ type Verification struct {
 type move struct {
 	epoch   uint64 // epoch of the joint set
 	current []ring.NodeID
-	// compared lists members of the current set. This node has pulled all records from each of them. This node itself
-	// is listed if it is in the current set.
+	// compared lists the members of the current set from which this node has pulled all records. This node itself is
+	// listed if it is in the current set.
 	compared []ring.NodeID
 }
 

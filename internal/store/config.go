@@ -16,8 +16,8 @@ type Config struct {
 	Partitions int
 	// Locate returns a key's hash and its partition. Neither result may ever change for a given key.
 	Locate func(key.Key) (hash uint64, partition int)
-	// Existing means that the directory was initialized before. If the checkpoint, keys/ or journal/ is missing, Open
-	// fails instead of creating a new store.
+	// Existing means that the directory was initialized before. Open then never creates a new store: it fails if the
+	// checkpoint, keys/ or journal/ is missing.
 	Existing bool
 	// SyncEach syncs each file and folder individually, for file systems whose syncfs is not known to work.
 	SyncEach bool

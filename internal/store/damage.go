@@ -97,8 +97,8 @@ func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 }
 
 // confirmDamage verifies a copy again just before the copy is marked. It returns errNotDamaged if the damage is gone or
-// a write is pending. It also returns the key's write counter (stripe.seq), read before the verification. If the
-// counter changes afterwards, a concurrent write may have replaced the copy.
+// a write is pending. seq is the write counter of the key's stripe (its hash bucket), read before the verification. If
+// the counter changes afterwards, a concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

@@ -244,14 +244,14 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 }
 
 // maxMkdirAttempts bounds how often a missing folder is created for one file. A second try is needed only if
-// removeIfEmpty removed the folder again. But some file systems report 'not found' for a name that they cannot store.
-// That error looks like a missing folder, so without the limit the loop would never end.
+// removeIfEmpty removed the folder again. The limit exists because some file systems report 'not found' for a name that
+// they cannot store. That error looks like a missing folder, so replaceKeyFile would otherwise retry forever.
 const maxMkdirAttempts = 100
 
-// replaceKeyFile writes a temporary file beside the target, then renames that file over the target. One common folder
-// for temporary files would be slow: ext4 puts the files of a folder into one region of the disk, and a rename does not
-// move them. So all key files would crowd into that region. Searching it for free blocks would cost more than the rest
-// of the write.
+// replaceKeyFile writes a temporary file beside the target, then renames that file over the target. Creating all
+// temporary files in one folder would be slow. On ext4, files created in one folder share a region of the disk, and
+// stay there after a rename. So all key files would crowd into that region. Searching it for free blocks would cost
+// more than the rest of the write.
 func (s *Store) replaceKeyFile(target string, b []byte) error {
 	temp := tempPath(target)
 	f, err := s.fs.Create(temp)

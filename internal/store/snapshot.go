@@ -121,9 +121,9 @@ func (s *Store) repairCheckpointCopy(checkpoint []byte) error {
 	return nil
 }
 
-// loadCheckpointCopy falls back to the backup copy when the checkpoint is damaged, and rewrites both files. The copy
-// may be older than the damaged checkpoint. In that case, the journal segments written since the copy should still
-// exist. Recovery reports any that are missing.
+// loadCheckpointCopy falls back to the backup copy when the checkpoint is damaged, and rewrites both files. If the copy
+// is older than the damaged checkpoint, replay begins at an earlier journal segment. All segments from there on should
+// still exist, and recovery reports any that are missing.
 func (s *Store) loadCheckpointCopy(damage error) (snapshot, error) {
 	b, err := s.readFile(checkpointCopy)
 	if err != nil {
@@ -329,8 +329,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
 // unknownVersionError returns the error for a checkpoint with an unknown version number. Either another release wrote
-// the file, or the number is damaged. If the checksum matches after substituting a known version, the number is
-// damaged.
+// the file, or the number is damaged. To tell which, unknownVersionError recomputes the checksum with each known
+// version number. A match means that the number is damaged.
 func unknownVersionError(b []byte) error {
 	contents, sum := b[len(checkpointMagic):len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	for _, magic := range []string{checkpointMagic, sparseMagic} {

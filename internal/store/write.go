@@ -110,7 +110,8 @@ func (s *Store) write(ctx context.Context, it *item) error {
 	}
 }
 
-// enqueue queues an item. If the journal has no room, it returns a channel that is closed when a retry is worthwhile.
+// enqueue queues an item. If the journal has no room, enqueue returns a channel instead. The caller should retry when
+// that channel is closed.
 func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, err error) {
 	for {
 		seq, err := uint64(0), error(nil)
@@ -235,9 +236,9 @@ func (s *Store) writable() error {
 // although the key's files are removed only later. Until a checkpoint has made the removal durable, recovery replays
 // the entry.
 //
-// A purge names the tombstone that it removes. It is submitted only while this tombstone is the key's newest record, so
-// it never removes anything else. In a replay, a purge replaces the key's earlier entries, and later entries replace
-// the purge.
+// A purge names the tombstone to remove, and is queued only if that tombstone is still the key's newest record. So a
+// purge never removes any other record. In a replay, a purge replaces the key's earlier entries, and later entries
+// replace the purge.
 
 // Purge removes the tombstone with the given ballot if it is the newest record of k. Otherwise it does nothing. It
 // returns when its journal entry is on stable storage, and takes effect at that moment. Errors as for Put.
@@ -339,8 +340,8 @@ func isResourceShortage(err error) bool {
 }
 
 // retryable reports whether an operation may succeed later, because the disk was full or the system lacked resources. A
-// failed sync may also report a full disk, and so look retryable. That is harmless, because Store.fail has already
-// stopped all writes.
+// failed sync may also report a full disk, and so look retryable. That is harmless, because Store.fail stops all writes
+// as soon as a sync fails.
 func retryable(err error) bool { return isFull(err) || isResourceShortage(err) }
 
 // isCorruption reports whether err indicates corruption: the disk or the file system cannot return the file's contents.

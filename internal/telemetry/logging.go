@@ -21,8 +21,8 @@ type LogConfig struct {
 	Output io.Writer // log destination; the daemon uses standard error
 	Getenv func(string) string
 
-	// Journal sends the log entries if Output is systemd's journal. If this field is nil, lines are written to Output
-	// with a priority prefix instead.
+	// Journal is used only if Output is systemd's journal. Log entries are then sent through this JournalSender. If it
+	// is nil, lines are written to Output with a priority prefix instead.
 	Journal JournalSender
 }
 

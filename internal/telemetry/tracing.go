@@ -178,7 +178,8 @@ func (t *Tracer) NewRoot(ctx context.Context) context.Context {
 	return withTrace(ctx, tr)
 }
 
-// IsSampled reports whether spans of ctx's trace are recorded. Only then are options and attributes worth building.
+// IsSampled reports whether spans of ctx's trace are recorded. If not, the caller can skip building span options and
+// attributes.
 func (t *Tracer) IsSampled(ctx context.Context) bool {
 	if t.queue == nil {
 		return false

@@ -127,8 +127,8 @@ func (s *Segment) updateMaxDurable(h Header) {
 
 // Trim decides where each segment ends. An incomplete batch is normally a write torn by a crash, and is discarded. But
 // a later batch's header may show that the incomplete batch had been synced. In that case, Trim reports the journal as
-// damaged. Each header also records where the previous segment ended. Any batches beyond that point were discarded by
-// an earlier recovery, but are still in the file. Trim discards them again.
+// damaged. Each header also records where the previous segment ended. The previous segment's file may still hold
+// batches beyond that point, which an earlier recovery discarded. Trim discards them again.
 func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]

@@ -190,8 +190,8 @@ func (b *bench) measureOperation(ctx context.Context, op operation, conns int, s
 	return results, nil
 }
 
-// speedCells returns the cells of a row in the table of rates and latencies. The last side is compared with each of the
-// others.
+// speedCells returns the cells of a row in the table of rates and latencies. Each ratio is the last side's rate divided
+// by another side's rate.
 func speedCells(results []sideResult) string {
 	last := results[len(results)-1]
 	var cells, ratios []string

@@ -61,7 +61,7 @@ const (
 	numCostKinds
 )
 
-// etcdMetrics returns the series that report etcd's costs. There is none for round trips: operations() derives their
+// etcdMetrics returns the series that report etcd's costs. No series reports round trips: operations() derives their
 // number from etcd's design.
 func etcdMetrics() [numCostKinds][]series {
 	return [numCostKinds][]series{

@@ -72,9 +72,9 @@ func (l *damageLog) nodes() []int {
 // maxScrubDuration is how long a scrub may take to read everything.
 const maxScrubDuration = 3 * time.Minute
 
-// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition.
-// After a key file is deleted, the digest leaf that covers the key no longer matches the files on disk. Writing the key
-// again does not fix the mismatch, and only a scrub detects it. Damage is therefore treated as undetected until
+// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition. When
+// this tool deletes a key file, the digest leaf that covers the key no longer matches the files on disk. Writing the
+// key again does not fix the mismatch, and only a scrub detects it. Damage is therefore treated as undetected until
 // maxScrubDuration has passed.
 func (l *damageLog) undetectedElsewhere(node int, name string) bool {
 	for loc, d := range l.files {
