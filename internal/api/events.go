@@ -16,7 +16,7 @@ type Events struct {
 	Started func(ctx context.Context, r *http.Request, route string) context.Context
 	// Finished is called when the response's last byte was handed to the connection, or the request was cut off.
 	Finished func(ctx context.Context, s Summary)
-	// Rejected is called when a request is refused. The reason is one of the Reason constants.
+	// Rejected is called when the server rejects a request. The reason is one of the Reason constants.
 	Rejected func(ctx context.Context, reason string)
 	// Failed is called when the server aborts a request, or sends a 5xx that does not reveal the full cause. Failed
 	// also reports net/http's own log messages; for those, ctx is a background context.
@@ -39,8 +39,7 @@ type Summary struct {
 }
 
 // StatusClientGone is reported for a request whose client did not wait for the answer. This status is never sent to a
-// client. If the server itself aborts a response, Summary.Status is different: 408 if the client stalled, 503 if the
-// node stopped.
+// client. If the server itself aborts a response, Summary.Status is 408 (the client stalled) or 503 (the node stopped).
 const StatusClientGone = 499
 
 // MethodOther stands for all methods that HTTP does not define.

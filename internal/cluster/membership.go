@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Before a node leaves, it hands its partitions to other nodes. It is unregistered once no replica set in the ring
-// table includes it, and then the node stops.
+// Before a node leaves, it hands its partitions to other nodes. When the ring table no longer includes the node, the
+// node is unregistered and then stops.
 //
 // If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
 // number, so nobody mistakes its copies for the lost ones. The ring table still contains the old number, which is no

@@ -39,8 +39,8 @@ func oddAtMost(n int) int {
 	return n
 }
 
-// voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters
-// from c.Initial. Later, Member.VoterID says who votes. A member that runs estorajed's first release does not set that
+// voters returns the voter addresses that this node knows at startup. A new cluster chooses its voters from c.Initial.
+// In an existing cluster, Member.VoterID says who votes. A member that runs estorajed's first release does not set that
 // field. Such a member counts as a voter if chooseVoters picks it from the cluster's founding members. A voter's
 // address in c.Initial overrides its registered address.
 func (c Config) voters() []Initial {

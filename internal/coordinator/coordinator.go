@@ -33,10 +33,11 @@
 //
 // The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node sets
 // the highest ballot that the coordinator may use (register.Entry.MaxBallot), and waits for a report. If no report
-// comes in time, or the connection is lost, the entry node moves its clock past that ballot. Then it delegates the
-// write to the next coordinator, which is usually the entry node itself. The new coordinator first finds out what the
-// earlier one may have done. So a coordinator's crash delays the write, but does not make its outcome unknown. The
-// entry node accepts a late report of success, even from a replaced coordinator.
+// comes in time, or the connection is lost, the entry node moves its clock past that ballot. Its new ballots thus outrank
+// those of that coordinator. Then the entry node delegates the write to the next coordinator, which is usually the
+// entry node itself. The new coordinator first finds out what the earlier one may have done. So a coordinator's crash
+// delays the write, but does not make its outcome unknown. The entry node accepts a late report of success, even from a
+// replaced coordinator.
 //
 // # The nearest majority
 //
@@ -71,7 +72,7 @@ const (
 	DefaultTimeout = 5 * time.Second // default time limit of an operation, once its body is staged
 	phaseTimeout   = 1 * time.Second // time limit of one phase; then a new round begins
 	retryAfter     = 2 * time.Second // retry delay suggested to clients when there is no quorum
-	fetchesMax     = 4               // maximum attempts of a read; it retries if the value changes before it is fetched
+	fetchesMax     = 4               // attempts per read; a read restarts if the value changes before the fetch
 
 	contentionWindow  = 50 * time.Millisecond // a key counts as contended for this long after a write
 	assignmentTimeout = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
@@ -287,7 +288,7 @@ func (c *Coordinator) canCoordinate(node ring.NodeID) bool {
 	return p != nil && p.Up() && p.Ready()
 }
 
-// Status returns the number of operations, and of writes that wait for their turn.
+// Status reports how many operations are running, and how many writes are waiting for their turn.
 func (c *Coordinator) Status() Status {
 	keys, waiting := c.turns.status()
 	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}

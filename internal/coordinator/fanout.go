@@ -19,7 +19,7 @@ type fanout struct {
 	requestCtx     context.Context    // context of Look and Prepare requests; ends with the operation
 	cancelRequests context.CancelFunc // cancels fanout.requestCtx
 	deadlineTimer  *time.Timer        // fires at the operation's deadline
-	phaseTimer     *time.Timer        // fires when fanout.hedges are to be sent, and again when the round times out
+	phaseTimer     *time.Timer        // fires when fanout.hedges are to be sent, and again when the phase times out
 	allOK          bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted      bool               // a replica has refused the ballot of this phase
 	hedges         []register.Message // messages held back; sent only if the first replicas' answers do not suffice

@@ -17,8 +17,8 @@ const (
 const upperHex = "0123456789ABCDEF"
 
 // FileName is the name of the file that holds k. It is "k-" followed by the percent-encoded key. Every byte is escaped
-// except the unreserved bytes of RFC 3986 (A-Z a-z 0-9 - . _ ~). If that name is longer than 255 bytes, FileName is
-// "h-" followed by the key's SHA-256 in lower-case hex instead.
+// except the unreserved bytes of RFC 3986 (A-Z a-z 0-9 - . _ ~). If the "k-" name would be longer than 255 bytes,
+// FileName is "h-" followed by the key's SHA-256 in lower-case hex instead.
 //
 // No two keys share a name. No name is special to the file system, and no name holds a character that is special to a
 // shell or to find(1).

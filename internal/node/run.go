@@ -47,9 +47,9 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	p := n.parts.Load()
 
-	// In checkAndActivate, a node asks its peers whether its data directory was rolled back (rollback.go). The peer
-	// server must already be running, or nodes that start together would wait for each other forever. The server stops
-	// as soon as the node learns that its directory was rolled back.
+	// In checkAndActivate, this node asks the peers whether its own data directory was rolled back (rollback.go). The
+	// peer server must already be running, or nodes that start together would wait for each other forever. The server
+	// stops as soon as the node learns that its directory was rolled back.
 	t.peers = t.launch(n.haltCtx, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
 	if err := n.checkAndActivate(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())
@@ -82,8 +82,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	return nil
 }
 
-// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it,
-// so it must stop completely before they do.
+// stop shuts the node's parts down from the top (the API) to the bottom (the store). Upper parts use lower parts, so
+// each part must stop completely before a lower one stops.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
 	stopTask := func(t *task) { errs = append(errs, t.stop()) }
@@ -141,9 +141,9 @@ func (n *Node) drain(api *task) {
 	n.state.Store(observe.StateStopping)
 }
 
-// disconnect waits for the coordinator's background work, and closes the connections to other nodes. Last, it waits for
-// running fetches of the ring table. The order matters: while a connection is open, any heartbeat can start another
-// fetch.
+// disconnect waits for the coordinator's background work, and closes the connections to other nodes. Last, it waits
+// until all fetches of the ring table have ended. The order matters: while a connection is open, any heartbeat can
+// start another fetch.
 func (n *Node) disconnect() {
 	if p := n.parts.Load(); p != nil {
 		p.coord.Wait()

@@ -159,8 +159,8 @@ func (o *outbox) takeBatch() (batch *wire.Batch, open bool) {
 }
 
 // sendLoop sends the queued items, batch after batch. It returns when sending fails, the done channel is closed, or the
-// outbox is closed. It also returns once a sealed outbox is empty. Before it takes a batch, it yields the processor to
-// other goroutines, so that they can add items to the batch. If no other goroutine can run, yielding costs nothing.
+// outbox is closed. It also returns once a sealed outbox is empty. Before taking a batch, sendLoop yields the
+// processor, so that other goroutines can queue more items. If no other goroutine can run, yielding costs nothing.
 func (o *outbox) sendLoop(done <-chan struct{}, send func(*wire.Batch) error) error {
 	for {
 		select {

@@ -48,8 +48,8 @@ const (
 type Config struct {
 	Node  ring.NodeID // this node's number
 	Store Store
-	// Epoch returns the epoch of the key's replica set, according to this node's ring table. While it returns 0, the
-	// replica serves no requests for the key.
+	// Epoch returns the epoch of the key's replica set, according to this node's ring table. As long as Epoch returns
+	// 0, the replica serves no requests for the key.
 	Epoch func(k key.Key) uint64
 	// OnNewerEpoch is called when a message names a newer epoch than this node knows. It must be quick, and may be nil.
 	OnNewerEpoch func(epoch uint64)
@@ -143,7 +143,7 @@ func (r *Replica) RecentlyWritten(k key.Key, window time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.acceptor.Promised(string(k)).IsZero() {
-		return true // a write is in progress; it counts even if older than window, since disks may be slow
+		return true // a write in progress counts no matter when it began, since disks may be slow
 	}
 	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(window)
 }
@@ -329,9 +329,9 @@ func (r *Replica) Read(ctx context.Context, k key.Key) (rec register.Record, bod
 	return r.store.Read(ctx, k)
 }
 
-// Stage reads a value's bytes from body before the write starts. The caller generates a new stamp as id, and the write
-// later uses this ID to refer to the bytes. size is the expected length, or -1 if unknown. Errors: register.ErrFull,
-// register.ErrFailed, those of body.
+// Stage reads a value's bytes from body before the write starts. The id must be a new stamp. The write later refers to
+// the bytes by that id. size is the expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed,
+// those of body.
 func (r *Replica) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	return r.store.Stage(ctx, id, body, size)
 }

@@ -15,17 +15,17 @@ import (
 
 // An audit checks some leaves of a partition's digest against the key files, while writes continue.
 //
-// The audit compares the digest and the files in their initial state, that is, at the start of the audit. No lock
-// freezes the files, but every durable journal entry records the state that it replaces (Entry.Prior). So the audit can
-// reconstruct each key's initial state:
+// The audit compares the digest and the files as they were when the audit began. This is called the initial state. No
+// lock freezes the files, but every durable journal entry records the state that it replaces (Entry.Prior). So the
+// audit can reconstruct each key's initial state:
 //   - If a record was durable but not yet in its key file when the audit began, that record is the initial state.
 //   - Otherwise, if entries for the key become durable during the audit, the first entry's Prior is the initial state.
 //   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
 //
 // A write updates both the digest and the files, so it does not change the difference between them. A difference that
-// the audit finds can therefore be corrected later, despite further writes. Meanwhile the store marks the leaf as
-// suspect: its hash does not match its files. Only two events make the difference outdated: discarding the partition,
-// and clearing the suspect mark.
+// the audit finds can therefore be corrected later, despite further writes. Until that correction, the leaf is marked
+// as suspect: its hash does not match its files. The difference stays valid unless the partition is discarded or the
+// suspect mark is cleared.
 type audit struct {
 	s      *Store
 	part   int
@@ -136,8 +136,8 @@ type fileReport struct {
 	wanted bool  // the key belongs to the wanted leaves
 }
 
-// next checks one file. It reads the whole file if readValues is set, and otherwise only the metadata at its end. It
-// returns more == false if no file was left to check.
+// next checks one file. It reads the whole file if readValues is set, and otherwise only the file's trailer. It returns
+// more == false if no file was left to check.
 func (a *audit) next(readValues bool, pace func(bytes int64) error) (report fileReport, more bool, err error) {
 	if len(a.files) == 0 {
 		return fileReport{}, false, nil

@@ -20,8 +20,8 @@ import (
 // while writes continue (see audit.go). Slices limit the scrub's memory use, and also how much work is repeated after a
 // restart.
 //
-// The scrub journals a slice's findings before it saves its progress. So if a power cut loses a finding, it loses the
-// progress, too, and the slice is scrubbed again.
+// The scrub journals a slice's findings before it saves its progress. So if a finding is lost in a power cut, the
+// progress is lost too, and the slice is scrubbed again.
 
 // Bounds of the scrub.
 const (
@@ -259,8 +259,8 @@ func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
 
-// decideRecheck returns a Recheck entry for a suspect leaf. The entry makes a repaired key untrusted again if the key's
-// file lacks the latest write (see audit.staleHashes).
+// decideRecheck returns a Recheck entry for a suspect leaf. A repaired key is trusted, but its file may since have lost
+// the latest write (see audit.staleHashes). The entry makes such keys untrusted again.
 func (a *audit) decideRecheck(leaf int) (journal.Entry, error) {
 	_, valid := a.differences()
 	stale := a.staleHashes(leaf)

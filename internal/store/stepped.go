@@ -15,10 +15,10 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// A Stepped is a Store for simulations, in which one goroutine decides what happens when. It splits the work of Run
-// into steps, between which other events may occur. The simulation gets each step as a function and calls it later. The
-// step never runs if the simulated process ends first. Methods that would block take a callback instead, and call it as
-// soon as the result is known.
+// A Stepped is a Store for simulations, in which one goroutine decides what happens when. A Stepped splits the work of
+// Store.Run into steps, between which other events may occur. The simulation gets each step as a function and calls it
+// later. The step never runs if the simulated process ends first. Methods that would block take a callback instead, and
+// call it as soon as the result is known.
 //
 // A Stepped is not safe for concurrent use. To simulate a crash, drop the Stepped and open its disk again.
 type Stepped struct {
@@ -317,8 +317,8 @@ func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, c
 	}, done)
 }
 
-// MarkDamage returns a Task that writes one copy's damage mark to the journal. A copy waits for this mark after a read
-// has found it damaged. MarkDamage returns false if no copy is waiting.
+// MarkDamage returns a Task that writes one copy's damage mark to the journal. Reads that find a damaged copy queue it
+// for marking. MarkDamage returns false if that queue is empty.
 func (sd *Stepped) MarkDamage() (*Task, bool) {
 	if len(sd.s.toMark) == 0 {
 		return nil, false

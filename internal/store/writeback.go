@@ -59,9 +59,9 @@ func (m *machine) overMemoryLimit() bool {
 // nextFile returns the job for the key that has waited longest for writeback.
 //
 // A checkpoint cannot drop old journal segments until their records are in key files. If the journal fills again before
-// the checkpoint ends, all writes stop. So while a checkpoint waits for the key files of those records, nextFile defers
-// the files of newer records. Deferring also saves file writes for hot keys. nextFile stops deferring if pending
-// records take too much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
+// the checkpoint ends, all writes stop. To help a waiting checkpoint finish sooner, nextFile defers the records of the
+// current segment. Deferring also saves file writes for hot keys. nextFile stops deferring if pending records take too
+// much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(diskFull bool) (fileJob, bool) {
@@ -97,8 +97,8 @@ func (m *machine) nextFile(diskFull bool) (fileJob, bool) {
 	return fileJob{}, false
 }
 
-// rotateToDeletion rotates the queue of files until a deletion comes first, if there is one. The skipped keys go to the
-// end, so the next call need not look at them again.
+// rotateToDeletion rotates the writeback queue so that its first deletion, if any, is at the front. The skipped keys go
+// to the end, so the next call need not look at them again.
 func (m *machine) rotateToDeletion() {
 	for range m.writebackQueue {
 		if s := m.slots[m.writebackQueue[0]]; s != nil && s.durable != nil && s.writing == nil && s.durable.isDeletion() {

@@ -119,8 +119,8 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return s.copies[k].record, nil
 }
 
-// Peek implements replica.Store. If the Before hook is set, Peek reports that the key is not in memory, because the
-// hook may delay a read.
+// Peek implements replica.Store. Callers assume that reading an in-memory key does not block, but the Before hook can
+// block. So if that hook is set, Peek reports that the key is not in memory.
 func (s *Store) Peek(k key.Key, _ bool) (register.Stamp, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

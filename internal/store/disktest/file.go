@@ -22,7 +22,7 @@ type inode struct {
 	durable     map[int64]*sector // the sectors as they are on the disk
 	dirty       map[int64]bool    // sectors written since the last sync
 	// lost holds the sectors that a sync failed to write. The page cache treats them as already written, so no later
-	// sync retries them. Until they are evicted, reads return data that is not on the disk.
+	// sync retries them. Until the cache evicts these sectors, reads return data that is not on the disk.
 	lost map[int64]bool
 }
 

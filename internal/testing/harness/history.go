@@ -24,7 +24,7 @@ type Server interface{ Address() string }
 // A Result is the outcome of a request.
 type Result int
 
-// The results. A request may still take effect later only if its result is Unknown.
+// The results. All are final except Unknown, which means that the request may still take effect.
 const (
 	OK      Result = iota
 	Refused        // 412: the condition did not hold

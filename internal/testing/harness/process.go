@@ -197,8 +197,7 @@ func (p *Process) LogTail() string {
 type SyscallInjector struct{ cmd *exec.Cmd }
 
 // FailSyncs attaches strace to a process to make system calls fail. The second argument is a comma-separated list of
-// system calls. Each listed call fails with EIO the first time that a thread makes it. That thread's later calls are
-// not affected.
+// system calls. In each thread, the first use of each listed call fails with EIO. Later uses are not affected.
 func FailSyncs(pid int, calls string) (*SyscallInjector, error) {
 	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}

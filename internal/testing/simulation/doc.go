@@ -26,10 +26,10 @@
 // of that set must hold the newest chosen record of each key.
 //
 // Key files may also vanish, or revert to an older state, without the node's knowledge (tamper.go). The product
-// guarantees nothing about such keys until a scrub (a background check of all key files) has covered them. Until then
-// the simulation holds back requests for these keys at that node; a real node would answer them. The scrub marks the
-// keys' digest leaves as suspect. repair.LeafRepair then repairs the keys and clears the marks (leaf.go). A run with
-// such tampering ends when no leaf is suspect and all digests are equal (converge.go).
+// guarantees nothing about such keys until a scrub (a background check of all key files) has covered them. A real node
+// would still answer requests for these keys, but the simulated node holds the requests back until that scrub. The
+// scrub marks the keys' digest leaves as suspect. repair.LeafRepair then repairs the keys and clears the marks
+// (leaf.go). A run with such tampering ends when no leaf is suspect and all digests are equal (converge.go).
 //
 // A key may have more damaged copies than the cluster can tolerate. The key is then unreadable until a blind write
 // replaces it. A blind write is an unconditional write that proceeds without knowing the previous state. The checker

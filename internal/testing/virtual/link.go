@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// A link is a running node's handle for calling another node. It stands in for peer.Peer. Like peer.Peer, a link never
-// duplicates a hand-over, which is a write forwarded to another coordinator.
+// A link is a running node's handle for calling another node. It stands in for peer.Peer. A link may duplicate some
+// requests. But like peer.Peer, it never duplicates a write that is forwarded to another coordinator.
 type link struct {
 	from *life
 	*netPath
