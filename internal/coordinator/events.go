@@ -34,8 +34,7 @@ type Events struct {
 	Silent func(ctx context.Context, from ring.NodeID, phase register.Phase, cause error)
 	// Retry: the round failed, or a read found differing states. Another round begins after the pause.
 	Retry func(ctx context.Context, round int, pause time.Duration)
-	// Settle: the operation found a state that is not known to be chosen, and proposes it again. The earlier proposal
-	// may have been this operation's own.
+	// Settle: the operation found a state that is not known to be chosen, and proposes it again. That state may come from an earlier round of this same operation.
 	Settle func(ctx context.Context, version register.Stamp)
 	// Overwrote: a write replaces a state that nobody can read any more, because too many copies of the key are
 	// damaged.
@@ -53,7 +52,7 @@ const (
 // The reasons that Forwarded can report.
 const (
 	ReasonNoCopy    = "no_copy"   // this node has no copy of the key
-	ReasonPreferred = "preferred" // the key is contended, and another replica comes first in its preference order
+	ReasonPreferred = "preferred" // the key is contended, and its preference order puts another replica first
 )
 
 // Status is the load of a coordinator at one moment.

@@ -103,10 +103,10 @@ func (d *Dir) RecordStart(s Settings) error {
 			return d.Errorf("belongs to a cluster with -%s %d, not %d: this setting is fixed when the cluster is created, so start with -%s %d", c.flag, c.stored, c.want, c.flag, c.stored)
 		}
 	}
-	if id.Directory == "" { // written by a version without cluster support
+	if id.Directory == "" { // the file comes from a release without cluster support
 		id.Directory = randomID()
 	}
-	if id.Life == "" { // written by a version without the Life field
+	if id.Life == "" { // the file comes from a release without the Life field
 		id.Served = Served{Start: id.Start}
 	}
 	id.Start++

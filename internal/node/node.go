@@ -12,10 +12,9 @@
 // node is waiting for (readiness.go). Everything else is built once the cluster has formed (form.go). The node then
 // stores the agreed settings, members and ring table in its data directory. Later starts use this stored view, so they
 // need no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node
-// uses it. So a restart never brings back an older ring table than the node has used.
+// uses it. So a restart never takes the node back to an older ring table.
 //
-// The data directory could have been replaced by an older copy. The node checks this with the other nodes
-// (rollback.go). Only then do the node and its etcd take part in the cluster.
+// The data directory could have been replaced by an older copy. To detect this, the node asks its peers what progress they have recorded for it (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
 // commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node

@@ -113,8 +113,7 @@ func (s *session) receiveAnswers() {
 	}
 }
 
-// awaitTransfers waits until no long value is in transfer. A peer that is shutting down still finishes these transfers.
-// This wait needs no timeout, because the peer ends any remaining transfers after drainTimeout.
+// awaitTransfers waits until no long value is in transfer. A peer that is shutting down lets these transfers continue for up to drainTimeout, and then aborts them. So this wait needs no timeout of its own.
 func (s *session) awaitTransfers() {
 	for {
 		if _, streams := s.countInFlight(); streams == 0 {
@@ -130,8 +129,7 @@ func (s *session) awaitTransfers() {
 	}
 }
 
-// beginTransfer returns the current session and increments its stream count. The caller must call endTransfer when that
-// stream has ended.
+// beginTransfer returns the current session and counts one more long value in transfer. The caller must call endTransfer when that transfer has ended.
 func (p *Peer) beginTransfer() (*session, error) {
 	st := p.link.Load()
 	if st.session == nil {
@@ -154,7 +152,7 @@ func (p *Peer) beginTransfer() (*session, error) {
 	return s, nil
 }
 
-// endTransfer decrements the session's stream count.
+// endTransfer records that the transfer of a long value has ended.
 func (s *session) endTransfer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

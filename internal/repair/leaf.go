@@ -36,7 +36,7 @@ type LeafRepair struct {
 type LeafStep uint8
 
 const (
-	ListKeys   LeafStep = iota // run Listing() on every replica, call AddListing for each answer, then call Listed
+	ListKeys   LeafStep = iota // send Listing() to every replica, call AddListing for each answer, then call Listed
 	RepairKeys                 // repair Keys(), and call Repaired
 	RaiseFloor                 // durably raise this node's floor to Floor(), and call Raised
 	ClearLeaf                  // pass Began() to Store.ClearSuspect, and call Cleared
@@ -122,7 +122,7 @@ func (l *LeafRepair) Repaired(failed int) {
 	l.pushPieces()
 }
 
-// Floor returns the highest floor among the listings. The other nodes may have purged tombstones up to that time.
+// Floor returns the highest floor of the nodes that listed their keys. The other nodes may have purged tombstones up to that time.
 // Once a tombstone is purged, only the floor stops a delayed write from bringing a deleted value back. So before
 // reporting that a key has no record, this node must raise its own floor to the returned time. The node then refuses
 // ballots at or below that time.

@@ -10,20 +10,19 @@ import "slices"
 // rounded down. The pool is a vertex that limits how many shares are rounded up. These are the steps of a path, and
 // their costs:
 //
-//   - Partition -> node gives an empty place to the node. It costs 0 if the node is a previous holder, else 1.
+//   - Partition -> node gives an empty place to the node. It costs 0 if the node held the partition in the old table (a previous holder), else 1.
 //   - Node -> slot removes the node from a partition. This undoes the step above, so it costs 0 if the node
 //     is a previous holder, else -1.
 //   - Slot -> node gives the freed place to another node of the same zone. It costs as much as partition -> node.
 //   - Slot -> partition makes the freed place available to any zone. It costs 0.
-//   - Node -> pool -> node rounds one node's share up, and the other's down. It costs 0.
+//   - Node -> pool -> node rounds the first node's share up, and the second node's share down. It costs 0.
 //
 // A path begins at a partition with an empty place. It ends at a node that holds fewer than share.low partitions, or at
 // a node whose share can still be rounded up. If every path taken is a shortest one, the flow always has the minimum
 // cost for the number of places filled (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative
 // cost, so the search terminates. The search uses the queue-based Bellman-Ford algorithm.
 //
-// Each search finds shortest paths to many end vertices. It skips any path that shares a partition or node with a path
-// already applied. The applied paths therefore do not affect each other, and applying them cannot create a shorter
+// Each search finds shortest paths to many end vertices. It applies the cheapest of these paths one by one, but skips any that shares a partition, a node or the pool with an applied path. The applied paths therefore do not affect each other, and applying them cannot create a shorter
 // path.
 type search struct {
 	*assignment
@@ -34,8 +33,8 @@ type search struct {
 	queue  []int // vertices to which a cheaper path was found
 	queued []bool
 
-	zoneMaxCost []int // by zone: upper bound on its nodes' costs
-	maxCost     int   // upper bound on the costs of the nodes in all zones
+	zoneMaxCost []int // by zone: upper bound on the cost of reaching any of its nodes
+	maxCost     int   // upper bound on the cost of reaching any node
 
 	taken []bool // by vertex: whether an applied path uses it; slots share their partition's entry
 }
@@ -102,7 +101,7 @@ func (s *search) canEndAt(n int) bool {
 	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.numRoundedUp < s.maxRoundedUp
 }
 
-// claimIfDisjoint reports whether the path to v is disjoint from all taken paths. If so, it marks the path as taken.
+// claimIfDisjoint reports whether the path to v is disjoint from all applied paths. If so, it marks the path's vertices in s.taken.
 func (s *search) claimIfDisjoint(v int) bool {
 	for u := v; u >= 0; u = s.prev[u] {
 		if s.taken[s.ownerVertex(u)] {

@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// A Span is a step of a trace that is being recorded. The zero Span is safe to use and records nothing. A Span is safe
+// A Span records one step of a trace. The zero Span is safe to use and records nothing. A Span is safe
 // for concurrent use.
 type Span struct {
 	ctx *Context // the context that StartWithOptions returned

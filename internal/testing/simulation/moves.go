@@ -152,7 +152,7 @@ func (w *world) noteDiscards(n *node) {
 	}
 }
 
-// releasePartitions makes a node discard a partition that it has left, once every node knows of the move.
+// releasePartitions makes n discard each partition that has moved away from n, once every node knows of the move.
 func (w *world) releasePartitions(n *node) {
 	for part, s := range w.tableOf(n).Sets {
 		behind := slices.ContainsFunc(w.nodes, func(o *node) bool { return w.tableOf(o).Epoch < s.Epoch })
@@ -280,7 +280,7 @@ func (w *world) repairLocalCopies(n *node, keys []key.Key, onDone func([]repair.
 	w.scheduleOn(n, askTimeout, finish)
 }
 
-// finishMoves runs all moves to completion after the faults.
+// finishMoves runs all moves to completion once the faults have stopped.
 func (w *world) finishMoves() {
 	if w.profile.moveInterval == 0 || w.violation != "" {
 		return

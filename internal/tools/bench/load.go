@@ -23,7 +23,7 @@ type load struct {
 	Port          int
 	Hosts         int    // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
 	Etcd          bool   // the servers are etcd members; the method POST stands for etcd's Put
-	SeparateConns bool   // give each concurrent caller its own connection to etcd
+	SeparateConns bool   // give each goroutine its own connection to etcd
 	Plain         bool   // use Go's HTTP client, without TLS
 	CA            string // path of a CA certificate; if set, use Go's HTTP client with TLS
 	Method        string // GET or POST

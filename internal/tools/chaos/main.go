@@ -5,7 +5,7 @@
 // delete keys at every node and through Caddy. A fault lasts for a few seconds, after which the cluster must become
 // healthy again. Each step has its own keys, and Porcupine checks that their history is linearizable.
 //
-// A second set of keys is written once or rarely. At the end, these keys are read from every node and compared with the
+// Other keys last for the whole campaign, and are written once or rarely. At the end, these keys are read from every node and compared with the
 // acknowledged writes. By then all damaged files must have been repaired, and every key file is verified.
 //
 // Most steps inject faults that the product promises to tolerate, so the cluster must keep answering. The other steps,

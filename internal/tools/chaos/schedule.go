@@ -127,7 +127,7 @@ func (s step) String() string {
 	return text
 }
 
-// affectedNodes returns the nodes whose directly connected clients may see failures during the step.
+// affectedNodes returns the nodes that may fail requests during the step, if clients bypass the balancer.
 func (s step) affectedNodes() (list []int) {
 	for _, f := range s.faults {
 		if f.kind != skewed && f.kind != filesDamaged && f.kind != drained && f.kind != oneWayCut && f.kind != linkCut {
@@ -179,7 +179,7 @@ func (s *schedule) next() step {
 	return st
 }
 
-// incomplete reports whether s.next has yet to return some required step. By default, the steps with the common kinds
+// incomplete reports whether any required step has not been dealt yet. By default, the steps with the common kinds
 // are required. If s.part is set, all steps of that subset are required. If s.only is set, no step is required.
 func (s *schedule) incomplete() bool {
 	commonSteps, otherSteps := s.steps()

@@ -151,7 +151,7 @@ func stringArray(values ...string) dashboard.StringOrArrayOfString {
 	return dashboard.StringOrArrayOfString{ArrayOfString: values}
 }
 
-// annotations returns the markers that every graph shows for events such as alerts and restarts.
+// annotations returns the markers for events such as alerts and restarts. Every graph shows them.
 func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 	annotation := func(name, colour, title, expr string) cog.Builder[dashboard.AnnotationQuery] {
 		return dashboard.NewAnnotationQueryBuilder().Name(name).IconColor(colour).Datasource(datasourceRef()).
