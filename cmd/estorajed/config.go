@@ -50,7 +50,7 @@ type Config struct {
 	ScrubPeriod    time.Duration
 
 	debug           bool
-	literalDataPath bool // ~ or $NAME in DataPath was not expanded, because the literal path holds a node's data
+	literalDataPath bool // ~ or $NAME in DataPath was not expanded, because a folder with that literal name holds a node's data
 }
 
 // A Command is what the daemon is asked to do.

@@ -137,8 +137,8 @@ func mustMarshal(v any) string {
 }
 
 // keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. For
-// settingsKey, the condition compares the value, which contains the cluster id. Callers always check settingsKey,
-// because another cluster's etcd may have taken over a voter's address. A write sent there then fails.
+// settingsKey, the condition compares the value, which contains the cluster id. Callers always check settingsKey, so
+// that a write fails if it reaches another cluster's etcd. Such an etcd may have taken over a voter's address.
 func (a agreement) keyUnchanged(key string) clientv3.Cmp {
 	kv := a[key]
 	switch {

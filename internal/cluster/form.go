@@ -125,8 +125,8 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 }
 
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
-// node's flags. A node that has previously run standalone already has a node number. On such a node, agree records that
-// number in etcd as the highest one assigned so far (numberKey). Other nodes then get higher numbers.
+// node's flags. A node that once ran standalone already has a node number. Its proposal also stores that number as the
+// highest one assigned (numberKey), so other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, a)

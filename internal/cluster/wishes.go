@@ -30,8 +30,8 @@ const (
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start, if set, makes the drain end when the node restarts. It holds the node's start number (Member.Start) at the
-	// time of the request. If Start is 0, the drain persists across restarts.
+	// Start, if set, makes the drain end when the node restarts. The field holds the node's start number (Member.Start)
+	// at the time of the request. If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag
@@ -54,7 +54,7 @@ func (w Wishes) IsDraining(m Member) bool {
 	return wish.Remove || wish.Drain && (wish.Start == 0 || m.Start <= wish.Start)
 }
 
-// Weight returns a member's effective weight: the operator's override, or else the member's own.
+// Weight returns a member's effective weight: the operator's override, or else the member's -weight flag.
 func (w Wishes) Weight(m Member) float64 {
 	if wish := w.Nodes[m.Name]; wish.Weight > 0 && wish.FlagWeight == m.Weight {
 		return wish.Weight

@@ -13,8 +13,8 @@ import (
 )
 
 // Read returns the key's state and, if it is Present, a reader positioned at the start of its value. The caller closes
-// the reader, and must not cancel ctx until then. If eventual is set, one replica's copy is enough, and it may be
-// outdated. Errors: *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.
+// the reader, and must not cancel ctx until then. If eventual is set, Read returns a single replica's copy, which may
+// be outdated. Errors: *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.
 func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
 	if err := c.admit(ctx); err != nil {
 		return register.Record{}, nil, err
@@ -227,8 +227,8 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, re
 	if !timer.Stop() && err == nil {
 		err = context.DeadlineExceeded // the timer fired just as the answer came, so the body is already cancelled
 	}
-	// Advance the clock, so that the client's next write gets a higher version than rec. Merge fails if the ballot's
-	// time is too far ahead, but the read goes on.
+	// Advance the clock, so that the client's next write gets a higher version than rec. Merge refuses a time that is
+	// too far ahead. That error does not fail the read.
 	_ = c.clock.Merge(rec.Ballot.Time)
 	if err != nil || body == nil {
 		if body != nil {

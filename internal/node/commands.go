@@ -28,8 +28,8 @@ func (n *Node) progressHint() string {
 	return "; 'estorajed status' shows the progress"
 }
 
-// listenAdmin opens the admin port. The node starts even if the port is taken, since another node on the same machine
-// may be using it.
+// listenAdmin opens the admin port. Another node on the same machine may be using that port, so failing to open it does
+// not stop this node from starting.
 func (n *Node) listenAdmin(ctx context.Context) {
 	if n.config.AdminPort == 0 {
 		return

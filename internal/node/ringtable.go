@@ -18,9 +18,9 @@ import (
 // heartbeat names the epoch that its sender uses. A node uses a new table only after writing it to disk, so a restart
 // never goes back to an older table.
 //
-// A node that cannot write the table goes on with the old one. It still answers for partitions that have not changed.
-// But as soon as other nodes use a newer table, this node must not coordinate requests, because replicas would refuse
-// many of its messages as outdated. So this node lets other nodes coordinate; see outdatedTable.
+// A node that cannot write the table goes on with the old one. As a replica, it still answers for partitions that have
+// not changed. But once other nodes use a newer table, they would refuse many of this node's messages as outdated. So
+// this node must stop coordinating requests, and leaves them to other nodes; see outdatedTable.
 
 // tableState holds the state for fetching and storing new ring tables.
 type tableState struct {

@@ -32,8 +32,8 @@ const (
 	// publish, in order of node number.
 	failoverInterval = 30 * time.Second
 	replanInterval   = 10 * time.Second // minimum time before replanning, unless the members change
-	// Tables are published less often if the ring has more than largeRingSize partitions. Such tables are large, and
-	// etcd keeps every table for an hour.
+	// A ring with more than largeRingSize partitions has large tables. They are published less often to save space,
+	// because etcd keeps every table for an hour.
 	largeRingSize = 8192
 	replanFactor  = 20 // if planning took time d, the next plan waits at least replanFactor*d
 )

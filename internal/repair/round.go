@@ -9,8 +9,8 @@ import (
 )
 
 // A Comparison compares this node's copies with another node's, from the digests down to the entries. It reads no clock
-// and sends nothing: the caller asks Step what to do next, does it, and reports the result through the method listed
-// for that ComparisonStep.
+// and sends nothing. The caller asks Step what to do next, does that, and reports the result. The comment on each
+// ComparisonStep names the method that takes the result.
 type Comparison struct {
 	parts         []int        // partitions that both nodes hold
 	bothWays      map[int]bool // partitions where keys are examined even if this node's copy is the newer one
@@ -168,7 +168,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // after so many splits the entries must fit, so one node answered wrongly
+			c.result.Failed++ // a listing split this often cannot be too large, so one node answered wrongly
 			return
 		}
 		halves := l.Halves()

@@ -16,9 +16,9 @@ import (
 // if a write interfered.
 //
 // Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
-// number. If that number rose while the file was read, Head always tries again. Read does so only if the file also
-// appeared damaged, missing or outdated. Head is stricter because a writer uses it to find the key's previous record.
-// The writer must remove exactly that record from the digest.
+// number. If that number rose while the file was read, Head always tries again. Read tries again only if the number
+// rose and the file appeared damaged, missing or outdated. Head is stricter because a writer calls Head to find the
+// key's previous record. The writer must remove exactly that record from the digest.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -41,7 +41,7 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 		if v.unwritten != nil {
 			return v.unwritten.Rec, v.seq, nil
 		}
-		if v.untrustedReason == "" { // read an untrusted copy from disk: digest updates need the file's real contents
+		if v.untrustedReason == "" { // an untrusted copy skips the cache: digest updates need the file's real contents
 			if rec, ok := s.cachedHead(&v); ok {
 				return rec, v.seq, nil
 			}
@@ -251,8 +251,8 @@ func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
 	return rec, ok
 }
 
-// cacheHead caches a record that was read without its value, if cacheable is set. If a write to the key's stripe has
-// become durable since v was taken, it caches nothing and returns false.
+// cacheHead returns false if a write to the key's stripe has become durable since v was taken. Otherwise it returns
+// true, and caches rec if cacheable is set. rec is a record that was read without its value.
 func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

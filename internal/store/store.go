@@ -21,9 +21,9 @@
 // memory until the file is rewritten. Leftovers in the staging folder are cleared only after the replay.
 //
 // The name of a partition's folder ends in a generation number (7 in keys/p0311.g7). To discard a partition, the store
-// journals an entry that raises this number. Older generations are ignored, both in a replay and in folders that still
-// await removal. So discarded records cannot reappear. Tombstones are kept in the subfolder deleted/, so they can be
-// listed without reading any values.
+// journals an entry that raises this number. From then on the store ignores the journal entries of older generations,
+// and any of their folders that still await removal. So discarded records cannot reappear. Tombstones are kept in the
+// subfolder deleted/, so they can be listed without reading any values.
 //
 // A state machine (type machine) decides what happens in which order. It has no goroutines, no clock and no disk: it
 // takes events and returns work. The methods of Store carry the work out. A simulation carries out the same work in any
@@ -186,8 +186,8 @@ func notify(c chan struct{}) {
 //
 // The LSN rises because entries are only appended, and each new segment has a higher number than all earlier ones.
 // Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart with an
-// empty journal does not lower the LSN either. The LSN is then the start of the oldest remaining segment. All entries
-// dropped by checkpoints lie before that position.
+// empty journal does not lower the LSN either. After such a restart, the LSN is the start of the oldest remaining
+// segment. Checkpoints have dropped only entries before that position.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.

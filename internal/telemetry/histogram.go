@@ -14,8 +14,8 @@ import (
 // to the value's bucket as an exemplar.
 //
 // Each request observes about thirty values, so Observe must be cheap. client_golang counts classic and native buckets
-// separately, and keeps the native buckets in a map. This type uses a single array of counters, and derives both kinds
-// of buckets from it during a scrape.
+// separately, and keeps the native buckets in a map. To avoid that cost, a Histogram uses a single array of counters. A
+// scrape derives both kinds of buckets from the array.
 type Histogram struct {
 	series *series
 }
@@ -34,7 +34,8 @@ const (
 	exponentBias = 1023
 )
 
-// boundMantissas are the mantissas of the native buckets' bounds. They are the same in every doubling.
+// boundMantissas are the mantissas of the native buckets' bounds. They repeat in every doubling: from 1 to 2, from 2 to
+// 4, and so on.
 var boundMantissas = func() (m [bucketsPerDoubling]uint64) {
 	for i := range m {
 		m[i] = math.Float64bits(math.Exp2(float64(i)/bucketsPerDoubling-1)) & mantissaMask
@@ -59,7 +60,7 @@ func nativeIndex(v float64) int {
 // other values go to the first. Each native or classic bucket is therefore a sum of whole cells. Classic bounds must be
 // far enough apart that no native bucket contains two.
 type scale struct {
-	lowest int       // index of the first native bucket; it takes all lower values and is exported as the zero bucket
+	lowest int       // index of the first native bucket, which also counts all lower values and is exported as the zero bucket
 	splits []float64 // the classic bound inside each native bucket, or +Inf
 	bounds []float64 // upper bounds of the classic buckets
 }

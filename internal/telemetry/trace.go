@@ -16,7 +16,7 @@ import (
 // to no request.
 type Trace struct {
 	ID      trace.TraceID
-	Span    trace.SpanID // this node's current span, if it records one; otherwise the caller's span or a random id
+	Span    trace.SpanID // the span that this node is recording, if any; otherwise the caller's span or a random id
 	Sampled bool         // this node or another service records the trace's spans
 	Flags   byte         // the caller's trace flags without the sampled bit; propagated unchanged
 }

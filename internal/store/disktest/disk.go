@@ -31,7 +31,7 @@ type Disk struct {
 	durable         map[string]*inode // the entries that are guaranteed to survive a power cut
 	pending         []change          // unsynced changes, in order; applying them to Disk.durable gives Disk.entries
 	dirty           map[*inode]bool   // files with unsynced contents
-	callsUntilCrash int               // calls until the host crashes; 0 or less means no crash
+	callsUntilCrash int               // number of calls left until the host crashes; 0 or less means no crash
 	crashed         bool
 	inject          func(op, name string) error
 	usage           vfs.Usage
@@ -239,8 +239,8 @@ func (d *Disk) find(op, name string) (*inode, error) {
 
 // persistEntries makes the entries of a folder durable. The caller holds mu.
 func (d *Disk) persistEntries(dir string) {
-	// A synced change may touch a name outside dir, as a rename can. Earlier changes to that name become durable, too.
-	// If they stayed pending, applying them later could undo the synced change.
+	// A synced change, such as a rename, may also touch a name outside dir. Earlier changes to that name must become
+	// durable, too. If they stayed pending, applying them later could undo the synced change.
 	persist := make([]bool, len(d.pending))
 	names := make(map[string]bool)
 	for i, c := range slices.Backward(d.pending) {

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A checker verifies the invariants of one key, and sees all nodes at once. It knows every version that was created,
+// A checker verifies the invariants of one key. It sees all nodes at once, so it knows every version that was created,
 // and where each became durable.
 //
 // A record is chosen once a quorum holds it durably. A tombstone is proven once all replicas are known to hold it, and
@@ -145,7 +145,7 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 	}
 }
 
-// checkDiscarded checks that an old record is gone. The node stored that record, and then discarded its partition.
+// checkDiscarded fails the run if a node has discarded a partition, but still holds a record from before the discard.
 func (w *world) checkDiscarded(n *node, c *checker, old *register.Record) {
 	if r, err := n.store.Head(c.key); err == nil && r.Ballot == old.Ballot && n.durable[c] != old.Ballot {
 		w.fail("%v has discarded its copies of partition %d, but still holds ballot %v of %s, which it accepted before the discard", n.id, c.part, old.Ballot, c.key)
@@ -219,8 +219,8 @@ func (c *checker) realParent(r *register.Record) (version register.Stamp) {
 
 // resolveVersion maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands
 // for. Other versions are returned unchanged. newestSeen is the newest version returned to any client before the
-// operation began. The answer cannot be older than newestSeen, so resolveVersion picks the first proven tombstone that
-// equals newestSeen or descends from it.
+// operation began. A correct answer is never older than newestSeen, so resolveVersion picks the first proven tombstone
+// that equals newestSeen or descends from it.
 func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.Stamp {
 	if !version.IsZero() || newestSeen.IsZero() {
 		return version
@@ -233,8 +233,8 @@ func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.St
 	return version
 }
 
-// newestTombstone returns the version of the newest proven tombstone if r is 'no record', because that tombstone may
-// have been purged. If r is a real record, or no tombstone is proven, it returns r.Version.
+// newestTombstone returns the version that r stands for, which is normally r.Version. But 'no record' may stand for a
+// purged tombstone. So for 'no record', the result is the version of the newest proven tombstone, if there is one.
 func (c *checker) newestTombstone(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version
@@ -293,7 +293,7 @@ func (w *world) checkStillChosen(c *checker) {
 	}
 }
 
-// noteChosen notes that a majority has held r. The states that were chosen at lower ballots must be ancestors of r.
+// noteChosen notes that a quorum has held r. It checks that the states chosen at lower ballots are ancestors of r.
 func (w *world) noteChosen(c *checker, r *register.Record) {
 	older, newer := &c.chosen, r
 	if newer.Ballot.Less(older.Ballot) {
@@ -309,8 +309,8 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 	c.chosen = *newer
 }
 
-// overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot. It
-// looks among newVersion and its ancestors for a blind write that is newer than that ballot. If the result is true,
+// overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot. The
+// blind write must be newVersion or one of its ancestors, and must be newer than the ballot. If the result is true,
 // oldVersion is recorded as the predecessor of the earliest such write.
 func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp

@@ -104,16 +104,16 @@ func (w *world) checkHistory() {
 	}
 }
 
-// historyOf returns what the clients of a key saw. It leaves out operations that surely had no effect, and reads
-// without an answer.
+// historyOf returns what the clients of a key saw. It leaves out unanswered reads, and all operations that surely had
+// no effect.
 //
 // A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
 // too slow. To narrow the search, historyOf finds out what became of each unanswered write, using the checker's
 // sequence of chosen states.
 //
-// A write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw. For a chosen
-// write, the call and return times are both set to the earliest moment at which it can have taken effect. By that
-// moment the write itself must have started, and so must every operation that saw an earlier state.
+// An unanswered write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw.
+// If the write was chosen, its call and return times are both set to the earliest moment at which it can have taken
+// effect. By that moment the write itself must have started, and so must every operation that saw an earlier state.
 func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	earliest := w.earliestEffectTimes(c)
 	for i, op := range w.history {

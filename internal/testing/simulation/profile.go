@@ -60,9 +60,9 @@ type profile struct {
 	tamperRate         int
 	leaves             int // number of digest leaves that the keys share; if 0, each key has its own
 	damageRate         int // chance, every 30 ms, that a copy is damaged
-	majorityDamageRate int // chance that damage goes ahead even if the key then has no majority of intact copies
+	majorityDamageRate int // chance of allowing damage that leaves a key without a majority of intact copies
 	diskErrorRate      int // rate of failing disk calls
-	// Most downtimes after a crash last at most shortDowntime. The others last at most maxDowntime.
+	// A crashed node usually stays down for up to shortDowntime, and otherwise for up to maxDowntime.
 	shortDowntime, maxDowntime time.Duration
 }
 
@@ -180,7 +180,7 @@ var profiles = []struct {
 		p.kinds, p.faultInterval = pick(r, kindMixes[0], kindMixes[1], kindMixes[5]), pick[time.Duration](r, 0, 200)*ms
 		p.faultMix = []fault{stallNode, crashNode, cutLink, slowNode}
 	}},
-	// Keys lose their majority of intact copies, and are overwritten during other writes and repairs.
+	// Keys lose their majority of intact copies. Clients overwrite these keys while other writes and repairs run.
 	{"majority damage", func(r *rand.Rand, p *profile) {
 		ms := time.Millisecond
 		p.damageRate, p.majorityDamageRate, p.mendInterval, p.repairStallRate, p.keys, p.coldKeys = 1000, pick(r, 200, 1000), pick[time.Duration](r, 15, 100, 400)*ms, pick(r, 0, 200), 1, 0

@@ -28,8 +28,8 @@ type oldFile struct {
 // errUnscrubbed means that a file was tampered with, and no scrub has read it yet.
 var errUnscrubbed = errors.New("the file has not been scrubbed yet")
 
-// tamperSoon sometimes tampers with the file of a record that has just become durable. It waits until the file has been
-// written.
+// tamperSoon sometimes tampers with the file of a record that has just become durable. The tampering is delayed until
+// the store has written that file.
 func (w *world) tamperSoon(n *node, c *checker) {
 	if w.chance(w.profile.tamperRate) {
 		w.scheduleOn(n, w.randDuration(60*time.Millisecond), func() { w.tamperWith(n, c, 8) })
@@ -167,8 +167,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// A record's staged bytes may be lost, but the store finds that out only when it writes the key file. Until then,
-	// rely on n.maybeSuspect instead of asking the store.
+	// A record's staged bytes may have been lost. The store notices the loss only when it writes the key file. Until
+	// then, rely on n.maybeSuspect instead of asking the store.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}

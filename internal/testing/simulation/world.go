@@ -16,8 +16,8 @@ const (
 	maxSimTime       = 400 * time.Hour  // limit of simulated time
 	finalReadTimeout = 30 * time.Second // time limit for a read once faults have ended
 	workInterval     = 1 * time.Second  // interval of a node's periodic work
-	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. periodicWork keeps
-	// the ceiling ahead of the clock by ceilingLead. Package replica also keeps such a lead.
+	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. periodicWork raises
+	// the ceiling when it is less than ceilingLead ahead of the clock. Package replica raises its ceiling early, too.
 	ceilingLead   = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
 	startUnixTime = 1_000_000_000 // start of simulated time, in Unix seconds
@@ -187,7 +187,8 @@ func (w *world) describe() string {
 }
 
 // schedulePeriodicWork schedules on every node the periodic work that Replica.Run does in the product. Each node raises
-// its ceiling ahead of time. It also raises its floor, the time up to which it refuses all ballots.
+// its ceiling before the clock reaches it. The node also raises its floor, and refuses all ballots at or below the
+// floor.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
 		w.scheduleOn(n, 0, func() { w.periodicWork(n) })

@@ -154,8 +154,8 @@ func (c *campaign) printf(format string, args ...any) {
 }
 
 // requestRecorder returns a callback that counts a client's requests in the report. If the client uses the hot keys,
-// the callback also appends the requests to c.requests. Pass unaffected = true if the step's faults spare the node or
-// balancer that the client uses.
+// the callback also appends the requests to c.requests. Pass unaffected = true if no fault of this step affects the
+// client's node or balancer.
 func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 	return func(r harness.Request) {
 		c.mu.Lock()
