@@ -10,10 +10,11 @@
 // `Expect: 100-continue` therefore gets 100 only if the server wants the body. Conditions such as If-Match may be
 // checked early too, but the write always checks them again, atomically.
 //
-// Every response carries the trace id in the headers Traceresponse and Server-Timing. Error responses have a JSON body,
-// except the 404 for a missing key. The body says what is wrong, what to do about it and whether anything was changed.
-// One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http answers
-// malformed requests before any handler runs. Those responses are JSON too, because malformed.go replaces their text.
+// Every response carries the trace id in the headers Traceresponse and Server-Timing. Except for the 404 for a missing
+// key, every error response has a JSON body. That body says what is wrong, what to do about it and whether anything was
+// changed. One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http
+// answers malformed requests before any handler runs. Its responses are JSON too, because malformed.go replaces their
+// text.
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
 // which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished
@@ -74,8 +75,8 @@ type Config struct {
 	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool             // /metrics needs no token
 
-	// Traceparent appends the request's W3C traceparent to b, if the request has a trace. The traceparent goes into the
-	// response headers, and its trace id into error bodies.
+	// Traceparent appends the request's W3C traceparent to b, if the request has a trace. The server puts the
+	// traceparent into the response headers. Error bodies get only the trace id.
 	Traceparent func(ctx context.Context, b []byte) []byte
 
 	// Hop returns the name of the node that coordinated the request's operation, and how many hops away that node is.

@@ -125,8 +125,9 @@ func connState(c net.Conn, state http.ConnState) {
 // itself skips empty lines, but only if the previous request was a POST. No client is known to send empty lines after
 // other methods.
 func (c *conn) Read(p []byte) (int, error) {
-	// net/http uses a one-byte read to detect a disconnect. That read must not get the body's stall timeout. But it
-	// starts before the body's last Read returns, while c.readingBody is still set. So it is recognised by its length.
+	// net/http probes for a disconnect with a one-byte read. The probe must not get the body's stall timeout.
+	// c.readingBody may still be set, because the probe starts before the body's last Read returns. So the probe is
+	// recognised by its length.
 	if c.readingBody.Load() && len(p) > 1 {
 		return c.readBody(p)
 	}

@@ -11,10 +11,10 @@ import (
 )
 
 // Clients may be slow, and may pause. Examples are a paused media player, a client on a slow link, and a database dump
-// that waits for a lock. The server limits only how long a connection may make no progress at all, and how many clients
-// may be stalled at once. A client counts as stalled once it has made no progress for stalledAfter. It then holds a
-// slot in the Server.stalled semaphore until its request ends. Its slot in Server.requests is released, so that other
-// requests are not blocked.
+// that waits for a lock. The server limits only two things: a connection's time without any progress, and the number of
+// stalled clients. A client counts as stalled once it has made no progress for stalledAfter. It then holds a slot in
+// the Server.stalled semaphore until its request ends. Its slot in Server.requests is released, so that other requests
+// are not blocked.
 
 // A stallError says that a client was cut off because its connection made no progress.
 type stallError struct {
@@ -121,8 +121,8 @@ func (c *conn) endStall() {
 }
 
 // closeLater closes the connection in the background, once the client has received all data in the kernel's send
-// buffer. The kernel discards a closed socket's unsent data within two minutes. After an immediate close, a client that
-// pauses its download could therefore lose the end of the value.
+// buffer. The kernel discards a closed socket's unsent data within two minutes. If the server closed the socket at
+// once, a client that pauses its download could lose the end of the value.
 //
 // closeLater returns false if there is no unsent data, if the server is aborting its requests, or if Server.stalled has
 // no free slot. The caller must then close the connection itself.

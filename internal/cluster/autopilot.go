@@ -18,8 +18,8 @@ import (
 
 // The autopilot adds and removes voters as nodes come and go. It runs on the node that is the etcd leader, and makes
 // one change at a time. A new voter starts as a learner (a non-voting etcd member), and is promoted once it has caught
-// up. The autopilot removes a voter whose node has left the cluster or is being removed. It also removes a voter that
-// has been down for longer than voterGoneAfter, if another node can vote instead.
+// up. The autopilot removes a voter if its node has left the cluster or is leaving. It also removes a voter that has
+// been down for longer than voterGoneAfter, if another node can vote instead.
 //
 // Each node's registration records whether the node is a voter (Member.VoterID). The choice of voters depends only on
 // etcd's state, so a new leader continues the work of the old one.

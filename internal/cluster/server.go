@@ -56,7 +56,7 @@ func newServer(c Config, voters []Initial, existingMembers string, p ports, chec
 		startDone: make(chan struct{}), up: make(chan struct{}), down: make(chan struct{}),
 	}
 	s.drainer = newDrainer(s.fail)
-	// Messages that etcd logs while it is being closed are dropped, because they only report the closing.
+	// Drop etcd's log messages while etcd is closing, because they only report the shutdown.
 	logFunc := func(level, message string, fields []any) {
 		if c.Events.Log != nil && !s.currentState().closing() {
 			c.Events.Log(level, message, fields)

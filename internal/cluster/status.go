@@ -24,7 +24,7 @@ type Status struct {
 	Starting          bool // this node started a moment ago, so it is normal that there is no leader yet
 	Connected         bool // this node has read the cluster state from etcd and is watching for changes
 	WatchRestarts     uint64
-	LastError         error         // why Connected is false; nil while it is true
+	LastError         error         // why Connected is false; nil while connected
 	Failed            error         // why this node's etcd is down, or nil
 	FailedPermanently bool          // this node's etcd failed, and stays down until the node restarts
 	NextTry           time.Duration // time until etcd is restarted; 0 during a restart, or if FailedPermanently is set
@@ -78,7 +78,7 @@ func (s Status) Problem() string {
 	return strings.Join(parts, "; ") + "; members and ring do not change meanwhile"
 }
 
-// state holds what a Cluster reports in Status, and what it needs to process the next change from etcd.
+// state holds the data behind Status, and the data that a Cluster needs to process the next change from etcd.
 type state struct {
 	view              View
 	wishes            Wishes

@@ -35,8 +35,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// knownVoters returns the voters according to the stored view. If no voter is known, it returns all members, since any
-// of them might be a voter.
+// knownVoters returns the members of the stored view that are listed in c.voters. If c.voters is empty, it returns all
+// members, since any of them might be a voter.
 func (c *Cluster) knownVoters() (list []Voter) {
 	for _, m := range c.config.StoredView.Members {
 		if len(c.voters) == 0 || containsName(c.voters, m.Name) {
@@ -83,8 +83,8 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	wg.Wait()
 }
 
-// trustOwnEtcd takes the expected cluster id from this node's etcd, if that etcd is running. That id comes from the
-// local files, whereas an answer from the network might come from another cluster.
+// trustOwnEtcd takes the expected cluster id from this node's etcd, if that etcd is running. That id can be trusted,
+// because it comes from the local files. An answer from the network might come from another cluster.
 func (c *Cluster) trustOwnEtcd() {
 	if embedded := c.localEtcd().running(); embedded != nil {
 		c.monitor.setClusterID(uint64(embedded.Server.Cluster().ID()))
@@ -92,7 +92,7 @@ func (c *Cluster) trustOwnEtcd() {
 }
 
 // watchLoop reports every change of the cluster state. It reads the whole state, watches from that revision on, and
-// starts over when the watch ends. Errors: *RefusalError.
+// starts over when the watch ends. The only error that it returns is a *RefusalError.
 func (c *Cluster) watchLoop(ctx context.Context) error {
 	wait := retryDelay
 	for {

@@ -22,7 +22,7 @@ type Entry struct {
 }
 
 // A Suspect identifies a leaf that does not match its key files. A leaf is one hash in a partition's digest. The files
-// that exist are intact, so the mismatch means that a file is missing or outdated. The hash does not reveal which one.
+// that exist are intact, so the mismatch means that a file is missing or outdated. The hash does not reveal which file.
 type Suspect struct {
 	Partition, Leaf int
 }
@@ -66,8 +66,8 @@ type Digests struct {
 type Move struct {
 	Partition int
 	Epoch     uint64 // epoch of the joint replica set (current and next holders)
-	Complete  bool   // the node has everything that was chosen before the move
-	Keys      int64  // number of keys that the node holds in the partition
+	Complete  bool   // the responder has every record that was chosen before the move
+	Keys      int64  // number of keys that the responder holds in the partition
 }
 
 // A Listing asks for the entries in some leaves of a partition. It may divide those entries into slices by key hash,
@@ -105,8 +105,8 @@ func (l Listing) Halves() [2]Listing {
 }
 
 // SliceShift is the number of low hash bits to skip when selecting a key's slice. A hash's lowest bits choose the leaf,
-// and its highest bits choose the partition. Only the bits in between differ among the keys of one leaf, so only they
-// can split it.
+// and its highest bits choose the partition. Only the bits in between differ among the keys of one leaf, so the slice
+// is taken from those bits.
 const SliceShift = 16
 
 // InSlice reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's

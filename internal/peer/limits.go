@@ -12,7 +12,7 @@ const (
 	silenceCheckInterval = 50 * time.Millisecond  // interval between checks for silence
 
 	downAfterMax          = 3 * time.Second // a peer is declared down after this much silence, regardless of load
-	schedulerWaitsPerBeat = 10              // times that a heartbeat waits for the Go scheduler during one round trip
+	schedulerWaitsPerBeat = 10              // assumed number of Go scheduler delays in one heartbeat's round trip
 )
 
 // Connections.

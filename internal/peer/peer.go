@@ -15,8 +15,8 @@
 //
 // A session is an established link to a peer. It ends when its connection breaks, or when nothing was received for
 // DownAfter (or longer, if the nodes are overloaded). When a session ends, all pending operations fail at once. Until
-// the next session begins, new operations also fail at once. Errors that match register.ErrUnreachable guarantee that
-// the other node did not start the operation. After any other error, the operation may have started.
+// the next session begins, new operations also fail at once. If an error matches register.ErrUnreachable, the other
+// node certainly did not start the operation. After any other error, the operation may have started.
 //
 // A life is one run of a node's process, and the node's start number counts its lives. A session connects one life of
 // this node to one life of the peer. Each stream begins with a Hello, which names both nodes, the cluster, the version
@@ -27,10 +27,10 @@
 //
 // For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress has four
 // parts: the start number, the life's random name, the journal's log sequence number, and the ring table's epoch. Every
-// batch and every answer to a heartbeat carries the log sequence number. A data directory that is behind the remembered
-// progress must be an old copy. The other nodes refuse a node that runs from such a copy, and tell it why. At startup,
-// a node asks the others what progress they remember for it (Recall). A node answers Recall even while it is starting;
-// it serves other requests only after Begin is called.
+// batch and every answer to a heartbeat carries the log sequence number. If a node starts with less progress than its
+// peers remember, its data directory is an old copy. The other nodes refuse a node that runs from such a copy, and tell
+// it why. At startup, a node asks the others what progress they remember for it (Recall). A node answers Recall even
+// while it is starting; it serves other requests only after Begin is called.
 //
 // The package knows nothing about quorums. It retries connection attempts, but never operations.
 //
@@ -110,7 +110,7 @@ type Config struct {
 	LSN          func() uint64 // current log sequence number of the store; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into
 	// this node's clock. When this node forwards a write, it computes the deadline from its own clock. Without the
-	// merge, that clock could lag so far that the coordinator treats the write as expired. May be nil.
+	// merge, that clock could lag far behind the coordinator's, and the write would arrive already expired. May be nil.
 	OnPeerState func(State)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
@@ -169,8 +169,8 @@ func (p *Peers) lsn() uint64 {
 	return p.config.LSN()
 }
 
-// To returns the client for another node, or nil if node is this node or not a known member. The first call for a node
-// starts a loop that stays connected to that node until Close.
+// To returns the client for another node, or nil if the ID is this node's own or belongs to no known member. The first
+// call for a node starts a loop that stays connected to that node until Close.
 func (p *Peers) To(node ring.NodeID) *Peer {
 	p.mu.Lock()
 	defer p.mu.Unlock()

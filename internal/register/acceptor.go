@@ -15,12 +15,12 @@ const PromiseWindow = 10 * time.Second
 const MaxPromises = 1 << 16
 
 // An Acceptor holds what one replica must remember to answer requests for its keys: its promises, and the accepts that
-// are being made durable. The records themselves are on disk, and the acceptor does no I/O. Its caller, the runner,
-// calls Request.Step, carries out each Step and reports the result. A request that changes a key's state first takes
-// the key's turn, a per-key lock.
+// are being made durable. The records themselves are on disk, and the acceptor does no I/O. The code that drives the
+// acceptor is called the runner. It gets each Step from Request.Step, carries it out and reports the result. A request
+// that changes a key's state first takes the key's turn, a per-key lock.
 //
-// Promises are not synced to disk. Instead, two timestamps let the acceptor honor promises that it dropped on purpose
-// or lost in a restart:
+// Promises are not synced to disk. Instead, two timestamps keep a promise in force after it was dropped from memory or
+// lost in a restart:
 //   - The ceiling is durable. This node promises, accepts and generates only ballots below the ceiling.
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
@@ -121,8 +121,8 @@ func (a *Acceptor) markDamaged(ks keyState) keyState {
 	return ks
 }
 
-// lockKey locks the key for one request. If a.keys is full, it first raises the floor above the older half of the
-// promises, which frees their entries.
+// lockKey locks the key for one request. If a.keys is full, lockKey first makes room: it raises the floor until the
+// older half of the promises is forgotten.
 func (a *Acceptor) lockKey(k string, ks keyState) {
 	if _, ok := a.keys[k]; !ok && len(a.keys) >= a.maxKeys {
 		a.RaiseFloor(a.medianPromiseTime() + 1)

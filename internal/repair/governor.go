@@ -6,9 +6,9 @@ const (
 	// speedMax is the upper limit of governor.speed. At this speed, a busy node may copy as many bytes per second as an
 	// idle node.
 	speedMax  = 8
-	speedStep = 1 // added to governor.speed when client latency is normal and the limits have delayed repair
-	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is to
-	// stay under a factor of 2; the threshold is lower because the governor reacts with a delay.
+	speedStep = 1 // added to governor.speed when client latency is normal and repair was throttled
+	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is a p99
+	// below twice the baseline. maxSlowdown is less than 2 because the governor reacts with a delay.
 	maxSlowdown    = 1.5
 	adjustInterval = 2 * time.Second
 	pauseInterval  = 30 * time.Second // from the beginning of one pause to the next
@@ -40,7 +40,7 @@ type governor struct {
 // limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The
 // argument "throttled" is true if the limits have recently delayed any repair.
 func (g *governor) limits(now time.Time, throttled bool) (_ rateLimits, wait time.Duration) {
-	if g.idle(now) { // the earlier measurements are out of date
+	if g.idle(now) { // after an idle period, the measurements are out of date
 		*g = governor{p99: g.p99, adjustedAt: now}
 		g.p99()
 	}

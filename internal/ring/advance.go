@@ -4,7 +4,7 @@ import "slices"
 
 // While a partition moves, it has a joint set: Current lists the old holders, and Next lists the new ones. The table
 // holds a move's entire state, so any node can continue a move that another node began. Two nodes may even do so at
-// once, because only one successor of a table is ever published.
+// once: each computes a next table, but only one of those tables is published.
 
 // Progress collects the reports that nodes send about their moving partitions. A report counts only for the epoch that
 // it names, so an outdated report does no harm.
@@ -162,9 +162,9 @@ func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 }
 
 // canFinishMove reports whether Next can take over. Every joining node must have reported that it uses the joint set.
-// That report implies that the node has discarded its earlier copies. A move that removes nodes also waits until all
-// joining nodes have complete copies. It skips this wait if every leaving node is gone (see Progress.Gone). In all
-// cases, a majority of Next must have every record.
+// That report implies that the node has discarded its earlier copies. If any node is leaving, the move also waits until
+// all joining nodes have complete copies. This wait is skipped if every leaving node is gone (see Progress.Gone). In
+// all cases, each record must be on a majority of Next.
 func (p *Progress) canFinishMove(part int, s Set) bool {
 	joining, allComplete := Without(s.Next, s.Current), true
 	for _, node := range joining {
@@ -182,8 +182,8 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 
 // nextHasAllRecords reports whether every record that was committed before the move is on a majority of Next. Such a
 // record is on a majority of Current. In the worst case, each leaving node takes one of those copies away. For example,
-// two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. In addition, every
-// node whose copies are complete has the record.
+// two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. A node that reported
+// complete copies is also certain to have the record, and counts towards the majority of Next.
 func (s Set) nextHasAllRecords(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

@@ -53,11 +53,11 @@ type Member struct {
 // Zones take priority over weights, because copies that can be lost together are no safer than a single copy. If the
 // resulting load is too uneven, give the zones similar weights.
 //
-// The result is the final placement, in which no partition is moving. Reaching it may take many calls of Advance. Plan
-// starts from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the
-// result is the current table itself. Otherwise the result has the next epoch. A partition's Set gets the new epoch if
-// its nodes changed, and keeps its old epoch if they were only reordered. The result shares slices with the current
-// table.
+// The result is the final placement, in which no partition is moving. Reaching it may take many calls of Advance. If a
+// partition is already moving, Plan treats its Next nodes as the existing holders; otherwise it uses Current. If
+// nothing needs to change, the result is the current table itself. Otherwise the result has the next epoch. A
+// partition's Set gets the new epoch if its nodes changed, and keeps its old epoch if they were only reordered. The
+// result shares slices with the current table.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err
@@ -174,8 +174,8 @@ func (p *planner) order() {
 	p.after = ordered
 }
 
-// firstOf returns the first element of order that also occurs in list. The result is a slice of one
-// element, or nil if there is none.
+// firstOf searches "order" for the first element that also occurs in "list". The result is a slice of one element, or
+// nil if there is none.
 func firstOf(order, list []int) []int {
 	for i, n := range order {
 		if slices.Contains(list, n) {

@@ -31,14 +31,14 @@ func (p phase) String() string {
 type checkpointer struct {
 	phase     phase
 	began     time.Time // when the first step began; used only for Events.Checkpointed
-	busy      bool      // the step of this phase is being carried out
+	busy      bool      // the current phase's checkpointStep is running
 	requested bool      // a checkpoint was requested although the segment is not full
 	// fileFailed is true if a key file could not be written. During phaseWriteback, nextFile normally returns only the
 	// files that the checkpoint waits for. After a failure, nextFile returns the other files too, because they may
 	// include deletions that free space.
 	fileFailed  bool
 	nextSegment uint64           // ID of the segment being created
-	state       snapshot         // the state to save, as of when the journal switched to the new segment
+	state       snapshot         // the state to save; copied when the journal switched to the new segment
 	droppedEnd  journal.Position // the end of the last segment that was dropped
 }
 

@@ -198,8 +198,8 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
 
-// inMemoryEntries returns those inventory entries of the audit's leaves that are known without reading a file. The
-// entries describe records whose key files are not written yet, and copies marked as damaged.
+// inMemoryEntries returns the inventory entries that are known without reading a file. They describe copies marked as
+// damaged, and records whose key files are not written yet. Only the audit's leaves are included.
 func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

@@ -216,7 +216,7 @@ func (b *fileBody) Close() error {
 	return b.openFile.Close()
 }
 
-// blockPool holds buffers of one block each. A read of a large value keeps one of them in memory.
+// blockPool holds buffers of one block each. Each reader of a large value borrows one buffer.
 type blockPool struct{ sync.Pool }
 
 func (p *blockPool) get() *[keyfile.BlockSize]byte {

@@ -30,7 +30,7 @@ func (s *Store) load() (Recovered, error) {
 	if err != nil {
 		return stats, err
 	}
-	// The steps above tolerate a full disk. But a failed sync is fatal, even if it reported a full disk.
+	// The steps above tolerate a full disk. But a failed sync is fatal, even if the sync's error was 'disk full'.
 	if s.m.failed != nil {
 		return stats, fmt.Errorf("%w: %w", register.ErrFailed, s.m.failed)
 	}
@@ -155,8 +155,8 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 	it := &item{Entry: e, segment: seg.id, recovered: true}
 	if e.HasKey() {
 		if e.Gen < m.state.parts[e.Part].gen {
-			// This cannot happen, because entries of an older generation come before the discard. The check is a
-			// safeguard: such an entry would bring back discarded records.
+			// This cannot happen, because the journal has all entries of a generation before the discard that ends it.
+			// The check is a safeguard: such an entry would bring back discarded records.
 			return
 		}
 		s := m.slots[e.Key]
@@ -210,8 +210,8 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 // the end of the last entry, or the start of the first segment if the journal is empty.
 //
 // Empty segments must not count, because every start creates one. When a node is restored from an old backup, its LSN
-// drops, and that is how peers detect the restore. If empty segments counted, that node could hide the drop just by
-// restarting.
+// drops, and that is how peers detect the restore. If empty segments counted, each restart would raise the LSN, and
+// could hide the drop.
 func (m *machine) recoveredPosition() journal.Position {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {

@@ -47,7 +47,7 @@ func (s *Store) Run(ctx context.Context) error {
 }
 
 // runWorker calls runOnce repeatedly while there is more to do, then waits for a signal on the wake channel. After a
-// failure, runOnce may return a pause. runWorker then waits that long instead of waiting for a signal.
+// failure, runOnce may ask for a pause. runWorker then ignores signals, and calls runOnce again when the pause is over.
 func (s *Store) runWorker(ctx context.Context, wake chan struct{}, runOnce func() (more bool, pause time.Duration)) {
 	for ctx.Err() == nil {
 		more, pause := runOnce()

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// A state describes a key after one write. The sequence number grows by one with each attempted write. So the zero
-// state is 'never written', and a larger number is a later write.
+// A state describes a key after one write. The sequence number grows by one with each attempted write. Number 0 means
+// 'never written', and a larger number means a later write.
 type state struct {
 	Seq     uint64
 	Present bool // false: deleted or never written

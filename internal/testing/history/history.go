@@ -2,8 +2,8 @@
 // single copy of it.
 //
 // A history is a slice of porcupine.Operation, each with this package's [Operation] as its Input. Porcupine, a
-// linearizability checker, searches for a sequential order of the operations that explains every answer. In that order,
-// operation A precedes operation B if A ended before B began (Herlihy and Wing, 'Linearizability', 1990). A history
+// linearizability checker, searches for a sequential order of the operations that explains every answer. The order must
+// put operation A before operation B if A ended before B began (Herlihy and Wing, 'Linearizability', 1990). A history
 // leaves out unanswered reads, and operations that are known to have had no effect.
 package history
 

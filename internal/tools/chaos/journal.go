@@ -27,8 +27,8 @@ type journalDamage struct {
 
 // damageJournal kills a node and flips a bit of its journal. Half of the time, the bit is in the last batch. The whole
 // data directory is backed up before the flip, because the restart can also change files outside the journal. For
-// example, a node that has lost its last batch deletes the staged values that the batch referred to. Only afterwards
-// does the node learn from its peers that it must not serve requests.
+// example, a node that has lost its last batch deletes the staged values that the batch referred to. By the time its
+// peers tell it not to serve requests, those values are gone.
 func (t *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
