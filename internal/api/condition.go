@@ -61,8 +61,8 @@ func (c *condition) appliesToWrites() bool {
 }
 
 // checkWrite checks a write's preconditions against the key's current record. It returns the condition that the write
-// itself must check again, atomically. Writes compare only versions, not dates, so checkWrite turns If-Unmodified-Since
-// into an If-Match for the current version.
+// itself must check again, atomically. That second check compares only versions, not dates, so checkWrite turns
+// If-Unmodified-Since into an If-Match for the current version.
 func (c *condition) checkWrite(current *register.Record) (register.Condition, error) {
 	if !c.Holds(current) {
 		return c.Condition, register.ErrPrecondition

@@ -127,8 +127,8 @@ func (b *bootstrap) close() {
 	b.wg.Wait()
 }
 
-// checkAnswer checks another voter's answer against this node's configuration. waitReason describes any mismatch to the
-// operator. waitReason is empty if both voters may start in the same cluster. checkAnswer returns a *RefusalError if
+// checkAnswer checks another voter's answer against this node's configuration. waitReason tells the operator what does
+// not match. waitReason is empty if both voters may start in the same cluster. checkAnswer returns a *RefusalError if
 // the answer shows that this node's etcd has already run with another data directory.
 func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (waitReason string, err error) {
 	if n := a.intro; n != nil {
@@ -162,7 +162,7 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (wai
 
 // meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile,
 // this node's bootstrap server answers their requests. This node looks new, but it may have run before and lost its
-// etcd files. Perhaps only one voter remembers that earlier run, so all voters must answer (see checkAnswer).
+// etcd files. All voters must answer, because perhaps only one of them remembers that earlier run (see checkAnswer).
 func (c *Cluster) meetVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	pending := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })
@@ -186,7 +186,7 @@ func (c *Cluster) meetVoters(ctx context.Context) error {
 	}
 }
 
-// askAll queries the voters in parallel and maps each voter's name to the reason to keep waiting for that voter. The
+// askAll queries the voters in parallel. It returns the reasons to keep waiting, by voter name. The
 // reason is "" if the voter gave an acceptable answer.
 func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Initial) (map[string]string, error) {
 	var (

@@ -3,8 +3,8 @@
 //
 // The nodes reach agreement through etcd, which uses Raft (Ongaro and Ousterhout, 'In Search of an Understandable
 // Consensus Algorithm', 2014). etcd runs inside some of the nodes, the voters. All nodes are clients of the voters.
-// etcd holds no user data and is not on the request path. So while it is slow or down, reads and writes go on; only the
-// membership and the ring cannot change. This has three consequences:
+// etcd holds no user data and is not on the request path. While etcd is slow or down, reads and writes go on; only
+// changes to the membership and the ring must wait. This independence from etcd has three consequences:
 //
 //   - A restart needs no answer from etcd: Run starts from the cluster state (a View) stored in the data directory.
 //   - If the etcd inside this node fails, the process keeps serving. A supervisor restarts etcd if that is safe.
@@ -19,9 +19,9 @@
 //  4. Plan. The first ring table is created once every node of -initialCluster has registered.
 //
 // The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
-// with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices that only if another voter
-// happens to answer at that moment. In this package, a voter without files starts its etcd only after every other voter
-// has answered. It refuses to start if any answer shows that its etcd has run before.
+// with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices the loss only if another
+// voter happens to answer at that moment. In this package, a voter without files starts its etcd only after every other
+// voter has answered. If any answer shows that this voter's etcd has run before, the voter refuses to start.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
@@ -130,9 +130,9 @@ type View struct {
 	Expelled      []ring.NodeID // numbers of the nodes that were removed or replaced
 }
 
-// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates it. Form makes
-// this node a member on its first start, Run follows the cluster's changes, and Stop closes the connections and stops
-// etcd.
+// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates the Cluster.
+// Form makes this node a member on its first start. Run follows the cluster's changes. Stop closes the connections and
+// stops etcd.
 type Cluster struct {
 	config     Config
 	started    time.Time
@@ -142,7 +142,7 @@ type Cluster struct {
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
 	monitor    *voterMonitor
 	// predecessorFirstSeen and predecessorLastSeen record when the predecessor was first and last seen alive. The
-	// predecessor is another node with this node's name. Only Form uses these fields.
+	// predecessor is the node of the same name that this node is to replace. Only Form uses these fields.
 	predecessorFirstSeen, predecessorLastSeen time.Time
 
 	mu         sync.Mutex

@@ -44,11 +44,12 @@ type spread struct {
 	votes   ring.Votes
 }
 
-// spread stages the body at all live replicas while the body is read. It returns when a majority has staged all of it.
+// spread stages the body at all live replicas while the body is read. It returns when a majority has staged the whole
+// body.
 func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &spread{id: id, progress: make(chan struct{}, 1), votes: set.Votes()}
-	s.mu.Lock() // the first replica may fail before the last one has begun
+	s.mu.Lock() // an early replica may fail while this loop still adds readers
 	for node := range set.Members() {
 		r := &bodyReader{spread: s, node: node, dataReady: make(chan struct{}, 1)}
 		s.readers = append(s.readers, r)

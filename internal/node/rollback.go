@@ -22,9 +22,9 @@ import (
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
 // writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
 // known progress of every other node (peer.KnownProgress). Progress includes the start number, the log sequence number
-// and the ring epoch. A starting node first asks its peers what progress they have recorded for it. It waits for
-// answers from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node
-// refuses to start. Waiting for a majority costs little, since the node could not serve without one anyway.
+// and the ring epoch. A starting node first asks its peers for its own last known progress. The node waits for answers
+// from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node refuses
+// to start. Waiting for a majority costs little, since the node could not serve without one anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. Those nodes may be starting too, for example after a
@@ -32,9 +32,10 @@ import (
 // are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
 // Node.onRollbackReported).
 //
-// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). But when
-// the node coordinates a write itself, it answers no peer. It may acknowledge that write to the client, and die before
-// the next report. A rollback that loses only these unreported writes goes undetected.
+// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). A write
+// that the node coordinates itself involves no such answer, and so triggers no report. The node may acknowledge that
+// write to the client, and die before the next report. A rollback that loses only these unreported writes goes
+// undetected.
 
 // Timing of the rollback check, and of storing the peers' progress.
 const (
@@ -138,8 +139,8 @@ type viewResult struct {
 	err  error // non-nil if this node is no longer a member
 }
 
-// checkMembersChanged reads the members from etcd. It sends a result only if Node.witnesses now returns different
-// members, or if the cluster refuses this node.
+// checkMembersChanged reads the members from etcd. It sends a result only if the current witnesses (see Node.witnesses)
+// differ from the members that were asked, or if the cluster refuses this node.
 func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
@@ -339,9 +340,9 @@ func (n *Node) awaitForeignClaim(ctx context.Context) {
 	}
 }
 
-// onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is a
-// single-node cluster without keys. Most likely the node lost its disk and was restarted with its usual flags. If it
-// kept running, it would serve an empty store.
+// onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is alone
+// in its own cluster and holds no keys or tombstones. Most likely the node lost its disk and was restarted with its
+// usual flags. If it kept running, it would serve an empty store.
 func (n *Node) onForeignClaim(reporter string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {

@@ -291,8 +291,8 @@ func foldDuration(labels []int) {
 	}
 }
 
-// hideUnusedDuration reports whether a series is hidden until its first observation. The series for successful key
-// requests exist from the start, because service levels are computed from them.
+// hideUnusedDuration reports whether a series of request durations is hidden until its first observation. The series
+// for successful key requests exist from the start, because service levels are computed from them.
 func hideUnusedDuration(labels []int) bool {
 	return labels[0] != RouteKey || labels[1] == MethodHead || labels[1] == MethodOther || labels[2] != Class2xx
 }
@@ -317,7 +317,8 @@ func foldStore(labels []int) {
 func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept) }
 
 // foldRepairResult replaces a repair's result with "error" if that result is impossible for the repair's cause. The
-// results "mended" and "blocked" apply to damaged copies. The other results apply to copies that merely differ.
+// results "mended" and "blocked" apply to damaged copies. All other results except "error" apply only to copies that
+// differ but are undamaged.
 func foldRepairResult(labels []int) {
 	damageCause := labels[0] >= RepairDamage
 	if damageResult := labels[1] == RepairMended || labels[1] == RepairBlocked; damageResult != damageCause {

@@ -44,7 +44,7 @@ type Message struct {
 	//   - Learn, or a Look sent by a Survey: the Survey began at or after this time. (A Survey compares the key's
 	//     copies.)
 	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
-	//   - Mend that found no record: the highest floor of the other replicas.
+	//   - Mend, if it found no record at the other replicas: their highest floor.
 	Evidence Time
 	// Sources lists the replicas that hold the record's version (Accept, Learn). A receiver that lacks the value's
 	// bytes fetches them from a source.
@@ -101,8 +101,8 @@ type Answer struct {
 	Bound Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
-	// Record is set in Shown and Promised. In another node's answer to a Look, rely only on Ballot, Version and Kind;
-	// other fields may be missing. This limit does not apply to a Survey's Look.
+	// Record is set in Shown and Promised. When another node answers a Look, it may omit all of Record but Ballot,
+	// Version and Kind. It does not omit the rest if a Survey sent the Look.
 	Record Record
 	Proven bool // Record is a tombstone that every replica is known to hold; set in Shown and Promised
 	// Clock is the replica's hybrid time after it read the record. It is set only in answers to a Survey's Look.

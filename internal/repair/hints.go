@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A hints value holds one queue of hints per peer. A hint is a note that a replica missed a write to a key. The type is
-// not safe for concurrent use.
+// The type hints holds one queue of hints per peer. A hint is a note that a replica missed a write to a key. The type
+// is not safe for concurrent use.
 type hints struct {
 	queues map[ring.NodeID]*hintQueue
 }
@@ -22,7 +22,7 @@ type hintQueue struct {
 	queued   map[key.Key]bool
 	bytes    int
 	inFlight int             // keys that are being replayed
-	tries    map[key.Key]int // for each pending key, how many of its updates were refused or came too late
+	tries    map[key.Key]int // by key: how many replay attempts were refused or came too late
 	began    time.Time       // when the replay began
 	result   ReplayResult    // the result so far
 }

@@ -8,22 +8,22 @@
 //     but correctness does not depend on them.
 //   - Rounds. Each node compares the digests of its copies with those of every other holder. It compares one hash per
 //     partition first, then the leaves of partitions that differ, then the entries of leaves that differ (round.go,
-//     compare.go). Where nothing differs, only digests are sent. A node pulls only what it lacks itself; the other node
-//     does the same.
+//     compare.go). Where nothing differs, only digests are sent. Each of the two nodes pulls only the records that it
+//     lacks.
 //
 // While a partition moves, its future holders compare their copies immediately, and report when their copies are
 // complete (verify.go).
 //
 // A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
-// state (copy.go). If a quorum holds the same state, that state is chosen, in the Paxos sense. Repair may then send the
-// state as an update to any replica that lags behind. The update carries the survey's start time (Message.Evidence), so
-// that the receiver can refuse outdated updates. A state that is not known to be chosen is never copied. Instead, the
-// coordinator settles the key: it runs a Paxos round to choose a state.
+// state (copy.go). If a quorum holds the same state, that state is known to be chosen (in the Paxos sense). Repair may
+// then send the state as an update to any replica that lags behind. The update carries the survey's start time
+// (Message.Evidence), so that the receiver can refuse outdated updates. A state that is not known to be chosen is never
+// copied. Instead, the coordinator settles the key: it runs a Paxos round to choose a state.
 //
-// The package has two more duties. Each node repairs its own damaged copies (leaf.go, sweep.go). In addition, the first
-// node in each replica set starts the purge of each tombstone, after checking that every replica holds it (purge.go).
-// An undelivered purge is retried. Losing or abandoning the retries is safe: a later round notices that the copies
-// differ, and settles the key again.
+// The package has two more duties. Each node repairs its own damaged copies (leaf.go, sweep.go). The first node of each
+// replica set also purges tombstones: it checks that every replica holds a tombstone, and then sends each replica a
+// purge (purge.go). An undelivered purge is retried. Losing or abandoning the retries is safe: a later repair round
+// notices that the copies differ, and settles the key again.
 //
 // Client requests take priority over repair. Repair has rate limits for keys and bytes, which are lower while the node
 // is busy. Repairs in turn take priority over purges (ratelimit.go).
@@ -110,7 +110,7 @@ type Config struct {
 	Table       func() *ring.Table
 	Hash        func(k key.Key) uint64 // hashes a key with the cluster's seed
 	Busy        func() bool            // reports whether repair must slow down for client requests
-	// P99 returns the client latencies since its last call, or 0 if they are unknown. It may be nil.
+	// P99 returns the p99 latencies of client requests since the previous call, or 0 if unknown. P99 may be nil.
 	P99 func() (reads, writes time.Duration)
 	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
 	Jitter       func(limit time.Duration) time.Duration
@@ -168,8 +168,8 @@ func (r *Repairer) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// Missed records a hint: the given node missed a write to k that other replicas may have accepted. Missed returns
-// quickly.
+// Missed records a hint: the given node missed a write to k. Other replicas may have accepted that write. Missed
+// returns quickly.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 	if node == r.config.Node {
 		return // the local store's failure is reported elsewhere; a later round finds the missed write

@@ -18,8 +18,8 @@ type Store interface {
 	// Read is like Head, but also returns the value's bytes. The caller closes body, which is nil unless rec.Present().
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
 	// Peek looks k up in memory only. It returns the ballot of the newest durable record, or zero if that record is
-	// unknown or absent. inMemory reports whether Head (or Read, if withValue is set) can probably answer without
-	// reading the disk.
+	// unknown or absent. inMemory predicts whether Head can answer without reading the disk. If withValue is set, the
+	// prediction is for Read instead.
 	Peek(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
 	// Stage reads a value from body, so that a later write can use it. Values of up to
 	// register.InlineMax are returned inline. Longer ones are written to disk under id and synced. size is the expected
@@ -27,11 +27,11 @@ type Store interface {
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	// Unstage drops a staged value. It does nothing if the value is inline or was accepted.
 	Unstage(v register.Value)
-	// Put makes rec the only version of its key. It returns when rec is on stable storage. The caller ensures that the
+	// Put makes rec the only record of k. It returns when rec is on stable storage. The caller ensures that the
 	// ballots of each key increase. If rec's value is neither inline nor staged, Put reuses the local copy's bytes. In
 	// that case, the local copy's Version must equal rec.Version. If the versions differ, Put returns a
-	// *register.NotWrittenError that wraps register.ErrNoBytes. The argument epoch is the epoch in which the replica
-	// set accepted the record. Put refuses the record if the partition's copies were discarded in a later epoch.
+	// *register.NotWrittenError that wraps register.ErrNoBytes. The caller passes the epoch in which the replica set
+	// accepted the record. Put refuses the record if the partition's copies were discarded in a later epoch.
 	//
 	// Once the record is queued, Put ignores the cancellation of ctx. The following errors guarantee that nothing was
 	// written: register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. After any other error, such as
@@ -62,8 +62,8 @@ type Events struct {
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched is called after each attempt to fetch a missing value from another node.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// CeilingRaised is called after each attempt to persist a higher ceiling. onDemand reports whether a request waited
-	// for the ceiling.
+	// CeilingRaised is called after each attempt to persist a higher ceiling. onDemand reports whether a request had to
+	// wait for this attempt.
 	CeilingRaised func(ceiling register.Time, took time.Duration, onDemand bool, err error)
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// An assignment chooses the nodes of every partition, and keeps as many existing replicas as possible. Each node
-// receives its share: its ideal number of partitions, rounded up or down.
+// An assignment chooses the nodes of every partition, and keeps as many existing replicas as possible. A node's share
+// is its ideal number of partitions, such as 76.8. Each node receives its share, rounded up or down.
 //
 // This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
 // 'Network Flows', 1993, section 9.7). With three replicas, a partition has three places, each of which needs a node. A
@@ -16,7 +16,7 @@ import (
 // assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held the partition before,
 // else 1.
 //
-// A flow that fills every place always exists. The ideal shares form such a flow, but with fractions of units. All
+// A flow that fills every place always exists. The unrounded shares form such a flow, but with fractions of units. All
 // capacities are whole numbers, so by the integral flow theorem a flow of whole units exists too. Two greedy passes,
 // the methods keepExisting and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
 // makes the result optimal.
@@ -47,9 +47,9 @@ func newAssignment(members []Member, zone []int, shares []share) *assignment {
 	return a
 }
 
-// solve fills every place. It first applies all augmenting paths of cost 0. Next, a.fill assigns places greedily. Each
-// of its choices costs 1, which is optimal because no path of cost 0 is left. Finally, the search fills the remaining
-// places.
+// solve fills every place. It starts from the replicas that a.keepExisting retains. The search then applies all
+// augmenting paths of cost 0. Next, a.fill assigns places greedily. Each of its choices costs 1, which is optimal
+// because no path of cost 0 is left. Finally, the search fills the remaining places.
 func (a *assignment) solve() [][]int {
 	a.nodes = make([][]int, len(a.old))
 	a.maxRoundedUp = a.places * len(a.old)
@@ -73,9 +73,9 @@ func (a *assignment) solve() [][]int {
 
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
 // its replica count and the limit per zone. Then each node gives up the partitions beyond its share, leaving an empty
-// place in each of them. The node gives up the fullest partitions first, so that the empty places are spread over many
-// partitions. Two empty places in one partition would need two different nodes, but perhaps only one node has spare
-// capacity.
+// place in each of them. The node first gives up the partitions that have the most nodes, so that the empty places are
+// spread over many partitions. Two empty places in one partition would need two different nodes, but perhaps only one
+// node has spare capacity.
 func (a *assignment) keepExisting() {
 	for i, list := range a.old {
 		for _, n := range list {
@@ -123,7 +123,7 @@ func (a *assignment) surplusNode(i int, target []int) int {
 }
 
 // targets rounds the shares to whole numbers. Only a limited number of shares can be rounded up. Nodes that already
-// hold more than share.low come first, followed by the nodes with the largest fractions.
+// hold more than share.low are rounded up first, then the nodes whose shares have the largest fractional parts.
 func (a *assignment) targets() []int {
 	target := make([]int, len(a.share))
 	var fractional []int
@@ -149,11 +149,11 @@ func (a *assignment) roundedUp(n int) int {
 	return 0
 }
 
-// fill gives each empty place to the neediest node. It compares how far the nodes' zones are below their targets, and
-// then how far the nodes themselves are. A node or zone far below its share still needs many different partitions. It
-// must be served early, while enough partitions are left (Gale and Ryser). A hash breaks ties, so that a node has
-// partitions in common with many other nodes rather than always the same few. That way, if the node fails, many nodes
-// take over its load and rebuild its replicas.
+// fill gives each empty place to the neediest node. It prefers the zone that is furthest below its target, and then the
+// node that is furthest below its target. Such a zone or node needs places in many different partitions. So it must be
+// served early, while enough partitions still have empty places (Gale and Ryser). A hash breaks ties, so that a node
+// has partitions in common with many other nodes rather than always the same few. That way, if the node fails, many
+// nodes take over its load and rebuild its replicas.
 func (a *assignment) fill() {
 	target := a.targets()
 	shortfall := make([]int, len(a.zoneNodes)) // by zone: replicas still needed

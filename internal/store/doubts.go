@@ -23,13 +23,13 @@ import (
 //
 // Doubts must survive a restart, so they are part of the state that a checkpoint saves (see snapshot). Each doubt
 // begins and ends with a journal entry. A replay applies these entries in their original order, and the checkpoint
-// saves the result. Damaged files are moved to quarantine only after such an entry is durable. A power cut may undo the
-// move, but the doubt survives, so the file is still not trusted.
+// saves the result. A damaged file is moved to quarantine only after the entry that begins its doubt is durable. A
+// power cut may undo the move, but the doubt survives, so the file is still not trusted.
 type doubts struct {
 	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
 	suspects    map[inventory.Suspect]*suspicion
 	trustedKeys int       // number of trusted keys in all suspect leaves
-	now         time.Time // when the batch that is being applied became durable; set by Store.finishBatch
+	now         time.Time // time at which the current batch became durable; set by Store.finishBatch
 }
 
 const (
@@ -152,9 +152,9 @@ func (d *doubts) revokeTrust(susp *suspicion, hash uint64) {
 	d.trustedKeys += len(susp.trusted)
 }
 
-// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A copy's
-// share was unknown only if its ballot was unreadable. The leaf has just been recomputed from the files without such
-// copies, so their shares are now known to be 0.
+// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. Only copies
+// with an unreadable ballot had an unknown share. The leaf's hash has just been recomputed from the files, and such
+// copies were left out. So their shares are now known to be 0.
 func (d *doubts) clearSuspect(leafID inventory.Suspect) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
@@ -195,10 +195,10 @@ func (d *doubts) suspectLeaves() []inventory.Suspect {
 }
 
 // Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
-// suspect for at least suspectRepairDelay, so the key lists of other nodes include the writes that were in flight when
-// it became suspect (see ClearSuspect). Second, a checkpoint has dropped the journal entries from before the leaf
-// became suspect, so a replay cannot bring their records back. If no such checkpoint has run yet, Suspects requests
-// one.
+// suspect for at least suspectRepairDelay. By then, writes that were in flight when the leaf became suspect appear in
+// the key lists of other nodes (see ClearSuspect). Second, a checkpoint has dropped the journal entries from before the
+// leaf became suspect, so a replay cannot bring their records back. If no such checkpoint has run yet, Suspects
+// requests one.
 func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -244,9 +244,10 @@ var errDiscarded = errors.New("the partition was discarded meanwhile")
 // repair all those keys. listedAt must be a time before the first listing request was sent.
 //
 // ClearSuspect checks two things for every file of the leaf: the file was rewritten after the leaf became suspect, and
-// it still holds the key's latest write. If all files pass, ClearSuspect recomputes the leaf's digest from the files.
-// Otherwise the mismatching keys become untrusted again. Lost files also make the partition's record counts
-// (journal.Tally) wrong. The counts are corrected when the partition's last suspect leaf is cleared.
+// the file still holds the key's latest write. If all files pass, ClearSuspect recomputes the leaf's digest from the
+// files. Otherwise the leaf stays suspect, and keys whose files lack their latest write become untrusted again. Lost
+// files also make the partition's record counts (journal.Tally) wrong. The counts are corrected when the partition's
+// last suspect leaf is cleared.
 //
 // ClearSuspect may return errListedTooSoon, errNeedsCheckpoint, errCannotCount, errFilesChanged, any error of Put, or a
 // disk error.

@@ -20,7 +20,7 @@ import (
 // use: the store's lock guards it.
 type machine struct {
 	limits limits
-	state  snapshot // covers all synced journal entries and no pending ones
+	state  snapshot // the result of applying all synced journal entries, and no others
 	// A partition's generation is a number that rises whenever its records are discarded. For each partition, gens
 	// holds the generation that new entries get. While a discard is queued, gens is ahead of the durable generation in
 	// machine.state.
@@ -124,8 +124,8 @@ func newMachine(l limits, s snapshot) *machine {
 	return m
 }
 
-// submit queues an entry. If the entry concerns a key, item.Prior describes the key's previous record, which the caller
-// has read from the key's file. If a newer record of the key is pending, submit sets item.Prior to the pending record
+// submit queues an entry. If the entry concerns a key, item.Prior describes the key's previous record. The caller sets
+// item.Prior from the key's file. If a newer record is still on its way to that file, submit uses the newer record
 // instead.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
@@ -287,8 +287,8 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold a leaf's records from before the leaf became suspect. If so, the
-// leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was lost. The
+// mayReplay reports whether the journal may still hold records that were written to a leaf before it became suspect. If
+// so, the leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was lost. The
 // recomputed hash would omit the record, but a replay after a crash would bring the record back.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
@@ -308,7 +308,7 @@ func (m *machine) unwritten(k key.Key) *item {
 }
 
 // checkSettled returns an error if the state of k is unknown. That happens if the store failed during a write of k.
-// Recovery may still find that write, so the older record must not be served.
+// The older record must not be served, because recovery may still find that write in the journal.
 func (m *machine) checkSettled(k key.Key) error {
 	if m.failed == nil {
 		return nil

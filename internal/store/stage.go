@@ -159,10 +159,10 @@ func (s *Store) unstage(id register.Stamp) *stagedValue {
 	return st
 }
 
-// expireStaged removes values that have remained staged for longer than any write takes. Most likely the coordinator
-// has died, or can no longer report that the write is over. A write that later refers to such a value finds it gone and
-// is refused. If a write races with the expiry, either the write takes the value or expireStaged removes it, never
-// both.
+// expireStaged removes values that have remained staged for longer than any write takes. The coordinator that staged
+// such a value has most likely died, or can no longer report that the write is over. A write that later refers to such
+// a value finds it gone and is refused. If a write races with the expiry, either the write takes the value or
+// expireStaged removes it, never both.
 func (s *Store) expireStaged() {
 	now := s.cfg.Clock()
 	var expired []register.Stamp
@@ -232,7 +232,7 @@ func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, n
 }
 
 // reuseBytes handles a record that is proposed again without its value. It takes the value's bytes from the local copy,
-// whose Version must equal it.Rec.Version. A small value becomes inline; a large one is staged again.
+// which must have the same Version as the record. A small value becomes inline; a large one is staged again.
 func (s *Store) reuseBytes(ctx context.Context, it *item) (*stagedValue, error) {
 	cur, body, err := s.Read(ctx, it.Key)
 	if damage, ok := errors.AsType[*register.DamageError](err); ok {

@@ -110,7 +110,7 @@ func tracingDisabled(getenv func(string) string, warn warnFunc) bool {
 }
 
 // collectorURL returns the collector's URL, or nil if none is configured. If fullPath is true, the caller must not
-// append v1/traces. Only an invalid -otlp-endpoint is an error; invalid environment variables cause a warning.
+// append v1/traces. An invalid -otlp-endpoint is an error. An invalid environment variable causes only a warning.
 func collectorURL(cfg TraceConfig, warn warnFunc) (u *url.URL, fullPath bool, err error) {
 	if flag := strings.TrimSpace(cfg.Endpoint); flag != "" {
 		if u, err = parseEndpoint(flag); err != nil {

@@ -11,7 +11,7 @@ import (
 )
 
 // A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator acts on each
-// hand-over at most once, and ignores hand-overs that were sent before it last restarted.
+// hand-over at most once. After a restart, it ignores all hand-overs that were sent before the restart.
 type handOverID struct {
 	operation  register.Stamp
 	assignment int

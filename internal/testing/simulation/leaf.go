@@ -11,8 +11,8 @@ import (
 )
 
 // This file drives repair.LeafRepair, which repairs suspect leaves. The last step clears the leaf: it removes the
-// suspect mark, so the node trusts the leaf again. A node may stall between the steps, and then continues with outdated
-// information.
+// suspect mark, so the node trusts the leaf again. A node may stall between the steps, so a later step may act on
+// outdated information.
 
 const (
 	entriesMax        = 3                // maximum number of entries in one listing
@@ -115,8 +115,8 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 	})
 }
 
-// forgetLostCopies reports a node's untrusted copies in a suspect leaf to the invariant checkers as lost. The node had
-// acknowledged these copies. By the time the leaf is ready for repair, all operations that relied on these
+// forgetLostCopies tells the invariant checkers that a node has lost its untrusted copies in a suspect leaf. The node
+// had acknowledged these copies. By the time the leaf is ready for repair, all operations that relied on these
 // acknowledgements have ended. From then on, a lost copy must not count towards a quorum, even if other nodes later
 // store the same record.
 func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
@@ -132,7 +132,7 @@ func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
 }
 
 // serveListing makes a node list the keys in the requested leaves. If a file in these leaves was tampered with, the
-// node ignores such requests until a scrub has checked the file.
+// node ignores requests to list them until a scrub has checked the file.
 func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {
@@ -265,9 +265,9 @@ func (w *world) noteClearedBeforeCrash(n *node) {
 	}
 }
 
-// checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect
-// could be too late. The store runs the callbacks of one journal batch in any order, so another callback may read the
-// leaf first.
+// checkCleared calls noteCleared as soon as the store trusts the leaf again. Calling noteCleared from the callback of
+// ClearSuspect could be too late. The store runs the callbacks of one journal batch in any order, so another callback
+// may read the leaf first.
 func (w *world) checkCleared(n *node, suspect inventory.Suspect) {
 	if n.clearing[suspect] && !n.store.IsSuspect(suspect) {
 		n.clearing[suspect] = false

@@ -75,7 +75,7 @@ type node struct {
 	purgeRetries   repair.PurgeRetries
 }
 
-// A raise represents a caller that waits for the node's ceiling to exceed raise.time. The ceiling is a durable upper
+// A raise is a pending request to lift the node's ceiling above raise.time. The ceiling is a durable upper
 // bound on the stamps that the node issues, promises or accepts.
 type raise struct {
 	time   register.Time

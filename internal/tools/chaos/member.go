@@ -132,8 +132,8 @@ func (m *member) join() error {
 }
 
 // startWithTamperedDir starts the node with a data directory that was tampered with, and reports whether the node
-// serves. If the node does not serve, the method checks that it exits with a one-line reason. dirState describes the
-// tampering, for error messages.
+// serves. A node that does not serve must exit with a one-line reason; anything else is a violation. dirState describes
+// the tampering, for error messages.
 func (m *member) startWithTamperedDir(ctx context.Context, dirState string) (serves bool, err error) {
 	logStart := len(m.Log())
 	if err := m.Launch(); err != nil {
