@@ -33,11 +33,11 @@
 //
 // The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node sets
 // the highest ballot that the coordinator may use (register.Entry.MaxBallot), and waits for a report. If no report
-// comes in time, or the connection is lost, the entry node moves its clock past that ballot. Its new ballots thus outrank
-// those of that coordinator. Then the entry node delegates the write to the next coordinator, which is usually the
-// entry node itself. The new coordinator first finds out what the earlier one may have done. So a coordinator's crash
-// delays the write, but does not make its outcome unknown. The entry node accepts a late report of success, even from a
-// replaced coordinator.
+// comes in time, or the connection is lost, the entry node moves its clock past that ballot. Its new ballots thus
+// outrank those of that coordinator. Then the entry node delegates the write to the next coordinator, which is usually
+// the entry node itself. The new coordinator first finds out what the earlier one may have done. So a coordinator's
+// crash delays the write, but does not make its outcome unknown. The entry node accepts a late report of success, even
+// from a replaced coordinator.
 //
 // # The nearest majority
 //

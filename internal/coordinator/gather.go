@@ -59,7 +59,8 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 }
 
 // handleReply delivers an answer to the operation. If the round is still undecided, handleReply may also send the
-// hedges, which are the messages that p.dispatch held back. The hedges go out if a replica has failed, refused or reported damage, or if all replicas asked so far have answered.
+// hedges, which are the messages that p.dispatch held back. The hedges go out if a replica has failed, refused or
+// reported damage, or if all replicas asked so far have answered.
 func (p *proposer) handleReply(ctx context.Context, round uint32, resp reply) {
 	f, prevRefusal := p.fanout, p.op.HighestRefusal()
 	p.deliver(ctx, resp)
@@ -195,7 +196,8 @@ func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 	})
 }
 
-// askAndDeliver sends one message and hands the answer to the operation. An accept is not canceled, even if the answers of other replicas have already decided the operation.
+// askAndDeliver sends one message and hands the answer to the operation. An accept is not canceled, even if the answers
+// of other replicas have already decided the operation.
 func (c *Coordinator) askAndDeliver(ctx context.Context, k key.Key, m register.Message, f *fanout, openValue bool) {
 	askCtx := f.requestCtx
 	if m.Phase == register.Accept {

@@ -25,7 +25,8 @@ type Replica interface {
 // Local is this node's own replica.
 type Local interface {
 	Replica
-	// Open answers a Look. If the record in the answer is Present, Open also returns the value's bytes. The caller closes body.
+	// Open answers a Look. If the record in the answer is Present, Open also returns the value's bytes. The caller
+	// closes body.
 	Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error)
 	// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas.
 	// It calls runRound only if the copy is damaged.

@@ -17,8 +17,9 @@ import (
 // either file never undoes a change that the node has acted on. If NAME.copy cannot be updated, it is removed, because
 // restoring from a stale copy would roll the file back.
 //
-// Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older releases of estorajed can still read the file. A file without a checksum was written by an older release or by hand. It is accepted if it
-// can be parsed.
+// Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older releases
+// of estorajed can still read the file. A file without a checksum was written by an older release or by hand. It is
+// accepted if it can be parsed.
 
 const (
 	copySuffix = ".copy"

@@ -14,7 +14,8 @@
 // need no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node
 // uses it. So a restart never takes the node back to an older ring table.
 //
-// The data directory could have been replaced by an older copy. To detect this, the node asks its peers what progress they have recorded for it (rollback.go). The node and its etcd take part in the cluster only after that check.
+// The data directory could have been replaced by an older copy. To detect this, the node asks its peers what progress
+// they have recorded for it (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
 // commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node

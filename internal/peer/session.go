@@ -113,7 +113,8 @@ func (s *session) receiveAnswers() {
 	}
 }
 
-// awaitTransfers waits until no long value is in transfer. A peer that is shutting down lets these transfers continue for up to drainTimeout, and then aborts them. So this wait needs no timeout of its own.
+// awaitTransfers waits until no long value is in transfer. A peer that is shutting down lets these transfers continue
+// for up to drainTimeout, and then aborts them. So this wait needs no timeout of its own.
 func (s *session) awaitTransfers() {
 	for {
 		if _, streams := s.countInFlight(); streams == 0 {
@@ -129,7 +130,8 @@ func (s *session) awaitTransfers() {
 	}
 }
 
-// beginTransfer returns the current session and counts one more long value in transfer. The caller must call endTransfer when that transfer has ended.
+// beginTransfer returns the current session and counts one more long value in transfer. The caller must call
+// endTransfer when that transfer has ended.
 func (p *Peer) beginTransfer() (*session, error) {
 	st := p.link.Load()
 	if st.session == nil {

@@ -9,11 +9,14 @@ import (
 // A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from
 // the client.
 type Report struct {
-	// Outcome is the result for the client. After a failed optimistic round (see Delegation), Outcome holds what the client would have received if the round had succeeded. The client gets that result only if a later round completes the same proposal.
+	// Outcome is the result for the client. After a failed optimistic round (see Delegation), Outcome holds what the
+	// client would have received if the round had succeeded. The client gets that result only if a later round
+	// completes the same proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Sent stays false if this coordinator
-	// only completes an earlier coordinator's proposal. That is safe: the Delegation already knows that the earlier proposal may have been sent.
+	// only completes an earlier coordinator's proposal. That is safe: the Delegation already knows that the earlier
+	// proposal may have been sent.
 	Sent           bool
 	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
@@ -151,6 +154,6 @@ func (d *Delegation) Decided() bool { return d.decided }
 // Sent reports whether some coordinator may have sent an accept.
 func (d *Delegation) Sent() bool { return d.sent }
 
-// Report returns the latest report, not counting those that HandleReport ignored as outdated. Once the delegation is decided, this report is the
-// result for the client.
+// Report returns the latest report, not counting those that HandleReport ignored as outdated. Once the delegation is
+// decided, this report is the result for the client.
 func (d *Delegation) Report() Report { return d.report }

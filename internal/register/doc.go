@@ -40,10 +40,11 @@
 // A coordinator may fail in the middle of a write. To make a takeover safe, the entry node sets a ballot limit when it
 // delegates a write to another node. That node becomes the coordinator, and may use no ballot above the ballot limit.
 // If the coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each
-// later coordinator uses ballots above those of its predecessors. The later coordinator collects promises from a majority, which show it the key's state. From then on, its predecessors cannot change that state. The later coordinator completes the write, or
-// proves that the write was never applied and never will be, or reports that the outcome is unknown. To recognize an
-// earlier attempt, it searches the newest record and its history for the write's unique ID (Record.Operation). So a
-// write is applied at most once.
+// later coordinator uses ballots above those of its predecessors. The later coordinator collects promises from a
+// majority, which show it the key's state. From then on, its predecessors cannot change that state. The later
+// coordinator completes the write, or proves that the write was never applied and never will be, or reports that the
+// outcome is unknown. To recognize an earlier attempt, it searches the newest record and its history for the write's
+// unique ID (Record.Operation). So a write is applied at most once.
 //
 // An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
 // fails, the next coordinator takes over by the same rules.
@@ -57,7 +58,8 @@
 //     is final.
 //   - Operation is a client's read or write at its coordinator, or the round of a mend. It decides which replicas to
 //     ask, and evaluates their answers.
-//   - Request is one message from an Operation, as a replica processes it. Acceptor holds the state that the replica needs for its answers.
+//   - Request is one message from an Operation, as a replica processes it. Acceptor holds the state that the replica
+//     needs for its answers.
 //   - Survey compares all copies of a key for repair. It decides what to teach, and which tombstones may be purged.
 //
 // Runners in the packages coordinator, replica and repair carry out the steps. A simulation carries out the same steps
@@ -65,10 +67,11 @@
 //
 // # Invariants, and why they hold
 //
-// Chosen records persist. A record is chosen once a majority has accepted it at the same ballot. While a partition moves, a majority of the old set and a majority of the new set must both accept it (ring.Set). Any record accepted at a higher
-// ballot is either the chosen record or one of its descendants. This is Lamport's P2c ('Paxos Made Simple', 2001, 2.2):
-// a round builds its proposal on the newest record in a majority of promises, and a replica that has promised a ballot
-// refuses all lower ones. Two conditions must hold:
+// Chosen records persist. A record is chosen once a majority has accepted it at the same ballot. While a partition
+// moves, a majority of the old set and a majority of the new set must both accept it (ring.Set). Any record accepted at
+// a higher ballot is either the chosen record or one of its descendants. This is Lamport's P2c ('Paxos Made Simple',
+// 2001, 2.2): a round builds its proposal on the newest record in a majority of promises, and a replica that has
+// promised a ballot refuses all lower ones. Two conditions must hold:
 //
 //   - A replica's answers are durable and in order. To ensure this, requests for one key run one at a time, except for
 //     looks (see [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
@@ -93,8 +96,9 @@
 // coordinator uses only higher ballots (see [Delegation]). A coordinator may extend a history with earlier chosen
 // records that it remembers (see [Lineage]). This is safe, because the predecessor of a chosen state never changes.
 //
-// Teaching is safe. If a record is known to be chosen, a replica may store it even after promising a higher ballot. This cannot mislead a round at a higher ballot: some replica in that round's majority shows this record or a descendant. A record that is not
-// known to be chosen is only ever sent as a proposal.
+// Teaching is safe. If a record is known to be chosen, a replica may store it even after promising a higher ballot.
+// This cannot mislead a round at a higher ballot: some replica in that round's majority shows this record or a
+// descendant. A record that is not known to be chosen is only ever sent as a proposal.
 //
 // # Why no deleted key returns
 //
@@ -102,8 +106,8 @@
 // consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All
 // answers must come from the same epoch, and the partition must not be moving in that epoch. Each replica reads its
 // copy first, then its clock, and reports both. Let P be the latest of these clock readings. Each replica is then told
-// of the proof. If it still holds T in that epoch, it marks T as proven. Once the replica's floor has passed P, the replica locks the key
-// and purges T (see [Acceptor.DueUnlinks]).
+// of the proof. If it still holds T in that epoch, it marks T as proven. Once the replica's floor has passed P, the
+// replica locks the key and purges T (see [Acceptor.DueUnlinks]).
 //
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
@@ -117,14 +121,17 @@
 //     below the floor of i, i refuses the lesson. Otherwise E is above P, because the floor of i is above P. Each
 //     replica j that gave evidence had advanced its clock to E before it read its copy, since the survey's request
 //     carries E. A restart does not set the clock back below E, since the ceiling lies above E. But when j answered for
-//     the proof, its clock was at most P, and thus below E. So j answered for the proof first, and gave its evidence afterwards. By then j had stored T, so the evidence does not show V. This is why evidence carries the survey's start time. It is also why the proof needs an answer
-//     from every replica, and why P is the latest of their clock readings.
+//     the proof, its clock was at most P, and thus below E. So j answered for the proof first, and gave its evidence
+//     afterwards. By then j had stored T, so the evidence does not show V. This is why evidence carries the survey's
+//     start time. It is also why the proof needs an answer from every replica, and why P is the latest of their clock
+//     readings.
 //   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. But such
 //     a message cannot bring V back, because messages and proofs are valid in one epoch only. That includes proofs that
 //     a replica has already recorded. Also, a partition must have finished moving before a proof starts.
 //   - From the store of i itself. The purge holds the key's lock, so it comes after all queued writes of that key. The
-//     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that entry only after the key's files are gone (package store). A staged value (bytes uploaded ahead of their record) is
-//     used only if a journal entry refers to it. A file that was quarantined as damaged is never used again.
+//     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that
+//     entry only after the key's files are gone (package store). A staged value (bytes uploaded ahead of their record)
+//     is used only if a journal entry refers to it. A file that was quarantined as damaged is never used again.
 //   - From a disk that comes back empty or with older contents. Such a node is refused before it answers anything. For
 //     a disk that corrupts data, see the next section.
 //
@@ -135,7 +142,9 @@
 //   - An unproven tombstone is a different state. A replica that shows no record may have missed writes, and the
 //     tombstone may be newer than those writes.
 //
-// Records at or below the floor may have been purged. So 'no record' gets a version that covers them all: the highest floor in the quorum. A write on top of 'no record' puts that version into its history. Without that entry, a coordinator that searches the history for a purged write would wrongly conclude that the write was never applied.
+// Records at or below the floor may have been purged. So 'no record' gets a version that covers them all: the highest
+// floor in the quorum. A write on top of 'no record' puts that version into its history. Without that entry, a
+// coordinator that searches the history for a purged write would wrongly conclude that the write was never applied.
 //
 // # Damaged copies
 //
@@ -158,7 +167,8 @@
 // it found (Acceptor.mends), and only in the epoch of its round. While the copy stays damaged, no new tombstone of this
 // key can be proven: a proof needs an answer from every replica, and a damaged copy gives none.
 //
-// The outcome may be 'no record'. Let F be the highest floor of the replicas that showed no record. Whatever they have purged lies below F. The mended replica durably raises its own floor to F before it applies the outcome.
+// The outcome may be 'no record'. Let F be the highest floor of the replicas that showed no record. Whatever they have
+// purged lies below F. The mended replica durably raises its own floor to F before it applies the outcome.
 //
 // A partition's digest consists of leaves, each a hash over a subset of the keys. If a key's file vanishes, the digest
 // shows which leaf has changed, but not which key is missing. So the whole leaf is suspect. The node and a majority of
@@ -183,9 +193,9 @@
 // promise and accept any ballot above the bound. It behaves like any other replica, except that it shows the bound
 // instead of a record.
 //
-// This is still Paxos. Call the blind write's record the blind record. The replicas that promised its ballot accept nothing more from rounds at lower
-// ballots. A round at a higher ballot shares a replica with every majority that could accept the blind record. There
-// are three cases:
+// This is still Paxos. Call the blind write's record the blind record. The replicas that promised its ballot accept
+// nothing more from rounds at lower ballots. A round at a higher ballot shares a replica with every majority that could
+// accept the blind record. There are three cases:
 //
 //   - The shared replica shows the blind record.
 //   - It has promised the higher ballot before the blind record arrived. Then it refuses the blind record.
@@ -201,16 +211,18 @@
 //     after the old state, whether or not that state is known. An earlier write may still succeed, if its accepts are
 //     on their way to the sound replicas. That write is then ordered right before the blind one.
 //   - Other writes are applied at most once. Suppose that all attempts of a write W used ballots at or below the bound.
-//     The blind write may or may not have replaced W. The coordinator of W cannot tell which, because the history reaches back only to the bound. So it reports an unknown outcome. If an attempt of W used a ballot above the bound, the blind write did
-//     not replace that attempt.
+//     The blind write may or may not have replaced W. The coordinator of W cannot tell which, because the history
+//     reaches back only to the bound. So it reports an unknown outcome. If an attempt of W used a ballot above the
+//     bound, the blind write did not replace that attempt.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
-//     collects new bounds. If the retry finds an earlier attempt whose ballot lies above all the new bounds, it completes that
-//     attempt. If the new bounds all lie below the ballot of the first attempt, no attempt is among the lost records,
-//     so the coordinator may try again. In all other cases the outcome is unknown. Even if the retry finds an attempt, a lost record may have replaced that attempt.
+//     collects new bounds. If the retry finds an earlier attempt whose ballot lies above all the new bounds, it
+//     completes that attempt. If the new bounds all lie below the ballot of the first attempt, no attempt is among the
+//     lost records, so the coordinator may try again. In all other cases the outcome is unknown. Even if the retry
+//     finds an attempt, a lost record may have replaced that attempt.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
-//     bound is at least the tombstone's ballot. No round builds on a record older than the tombstone, or settles such a record. A blind delete
-//     leaves a tombstone, which needs the same proof.
+//     bound is at least the tombstone's ballot. No round builds on a record older than the tombstone, or settles such a
+//     record. A blind delete leaves a tombstone, which needs the same proof.
 //
 // Sound copies are preferred. Promises from damaged replicas are used only if the sound replicas cannot form a
 // majority, or if the round times out before they form one. A damaged copy that accepts a new record is sound from

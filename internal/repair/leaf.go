@@ -122,10 +122,10 @@ func (l *LeafRepair) Repaired(failed int) {
 	l.pushPieces()
 }
 
-// Floor returns the highest floor of the nodes that listed their keys. The other nodes may have purged tombstones up to that time.
-// Once a tombstone is purged, only the floor stops a delayed write from bringing a deleted value back. So before
-// reporting that a key has no record, this node must raise its own floor to the returned time. The node then refuses
-// ballots at or below that time.
+// Floor returns the highest floor of the nodes that listed their keys. The other nodes may have purged tombstones up to
+// that time. Once a tombstone is purged, only the floor stops a delayed write from bringing a deleted value back. So
+// before reporting that a key has no record, this node must raise its own floor to the returned time. The node then
+// refuses ballots at or below that time.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

@@ -129,7 +129,8 @@ func (r *Repairer) waitForGroup(ctx context.Context) bool {
 }
 
 // acquirePurgeToken works like r.acquireTokens, but for a purge. Purges wait for tokens one at a time, whereas many
-// repairs may wait at once. Both draw from the same bucket, so repairs get most of the tokens. While there is nothing to repair, purges get them all.
+// repairs may wait at once. Both draw from the same bucket, so repairs get most of the tokens. While there is nothing
+// to repair, purges get them all.
 func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	select {
 	case r.purgeSemaphore <- struct{}{}:

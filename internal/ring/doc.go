@@ -33,15 +33,17 @@
 // table that it has seen, and loads that table at startup. Otherwise, a restarted node could use a quorum that the
 // other nodes no longer use.
 //
-// Each set has an epoch, too: the epoch of the table in which the set's holders last changed. Every message to a replica names the set's epoch. The replica refuses the message if its own table gives the set another epoch (package replica). So
-// a Paxos round uses one set from its first message to its last, and a new table disturbs only partitions whose holders
-// changed. The order of the nodes within a set decides which replicas are asked first, not which ones count towards a
-// quorum. So the order may change without a new epoch.
+// Each set has an epoch, too: the epoch of the table in which the set's holders last changed. Every message to a
+// replica names the set's epoch. The replica refuses the message if its own table gives the set another epoch (package
+// replica). So a Paxos round uses one set from its first message to its last, and a new table disturbs only partitions
+// whose holders changed. The order of the nodes within a set decides which replicas are asked first, not which ones
+// count towards a quorum. So the order may change without a new epoch.
 //
 // Keys stay in their partition. The partition is determined by the key's hash and Q, and neither changes during the
 // life of a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a
 // secret seed, so that no outsider can craft keys that all land in one partition.
 //
-// Plans move as few replicas as possible. Each node's share of the replicas is proportional to its weight, rounded up or down. An existing replica moves only if the move is needed to give each node its share, or to spread a partition across zones.
-// The same members give the same plan on every node. The tests check plans by searching for better ones.
+// Plans move as few replicas as possible. Each node's share of the replicas is proportional to its weight, rounded up
+// or down. An existing replica moves only if the move is needed to give each node its share, or to spread a partition
+// across zones. The same members give the same plan on every node. The tests check plans by searching for better ones.
 package ring

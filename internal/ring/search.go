@@ -10,7 +10,8 @@ import "slices"
 // rounded down. The pool is a vertex that limits how many shares are rounded up. These are the steps of a path, and
 // their costs:
 //
-//   - Partition -> node gives an empty place to the node. It costs 0 if the node held the partition in the old table (a previous holder), else 1.
+//   - Partition -> node gives an empty place to the node. It costs 0 if the node held the partition in the old table (a
+//     previous holder), else 1.
 //   - Node -> slot removes the node from a partition. This undoes the step above, so it costs 0 if the node
 //     is a previous holder, else -1.
 //   - Slot -> node gives the freed place to another node of the same zone. It costs as much as partition -> node.
@@ -22,8 +23,9 @@ import "slices"
 // cost for the number of places filled (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative
 // cost, so the search terminates. The search uses the queue-based Bellman-Ford algorithm.
 //
-// Each search finds shortest paths to many end vertices. It applies the cheapest of these paths one by one, but skips any that shares a partition, a node or the pool with an applied path. The applied paths therefore do not affect each other, and applying them cannot create a shorter
-// path.
+// Each search finds shortest paths to many end vertices. It applies the cheapest of these paths one by one, but skips
+// any that shares a partition, a node or the pool with an applied path. The applied paths therefore do not affect each
+// other, and applying them cannot create a shorter path.
 type search struct {
 	*assignment
 	zeroCostOnly bool // take only steps that cost nothing
@@ -101,7 +103,8 @@ func (s *search) canEndAt(n int) bool {
 	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.numRoundedUp < s.maxRoundedUp
 }
 
-// claimIfDisjoint reports whether the path to v is disjoint from all applied paths. If so, it marks the path's vertices in s.taken.
+// claimIfDisjoint reports whether the path to v is disjoint from all applied paths. If so, it marks the path's vertices
+// in s.taken.
 func (s *search) claimIfDisjoint(v int) bool {
 	for u := v; u >= 0; u = s.prev[u] {
 		if s.taken[s.ownerVertex(u)] {

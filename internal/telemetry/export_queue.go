@@ -16,7 +16,8 @@ import (
 )
 
 // An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which Go's
-// garbage collector need not scan. The counters add up: ended = exported + failed + dropped + pending. The sum is off only while exportQueue.add or exportQueue.send is updating them.
+// garbage collector need not scan. The counters add up: ended = exported + failed + dropped + pending. The sum is off
+// only while exportQueue.add or exportQueue.send is updating them.
 type exportQueue struct {
 	client       otlptrace.Client
 	buildRequest func(spans []byte) exportRequest

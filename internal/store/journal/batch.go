@@ -28,7 +28,9 @@ func (p Position) before(q Position) bool {
 	return p.Segment < q.Segment || p.Segment == q.Segment && p.Offset < q.Offset
 }
 
-// offsetBits is the width of the offset in a log sequence number; segments are shorter than 2^32 bytes. The upper 32 bits of a log sequence number hold the segment number. At one new segment per second, segment numbers last for over a century.
+// offsetBits is the width of the offset in a log sequence number; segments are shorter than 2^32 bytes. The upper 32
+// bits of a log sequence number hold the segment number. At one new segment per second, segment numbers last for over a
+// century.
 const offsetBits = 32
 
 // LSN returns the log sequence number of p. A later position has a higher number.

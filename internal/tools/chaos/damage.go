@@ -29,9 +29,10 @@ type keyFile struct {
 }
 
 // keepDamageAtOneNode makes sure that only one node has damaged files at a time. While a node has unrepaired damage,
-// any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable, even if no key is damaged at both. One missing file makes a node distrust its copies of all keys in the
-// same digest leaf. So two nodes that lose different files of one leaf distrust the same keys. With only one trusted
-// copy out of three, those keys cannot be served.
+// any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable,
+// even if no key is damaged at both. One missing file makes a node distrust its copies of all keys in the same digest
+// leaf. So two nodes that lose different files of one leaf distrust the same keys. With only one trusted copy out of
+// three, those keys cannot be served.
 func (t *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := t.damage.lastNode; (f.kind == filesDamaged || f.kind == diskLost) && last != noNode && f.nodes[0] != last && t.checkAllRepaired(ctx) != nil {

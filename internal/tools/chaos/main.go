@@ -5,8 +5,9 @@
 // delete keys at every node and through Caddy. A fault lasts for a few seconds, after which the cluster must become
 // healthy again. Each step has its own keys, and Porcupine checks that their history is linearizable.
 //
-// Other keys last for the whole campaign, and are written once or rarely. At the end, these keys are read from every node and compared with the
-// acknowledged writes. By then all damaged files must have been repaired, and every key file is verified.
+// Other keys last for the whole campaign, and are written once or rarely. At the end, these keys are read from every
+// node and compared with the acknowledged writes. By then all damaged files must have been repaired, and every key file
+// is verified.
 //
 // Most steps inject faults that the product promises to tolerate, so the cluster must keep answering. The other steps,
 // marked 'beyond' in the report, inject worse faults. During such a step the cluster may refuse requests, but must not

@@ -160,7 +160,8 @@ func alternatives(m *labels.Matcher) []*labels.Matcher {
 }
 
 // checkBound checks a matcher on the "le" label: its value must be the upper bound of one of the histogram's classic
-// buckets. The check refuses whole numbers, because Prometheus 2 stores "1" where Prometheus 3 stores "1.0". Such a matcher would work with only one of the two versions.
+// buckets. The check refuses whole numbers, because Prometheus 2 stores "1" where Prometheus 3 stores "1.0". Such a
+// matcher would work with only one of the two versions.
 func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 	if matcher.Value == "+Inf" {
 		return nil
