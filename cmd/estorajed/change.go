@@ -16,7 +16,8 @@ import (
 )
 
 // A changeCommand is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the
-// admin port of a node on this machine. To select the node, the user gives the command the same flags as that node.
+// admin port of a node on this machine. The user selects the node by repeating the flags that the node was started
+// with.
 type changeCommand struct{ path string }
 
 // changeArgs lists the arguments of each command.
@@ -30,8 +31,8 @@ func plannableCommands() []string { return []string{"drain", "undrain", "remove"
 const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
 // parseChange separates a changeCommand and its arguments from the flags that select the node. It returns those flags
-// with "health" prepended, so that Parse finds the node as it does for 'estorajed health'. For any other command it
-// returns args unchanged and a nil command.
+// as a command line for 'estorajed health', because that command finds the node in the same way. For any other command
+// it returns args unchanged and a nil command.
 func parseChange(args []string) ([]string, *changeCommand, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// replaceCannedResponse returns the response to a request that net/http could not read. It replaces net/http's canned
+// replaceCannedResponse builds a JSON error for a request that net/http could not read. It replaces net/http's canned
 // response. The first line of the canned response holds the status, sometimes followed by a colon and a description of
 // the problem.
 func (s *Server) replaceCannedResponse(client net.Addr, canned []byte) []byte {

@@ -206,8 +206,8 @@ func ReadDatabase(name string) error {
 }
 
 // walkDatabase reads all keys, and so visits every page in use. bbolt also scans the pages when it loads its freelist,
-// but that scan is not a reliable check. On a damaged page, the scan panics in a separate goroutine. The process may
-// exit with status 0 before that panic takes effect.
+// but that scan is not a reliable check. On a damaged page, the scan panics in a separate goroutine. But the checking
+// process might exit with status 0 first, and so report the file as intact.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {

@@ -47,7 +47,8 @@ func openTLSProxy(c Config, e *embed.Config) (*tlsProxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A failed etcd may remove its sockets after the next etcd has started, so each start uses new socket names.
+	// A failed etcd may still be shutting down when this node starts a new one, and will then remove its sockets. So
+	// each start uses new socket names.
 	base := "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())) + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
 	proxy := &tlsProxy{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
 	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: proxy.peer}}, []url.URL{{Scheme: "unix", Host: proxy.client}}

@@ -17,8 +17,9 @@ import (
 // read again after this time.
 const watchPeriod = time.Minute
 
-// Run keeps this node's registration and lease up to date, reports every change, and maintains etcd, until ctx ends. It
-// retries failed etcd operations. It returns early only with a *RefusalError, which no retry can fix.
+// Run keeps this node's registration and lease up to date, and maintains etcd, until ctx ends. It reports each new view
+// of the cluster to Config.OnViewChange. It retries failed etcd operations. It returns early only with a *RefusalError,
+// which no retry can fix.
 func (c *Cluster) Run(ctx context.Context) error {
 	c.localEtcd().start()
 	if c.config.StoredView != nil && len(c.monitor.urls()) == 0 {

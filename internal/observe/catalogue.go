@@ -279,8 +279,8 @@ func foldRequestCode(labels []int) {
 }
 
 // foldDuration is like foldRequest, but also avoids series for status classes that cannot occur. No request ends with
-// 1xx, and only RouteKey can return 3xx. On read-only routes the method _OTHER never succeeds, so 2xx is merged into
-// 4xx for that method.
+// 1xx, and only RouteKey can return 3xx. On read-only routes the method _OTHER never succeeds, so it needs no 2xx
+// series there.
 func foldDuration(labels []int) {
 	foldRequest(labels)
 	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
@@ -316,7 +316,7 @@ func foldStore(labels []int) {
 // "learn" or "purge", so these two need no series.
 func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept) }
 
-// foldRepairResult replaces a repair's result with "error" if that result is impossible for the repair's cause. The
+// foldRepairResult saves the series for results that a repair's cause rules out, by merging them into "error". The
 // results "mended" and "blocked" apply to damaged copies. All other results except "error" apply only to copies that
 // differ but are undamaged.
 func foldRepairResult(labels []int) {

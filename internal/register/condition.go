@@ -39,5 +39,5 @@ type Change struct {
 // An Outcome is the result of a finished write, as reported to the client.
 type Outcome struct {
 	Version  Stamp // version of the key's current state
-	Replaced bool  // the key had a value before, or may have had one
+	Replaced bool  // false only if the key is known to have had no value before
 }

@@ -108,7 +108,7 @@ type Round struct {
 type Status struct {
 	CatchingUp bool             // this node has not caught up yet after a restart or disconnection
 	Blocked    map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by obstacle
-	Speed      float64          // current multiplier for the rate limits of a busy node; see governor
+	Speed      float64          // scales the lower rate limits that apply while clients keep the node busy; see governor
 	Peers      []PeerStatus
 }
 

@@ -69,8 +69,8 @@ func (l *ConnLimiter) MarkEvictable(c net.Conn) {
 	}
 }
 
-// UnmarkEvictable protects a connection from eviction. Call it when the client has authenticated, when a request
-// begins, and before closing the connection.
+// UnmarkEvictable protects a connection from eviction. Call it when the client has authenticated, and when a request
+// begins. Also call it before closing the connection, so that the limiter forgets it.
 func (l *ConnLimiter) UnmarkEvictable(c net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

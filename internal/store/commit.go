@@ -127,7 +127,7 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 		}
 	}
 	s.lastBatchAt = time.Now()
-	if s.m.hasRoom() { // entries often take less space than was estimated for them, so there may be room again
+	if s.m.hasRoom() { // entries reserve more journal space while queued than they finally use, so there may be room again
 		s.wakeWriters()
 	}
 	s.mu.Unlock()

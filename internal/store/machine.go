@@ -125,8 +125,8 @@ func newMachine(l limits, s snapshot) *machine {
 }
 
 // submit queues an entry. If the entry concerns a key, item.Prior describes the key's previous record. The caller sets
-// item.Prior from the key's file. If a newer record is still on its way to that file, submit uses the newer record
-// instead.
+// item.Prior from the key's file. If an earlier write has yet to reach that file, submit takes Prior from that write's
+// record.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.Mark:
@@ -289,7 +289,8 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 
 // mayReplay reports whether the journal may still hold records that were written to a leaf before it became suspect. If
 // so, the leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was lost. The
-// recomputed hash would omit the record, but a replay after a crash would bring the record back.
+// recomputed hash would omit the record, but a replay after a crash would restore the record's file. The hash and the
+// files would then disagree again.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its

@@ -81,7 +81,7 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warnFunc) (otlptrace.C
 	}
 	client := otlptracehttp.NewClient(
 		otlptracehttp.WithEndpointURL(u.String()),
-		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // JSON would lose our pre-encoded spans; see encode.go
+		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // spans are queued as protobuf bytes (encode.go), which a JSON export would drop
 		otlptracehttp.WithProxy(func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }),
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
 			Enabled: true, InitialInterval: initialRetryInterval, MaxInterval: maxRetryInterval, MaxElapsedTime: retryTimeout,

@@ -8,8 +8,8 @@ import (
 )
 
 // The ring's table says which nodes hold which partition. The simulation publishes tables with new epochs, and nodes
-// receive them after a delay. In most runs a new epoch keeps the same replicas, as if each move had been cancelled. See
-// moves.go for runs in which the replicas change.
+// receive them after a delay. In most runs a new epoch keeps the same replicas. In a real cluster, that happens when a
+// move is rolled back. See moves.go for runs in which the replicas change.
 
 // firstTable makes the table with which a run begins.
 func (w *world) firstTable() *ring.Table {
