@@ -88,6 +88,7 @@ type conn struct {
 	multiplexed          bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
 	socketReads          uint64                   // number of reads from Conn that returned data
 	request              atomic.Pointer[exchange] // the latest request
+	responseBuf          []byte                   // reused by writeResponse; holds about 4 KiB at most
 	stalled              atomic.Bool              // the connection holds a slot in server.stalled
 	acked                uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
 }

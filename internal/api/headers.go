@@ -3,9 +3,9 @@ package api
 import (
 	"bytes"
 	"context"
+	"slices"
 	"strconv"
 	"strings"
-	"sync"
 )
 
 func (x *exchange) addTraceHeaders() {
@@ -95,14 +95,9 @@ func (c *conn) writeResponse(p []byte) (int, error) {
 		return c.writePlaintext(p)
 	}
 	statusLineEnd := bytes.IndexByte(p, '\n') + 1
-	buf := responseBufPool.Get().(*[]byte)
-	defer responseBufPool.Put(buf)
-	*buf = append(append(append((*buf)[:0], p[:statusLineEnd]...), x.extraHeaders...), p[statusLineEnd:]...)
+	c.responseBuf = slices.Grow(c.responseBuf[:0], len(p)+len(x.extraHeaders))
+	c.responseBuf = append(append(append(c.responseBuf, p[:statusLineEnd]...), x.extraHeaders...), p[statusLineEnd:]...)
 	x.extraHeaders = nil
-	n, err := c.writePlaintext(*buf)
+	n, err := c.writePlaintext(c.responseBuf)
 	return min(n, len(p)), err
 }
-
-// responseBufPool is a pool of buffers for conn.writeResponse. Each buffer grows to the size of one write by net/http:
-// the response header plus 4 KiB.
-var responseBufPool = sync.Pool{New: func() any { return new([]byte) }}

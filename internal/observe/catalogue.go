@@ -3,8 +3,7 @@ package observe
 import (
 	"fmt"
 	"strings"
-
-	dto "github.com/prometheus/client_model/go"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -26,7 +25,7 @@ func NewMetrics(build Build) *Metrics {
 	m := &Metrics{}
 	m.Metrics = telemetry.NewMetrics(m.families.table(build))
 	m.BuildInfo.At(0, 0, 0).Set(1)
-	m.StartTime.At().SetToCurrentTime()
+	m.StartTime.At().Set(float64(time.Now().UnixNano()) / float64(time.Second))
 	return m
 }
 
@@ -40,10 +39,7 @@ func (m *Metrics) KeyRequests() uint64 {
 	sum := 0.0
 	for method := range Methods.Values {
 		for code := range Codes.Values {
-			var metric dto.Metric
-			if m.HTTPRequests.At(RouteKey, method, code).Write(&metric) == nil {
-				sum += metric.GetCounter().GetValue()
-			}
+			sum += m.HTTPRequests.At(RouteKey, method, code).Value()
 		}
 	}
 	return uint64(sum)

@@ -58,7 +58,7 @@ func (o *Observer) StoreEvents() store.Events {
 		},
 		Scrubbed: func(bytes int64, damage error) {
 			m.ScrubFiles.At(doneOrFailed(damage)).Inc()
-			m.ScrubBytes.At().Add(float64(bytes))
+			m.ScrubBytes.At().Add(bytes)
 		},
 		ScrubCompleted: func(status store.ScrubStatus) {
 			m.ScrubPasses.At(Done).Inc()
@@ -104,7 +104,7 @@ func (o *Observer) ReplicaEvents() replica.Events {
 	var raiseFailures failureStreak
 	return replica.Events{
 		Waited: func(ctx context.Context, p register.Phase, took time.Duration) {
-			m.ReplicaWait.At(phaseIndex(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
+			m.ReplicaWait.At(phaseIndex(p)).Observe(took.Seconds(), traceOf(ctx))
 		},
 		Fetched: func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error) {
 			m.ReplicaFetches.At(doneOrFailed(err)).Inc()
@@ -131,7 +131,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			m.CoordinatorOverload.At(Overloads.Index(where)).Inc()
 		},
 		Waited: func(ctx context.Context, took time.Duration) {
-			m.TurnWait.At().Observe(took.Seconds(), telemetry.TraceOf(ctx))
+			m.TurnWait.At().Observe(took.Seconds(), traceOf(ctx))
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("turn", millisKey.Float64(millis(took)))
 			}
@@ -168,7 +168,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			}
 		},
 		Quorum: func(ctx context.Context, p register.Phase, took time.Duration) {
-			m.QuorumDuration.At(phaseIndex(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
+			m.QuorumDuration.At(phaseIndex(p)).Observe(took.Seconds(), traceOf(ctx))
 			if p == register.Look {
 				return // a read needs no span event for its quorum, because the span ends at the same moment
 			}

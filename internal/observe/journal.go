@@ -26,7 +26,7 @@ func (o *Observer) syncedCallback() func(store.Synced) {
 		}
 		syncs[Done].Inc()
 		batchSize.Observe(float64(s.Entries), commit)
-		written.Add(float64(s.Bytes))
+		written.Add(int64(s.Bytes))
 	}
 }
 
@@ -64,14 +64,14 @@ func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 		_, syncSpan := o.tracer.StartWithOptions(ctx, "journal sync", syncOptions)
 		finish(syncSpan)
 	}
-	return telemetry.TraceOf(commitCtx)
+	return traceOf(commitCtx)
 }
 
 // durableCallback returns a callback that records how long a journal entry waited for its batch.
 func (o *Observer) durableCallback() func(ctx context.Context, batch uint64, queued time.Duration) {
 	wait := o.metrics.JournalWait.At()
 	return func(ctx context.Context, batch uint64, queued time.Duration) {
-		wait.Observe(queued.Seconds(), telemetry.TraceOf(ctx))
+		wait.Observe(queued.Seconds(), traceOf(ctx))
 		if span := telemetry.SpanOf(ctx); span.Recording() {
 			span.Set(batchKey.Int64(int64(batch)), queuedMsKey.Float64(millis(queued)))
 		}

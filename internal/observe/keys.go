@@ -44,7 +44,7 @@ func (ik *instrumentedKeys) Write(ctx context.Context, k key.Key, change registe
 	if op == OpDelete && result == ResultOK && !outcome.Replaced {
 		result = ResultNotFound
 	}
-	ik.metrics.CoordinatorDuration.At(op, Linearizable).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
+	ik.metrics.CoordinatorDuration.At(op, Linearizable).Observe(start.elapsed().Seconds(), traceOf(ctx))
 	ik.metrics.CoordinatorOps.At(op, Linearizable, result).Inc()
 	endSpan(span, result, err, valueBytesKey.Int64(size))
 	return outcome, err
@@ -55,7 +55,7 @@ func (ik *instrumentedKeys) Read(ctx context.Context, k key.Key, eventual bool) 
 	if eventual {
 		consistency = Eventual
 	}
-	trace := telemetry.TraceOf(ctx)
+	trace := traceOf(ctx)
 	if eventual && trace.Sampled {
 		telemetry.SpanOf(ctx).Set(consistencyKey.String(Consistency.Values[consistency]))
 	}

@@ -97,7 +97,7 @@ func New(c Config) *Observer {
 
 // AppendTraceparent appends the traceparent of ctx to b. It appends nothing if ctx has no trace.
 func (*Observer) AppendTraceparent(ctx context.Context, b []byte) []byte {
-	if t := telemetry.TraceOf(ctx); !t.IsZero() {
+	if t := traceOf(ctx); !t.IsZero() {
 		return t.AppendTraceparent(b)
 	}
 	return b
@@ -125,7 +125,7 @@ func setCoordinator(ctx context.Context, node ring.NodeID) {
 
 // logFields appends the trace and span ids of ctx, if any, to the given log fields.
 func logFields(ctx context.Context, args ...any) []any {
-	return append(args, telemetry.TraceOf(ctx).Fields()...)
+	return append(args, traceOf(ctx).Fields()...)
 }
 
 // phaseIndex returns the index of p among the values of the "phase" label.

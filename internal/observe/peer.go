@@ -21,7 +21,7 @@ import (
 // Inject returns the traceparent of ctx, so that another node can continue the trace. It returns "" if the trace is not
 // sampled.
 func (*Observer) Inject(ctx context.Context) string {
-	if t := telemetry.TraceOf(ctx); t.Sampled {
+	if t := traceOf(ctx); t.Sampled {
 		return t.Traceparent()
 	}
 	return ""
@@ -36,7 +36,7 @@ func (o *Observer) Extract(ctx context.Context, traceparent string) context.Cont
 // refused.
 func (o *Observer) PeerEvents() peer.Events {
 	m := o.metrics
-	var messages [peer.KindFetch + 1][2]interface{ Inc() }
+	var messages [peer.KindFetch + 1][2]*telemetry.Counter
 	for k := range messages {
 		for direction := range messages[k] {
 			messages[k][direction] = m.PeerMessages.At(Messages.Index(peer.Kind(k).String()), direction)
@@ -48,7 +48,7 @@ func (o *Observer) PeerEvents() peer.Events {
 		Message: func(k peer.Kind, out bool) { messages[k][directionIndex(out)].Inc() },
 		Frame: func(out bool, bytes int) {
 			m.PeerFrames.At(directionIndex(out)).Inc()
-			m.PeerBytes.At(directionIndex(out)).Add(float64(bytes))
+			m.PeerBytes.At(directionIndex(out)).Add(int64(bytes))
 		},
 		Refused: func(reason, from, text string) {
 			m.PeerRefusals.At(Refusals.Index(reason)).Inc()
@@ -153,7 +153,7 @@ type peerCall struct {
 // begin starts timing a request, and starts its span if the trace is sampled. It looks up the trace now, while ctx is
 // still in the CPU's cache. The lookup would be slower after the answer arrives.
 func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, peerCall) {
-	call := peerCall{trace: telemetry.TraceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
+	call := peerCall{trace: traceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
 	if call.trace.Sampled {
 		ctx, call.span = p.o.tracer.StartWithOptions(ctx, peerSpanNames[kind], clientSpanOptions)
 		if kind > RequestPurge { // the kinds up to RequestPurge come from Ask, which sets nodeKey itself

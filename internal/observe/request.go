@@ -96,12 +96,17 @@ func requestOf(ctx context.Context) *requestContext {
 	return r
 }
 
-func (ro *requestObserver) started(ctx context.Context, r *http.Request, route string) context.Context {
-	routeIndex := slices.Index(Routes.Values, route)
-	if routeIndex < 0 {
-		routeIndex = RouteMalformed
+// traceOf is like telemetry.TraceOf, but faster for the context of an unsampled request.
+func traceOf(ctx context.Context) telemetry.Trace {
+	if r, ok := ctx.(*requestContext); ok {
+		return r.Trace()
 	}
-	ro.metrics.HTTPInFlight.At(routeIndex).Inc()
+	return telemetry.TraceOf(ctx)
+}
+
+func (ro *requestObserver) started(ctx context.Context, r *http.Request, route string) context.Context {
+	routeIndex := routeIndexOf(route)
+	ro.metrics.HTTPInFlight.At(routeIndex).Add(1)
 	state := &requestContext{req: r, route: routeIndex}
 	traceparent, tracestate := singleValue(r.Header["Traceparent"]), ""
 	if traceparent != "" {
@@ -114,6 +119,17 @@ func (ro *requestObserver) started(ctx context.Context, r *http.Request, route s
 	// The span's context is a child of state, so requestOf still finds state.
 	ctx, state.span = ro.tracer.StartWithOptions(state, ro.spanNames[routeIndex][Methods.Index(r.Method)], serverSpanOptions)
 	return ctx
+}
+
+// routeIndexOf returns the index of route in Routes.
+func routeIndexOf(route string) int {
+	if route == api.RouteKey { // the usual case needs no search
+		return RouteKey
+	}
+	if i := slices.Index(Routes.Values, route); i >= 0 {
+		return i
+	}
+	return RouteMalformed
 }
 
 // singleValue returns a header's value if the header was sent exactly once, and "" otherwise.
@@ -129,12 +145,12 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 	if state == nil {
 		return
 	}
-	m, t := ro.metrics, telemetry.TraceOf(ctx)
+	m, t := ro.metrics, traceOf(ctx)
 	route, method := state.route, Methods.Index(s.Method)
 	if s.Method == http.MethodOptions && s.Route != api.RouteKey {
 		method = MethodGet // OPTIONS here is a load balancer's probe, so count it with the GET probes
 	}
-	m.HTTPInFlight.At(route).Dec()
+	m.HTTPInFlight.At(route).Add(-1)
 	m.HTTPRequests.At(route, method, int(ro.codeIndex[min(s.Status, len(ro.codeIndex)-1)])).Inc()
 	m.HTTPDuration.At(route, method, statusClass(s.Status)).Observe(s.Elapsed.Seconds(), t)
 	bodyRoute := min(route, 1) // the size histograms have only two routes: 0 for keys, 1 for the rest
@@ -148,8 +164,12 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 	if slow {
 		m.HTTPSlow.At(route).Inc()
 	}
-	ro.log(ctx, state, s, slow)
-	ro.endServerSpan(state, s)
+	if s.Status >= http.StatusBadRequest || slow || state.cause != nil || ro.logger.IsDebug() {
+		ro.log(ctx, state, s, slow)
+	}
+	if state.span.Recording() {
+		ro.endServerSpan(state, s)
+	}
 }
 
 func statusClass(status int) int { return min(max(status/100-1, Class1xx), Class5xx) }
@@ -213,9 +233,6 @@ func (ro *requestObserver) keyHashOf(r *http.Request, route string) (string, boo
 // endServerSpan ends the server span. Only a 5xx status marks the span as failed: "4xx MUST be left unset" (semantic
 // conventions for HTTP spans).
 func (ro *requestObserver) endServerSpan(state *requestContext, s api.Summary) {
-	if !state.span.Recording() {
-		return
-	}
 	r := state.req
 	var buf [12]attribute.KeyValue
 	attrs := append(buf[:0], semconv.HTTPRoute(s.Route), semconv.HTTPResponseStatusCode(s.Status), semconv.URLScheme(scheme(r)))

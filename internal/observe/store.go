@@ -33,7 +33,7 @@ var storeSpanNames = [...]string{
 // record updates the metrics for a store call that has just finished, and returns the call's duration.
 func (s *instrumentedStore) record(ctx context.Context, op, result int, start stopwatch) time.Duration {
 	took := start.elapsed()
-	s.metrics.StoreDuration.At(op).Observe(took.Seconds(), telemetry.TraceOf(ctx))
+	s.metrics.StoreDuration.At(op).Observe(took.Seconds(), traceOf(ctx))
 	s.metrics.StoreOps.At(op, result).Inc()
 	return took
 }
@@ -52,6 +52,9 @@ func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Recor
 	rec, body, err := s.next.Read(ctx, k)
 	result := resultOfRead(&rec, err)
 	took := s.record(ctx, StoreRead, result, start)
+	if !traceOf(ctx).Sampled {
+		return rec, body, err
+	}
 	if body == nil || !s.tracer.IsSampled(ctx) {
 		endSpan(s.backdateSpan(ctx, storeSpanNames[StoreRead], start, took, result, trace.SpanKindInternal), result, err)
 		return rec, body, err

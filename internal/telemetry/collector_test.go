@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-	dto "github.com/prometheus/client_model/go"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/grpc"
@@ -109,19 +107,10 @@ func (s *sink) span(t *testing.T, name string) *otlp.Span {
 func wantSpans(t *testing.T, m *Metrics, want map[int]float64) {
 	t.Helper()
 	for i, n := range want {
-		if got := counterValue(t, m.Spans.At(i)); got != n {
+		if got := m.Spans.At(i).Value(); got != n {
 			t.Errorf("%v spans %s, want %v", got, SpanResults.Values[i], n)
 		}
 	}
-}
-
-func counterValue(t *testing.T, c prometheus.Counter) float64 {
-	t.Helper()
-	var v dto.Metric
-	if err := c.Write(&v); err != nil {
-		t.Fatal(err)
-	}
-	return v.GetCounter().GetValue()
 }
 
 func eventually(t *testing.T, cond func() bool, message string) {

@@ -15,8 +15,8 @@ type Family[H any] struct {
 
 // These families are updated as events happen, rather than during a scrape.
 type (
-	Counters   = Family[prometheus.Counter]
-	Gauges     = Family[prometheus.Gauge]
+	Counters   = Family[*Counter]
+	Gauges     = Family[*Gauge]
 	Histograms = Family[Histogram]
 )
 
@@ -32,7 +32,7 @@ func (f *Family[H]) At(indexes ...int) H {
 
 // fill creates the handles for all combinations of label values. Combinations that Metric.Fold merges into one series
 // share a handle.
-func (f *Family[H]) fill(m *Metric, newHandle func(values []string, late bool) H) {
+func (f *Family[H]) fill(m *Metric, newHandle func(values []string, hideUnused bool) H) {
 	f.sizes = append(f.sizesBuf[:0], m.labelSizes()...)
 	byIndex := make(map[int]H)
 	forEachCombination(f.sizes, func(indexes []int) {

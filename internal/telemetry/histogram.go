@@ -55,10 +55,8 @@ func nativeIndex(v float64) int {
 	return i
 }
 
-// A scale maps a value to a cell, which is one counter in a series' array. The i-th native bucket of the scale has two
-// cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell. All
-// other values go to the first. Each native or classic bucket is therefore a sum of whole cells. Classic bounds must be
-// far enough apart that no native bucket contains two.
+// A scale defines the buckets of a histogram. Classic bounds must be far enough apart that no native bucket contains
+// two of them.
 type scale struct {
 	lowest int       // index of the first native bucket, which also counts all lower values and is exported as the zero bucket
 	splits []float64 // the classic bound inside each native bucket, or +Inf
@@ -86,23 +84,19 @@ func newScale(bounds []float64) *scale {
 	return s
 }
 
-func (s *scale) cell(v float64) int {
-	if v <= 0 {
-		return 0
-	}
-	i := min(max(nativeIndex(v)-s.lowest, 0), len(s.splits)-1)
-	if v > s.splits[i] {
-		return 2*i + 1
-	}
-	return 2 * i
+// A nativeBucket counts the values in one native bucket. A classic bound may fall inside the bucket, so the values on
+// each side of that bound are counted separately. Every classic bucket is then a sum of these counts.
+type nativeBucket struct {
+	split        float64       // the classic bound inside the bucket, or +Inf
+	below, above atomic.Uint64 // a value that equals the bound counts as below it
 }
 
 // A series holds a histogram's data for one combination of label values.
 type series struct {
 	// These fields are used by Histogram.Observe. They are adjacent because cache misses dominate the cost of Observe.
-	sum   atomic.Uint64 // the bits of a float64
-	used  atomic.Bool   // true once a value has been observed
-	cells []atomic.Uint64
+	sum     Gauge
+	used    atomic.Bool // true once a value has been observed
+	buckets []nativeBucket
 	scale
 
 	labels     []string
@@ -114,8 +108,12 @@ type series struct {
 }
 
 func newSeries(s *scale, labels []string, hideUnused bool) *series {
+	buckets := make([]nativeBucket, len(s.splits))
+	for i, split := range s.splits {
+		buckets[i].split = split
+	}
 	return &series{
-		scale: *s, cells: make([]atomic.Uint64, 2*len(s.splits)),
+		scale: *s, buckets: buckets,
 		labels: labels, hideUnused: hideUnused, created: time.Now(), exemplars: make([]atomic.Pointer[prometheus.Exemplar], len(s.bounds)+1),
 	}
 }
@@ -126,13 +124,16 @@ func (h Histogram) Observe(v float64, t Trace) {
 	if !s.used.Load() {
 		s.used.Store(true)
 	}
-	s.cells[s.cell(v)].Add(1)
-	for {
-		sum := s.sum.Load()
-		if s.sum.CompareAndSwap(sum, math.Float64bits(math.Float64frombits(sum)+v)) {
-			break
-		}
+	b := &s.buckets[0]
+	if v > 0 {
+		b = &s.buckets[min(max(nativeIndex(v)-s.lowest, 0), len(s.buckets)-1)]
 	}
+	if v > b.split {
+		b.above.Add(1)
+	} else {
+		b.below.Add(1)
+	}
+	s.sum.Add(v)
 	if t.Sampled {
 		s.recordExemplar(v, t)
 	}
@@ -158,27 +159,28 @@ func (s *series) recordExemplar(v float64, t Trace) {
 // scrape returns the series as a client_golang metric, or nil if the series is still hidden (see series.hideUnused).
 // Concurrent calls to Observe may leave the sum and the counts slightly inconsistent.
 func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
-	var cells []atomic.Uint64
+	var buckets []nativeBucket
 	if s.used.Load() {
-		cells = s.cells
+		buckets = s.buckets
 	} else if s.hideUnused {
 		return nil, nil
 	}
-	sum := math.Float64frombits(s.sum.Load())
+	sum := s.sum.Value()
 	classic := make([]*dto.Bucket, 0, len(s.bounds))
 	native := map[int]int64{}
 	var count, zero uint64
-	for i := range cells {
-		n := cells[i].Load()
-		count += n
-		switch bucket := i / 2; {
-		case bucket == 0:
-			zero += n
-		case n > 0:
-			native[s.lowest+bucket] += int64(n)
+	for i := range buckets {
+		below := buckets[i].below.Load()
+		n := below + buckets[i].above.Load()
+		if split := buckets[i].split; !math.IsInf(split, 1) {
+			classic = append(classic, &dto.Bucket{UpperBound: new(split), CumulativeCount: new(count + below)})
 		}
-		if split := s.splits[i/2]; i%2 == 0 && !math.IsInf(split, 1) {
-			classic = append(classic, &dto.Bucket{UpperBound: new(split), CumulativeCount: new(count)})
+		count += n
+		switch {
+		case i == 0:
+			zero = n
+		case n > 0:
+			native[s.lowest+i] = int64(n)
 		}
 	}
 	for _, bound := range s.bounds[len(classic):] { // a series without observations gets empty buckets
@@ -212,24 +214,4 @@ func (m withClassicBuckets) Write(out *dto.Metric) error {
 	err := m.Metric.Write(out)
 	out.Histogram.Bucket = m.buckets
 	return err
-}
-
-// histogramCollector is the prometheus.Collector for all series of one histogram metric.
-type histogramCollector struct {
-	desc   *prometheus.Desc
-	series []*series
-}
-
-func (h *histogramCollector) Describe(ch chan<- *prometheus.Desc) { ch <- h.desc }
-
-func (h *histogramCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, s := range h.series {
-		m, err := s.scrape(h.desc)
-		if err != nil {
-			m = prometheus.NewInvalidMetric(h.desc, err)
-		}
-		if m != nil {
-			ch <- m
-		}
-	}
 }

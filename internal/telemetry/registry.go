@@ -65,23 +65,15 @@ func NewMetrics(table []Metric) *Metrics {
 // register registers one metric and stores its series in row.Target. For a ScrapedCounter or ScrapedGauge, it skips the
 // registration and returns the descriptor. The caller registers all such metrics as one collector.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
+	c := &familyCollector{desc: prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)}
 	switch into := row.Target.(type) {
 	case *Counters:
-		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: row.FullName(), Help: row.Help}, row.labelNames())
-		m.registry.MustRegister(v)
-		into.fill(row, func(values []string, _ bool) prometheus.Counter { return v.WithLabelValues(values...) })
+		into.fill(row, c.addCounter)
 	case *Gauges:
-		v := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: row.FullName(), Help: row.Help}, row.labelNames())
-		m.registry.MustRegister(v)
-		into.fill(row, func(values []string, _ bool) prometheus.Gauge { return v.WithLabelValues(values...) })
+		into.fill(row, c.addGauge)
 	case *Histograms:
-		c := &histogramCollector{desc: prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)}
 		scale := newScale(row.Buckets)
-		into.fill(row, func(values []string, late bool) Histogram {
-			c.series = append(c.series, newSeries(scale, values, late))
-			return Histogram{c.series[len(c.series)-1]}
-		})
-		m.registry.MustRegister(c)
+		into.fill(row, func(labels []string, hideUnused bool) Histogram { return c.addHistogram(scale, labels, hideUnused) })
 	case *ScrapedCounter:
 		into.describe(row, prometheus.CounterValue)
 		return into.desc
@@ -89,6 +81,7 @@ func (m *Metrics) register(row *Metric) *prometheus.Desc {
 		into.describe(row, prometheus.GaugeValue)
 		return into.desc
 	}
+	m.registry.MustRegister(c)
 	return nil
 }
 
@@ -129,6 +122,48 @@ func (m *Metrics) Handler() http.Handler {
 		Timeout:             scrapeTimeout,
 		EnableOpenMetrics:   true,
 	})
+}
+
+// A familyCollector is the prometheus.Collector for all series of one metric.
+type familyCollector struct {
+	desc   *prometheus.Desc
+	series []func() (prometheus.Metric, error) // each function reads one series, or returns nil for a hidden series
+}
+
+func (c *familyCollector) addCounter(labels []string, _ bool) *Counter {
+	counter, created := new(Counter), time.Now()
+	c.series = append(c.series, func() (prometheus.Metric, error) {
+		return prometheus.NewConstMetricWithCreatedTimestamp(c.desc, prometheus.CounterValue, counter.Value(), created, labels...)
+	})
+	return counter
+}
+
+func (c *familyCollector) addGauge(labels []string, _ bool) *Gauge {
+	gauge := new(Gauge)
+	c.series = append(c.series, func() (prometheus.Metric, error) {
+		return prometheus.NewConstMetric(c.desc, prometheus.GaugeValue, gauge.Value(), labels...)
+	})
+	return gauge
+}
+
+func (c *familyCollector) addHistogram(sc *scale, labels []string, hideUnused bool) Histogram {
+	s := newSeries(sc, labels, hideUnused)
+	c.series = append(c.series, func() (prometheus.Metric, error) { return s.scrape(c.desc) })
+	return Histogram{s}
+}
+
+func (c *familyCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
+
+func (c *familyCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, read := range c.series {
+		m, err := read()
+		if err != nil {
+			m = prometheus.NewInvalidMetric(c.desc, err)
+		}
+		if m != nil {
+			ch <- m
+		}
+	}
 }
 
 // scrapeCollector is the collector of all metrics whose values come from OnScrape functions.

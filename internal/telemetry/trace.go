@@ -125,6 +125,9 @@ type Context struct {
 	record *record    // this node's span; nil once it has ended
 }
 
+// Trace returns the trace that c carries.
+func (c *Context) Trace() Trace { return c.trace }
+
 // spanContext identifies the current span, which may be the caller's.
 func (c *Context) spanContext() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
