@@ -61,9 +61,12 @@ func (b *body) Read(p []byte) (int, error) {
 	if err == nil && b.bytesRead != b.size {
 		return n, nil
 	}
+	if err == nil && b.digests.trailerAnnounced {
+		_, err = b.receive(make([]byte, 1)) // over HTTP/2, net/http fills in the trailer only when a read returns io.EOF
+	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		b.err = &bodyError{err}
-		return n, b.err
+		return 0, b.err // io.ReadFull would drop an error that comes together with the last bytes
 	}
 	if b.err = b.verify(); b.err != io.EOF {
 		return 0, b.err

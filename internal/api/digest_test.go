@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/iotest"
 )
 
 func sha256Of(text string) string {
@@ -181,4 +182,37 @@ func FuzzDigests(f *testing.F) {
 			}
 		}
 	})
+}
+
+// Unlike HTTP/1.1, HTTP/2 allows a trailer after a body of declared length.
+func TestDigestInHTTP2TrailerIsVerified(t *testing.T) {
+	for _, value := range []string{"hello", strings.Repeat("x", 3*chunkBytes)} {
+		for digest, want := range map[string]int{sha256Of(value): 201, sha256Of("other"): 400} {
+			keys := &memKeys{}
+			address := startServer(t, withTLS(testConfig(keys, newEventRecorder())))
+			r, err := http.NewRequestWithContext(t.Context(), "PUT", "https://"+address+"/k", strings.NewReader(value))
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.Trailer = headers("Content-Digest", digest)
+			resp, err := newHTTPSClient(t, true, nil).Do(r)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text, _ := io.ReadAll(resp.Body)
+			resp.Body.Close()
+			stored, exists := keys.get("k")
+			if resp.StatusCode != want || exists != (want == 201) || exists && stored != value {
+				t.Errorf("PUT of %d bytes = %d %s, stored %v; want %d", len(value), resp.StatusCode, text, exists, want)
+			}
+		}
+	}
+}
+
+func TestBodyIsIncompleteIfItsTrailerIsCutOff(t *testing.T) {
+	source := io.MultiReader(strings.NewReader("hello"), iotest.ErrReader(io.ErrUnexpectedEOF))
+	b := &body{source: source, size: 5, digests: digests{trailerAnnounced: true}}
+	if _, err := io.ReadFull(b, make([]byte, b.size)); err == nil {
+		t.Error("the whole body was returned without verification")
+	}
 }

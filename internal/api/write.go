@@ -75,7 +75,7 @@ func (x *exchange) precheck(change *register.Change) error {
 	// The client's checksums are normally verified when the body is read. An empty body might not get read, so verify
 	// them here.
 	if x.request.ContentLength == 0 {
-		if err := x.body.verify(); err != io.EOF {
+		if _, err := io.Copy(io.Discard, &x.body); err != nil {
 			return err
 		}
 	}
