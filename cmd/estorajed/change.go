@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -108,7 +109,7 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	}
 	status, body, err := client{}.request(ctx, http.MethodPost, address, path, changeTimeout)
 	if err != nil {
-		return "", fmt.Errorf("%w; run this command with the flags of a node on this machine", err)
+		return "", ch.explainFailure(err)
 	}
 	var resp struct{ Status, Error string }
 	switch err := json.Unmarshal(body, &resp); {
@@ -118,4 +119,15 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 		return "", errors.New(resp.Error)
 	}
 	return resp.Status, nil
+}
+
+// explainFailure adds advice to the error of a command that got no response.
+func (ch *changeCommand) explainFailure(err error) error {
+	if netErr, ok := errors.AsType[*net.OpError](err); ok && netErr.Op == "dial" {
+		return fmt.Errorf("%w; run this command on a node's machine, and pass the flags that the node was started with", err)
+	}
+	if strings.HasPrefix(ch.path, "/_cluster/plan/") {
+		return err // a plan changes nothing
+	}
+	return fmt.Errorf("%w; the command may have taken effect: check with 'estorajed status'", err)
 }

@@ -54,3 +54,24 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		}
 	}
 }
+
+func TestUnansweredChangeMayHaveTakenEffect(t *testing.T) {
+	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	t.Cleanup(s.Close)
+	port := fmt.Sprint(s.Listener.Addr().(*net.TCPAddr).Port)
+	api := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(api.Close)
+	apiPort := fmt.Sprint(api.Listener.Addr().(*net.TCPAddr).Port)
+	expectWarning := func(command string, want bool) {
+		t.Helper()
+		var out strings.Builder
+		code := run(t.Context(), strings.Fields(command+" -admin-port "+port+" -port "+apiPort), nil, &out, &out)
+		if code != exitFailure || strings.Contains(out.String(), "may have taken effect") != want {
+			t.Errorf("%s: exit code %d, output %q; want a warning: %v", command, code, out.String(), want)
+		}
+	}
+	expectWarning("drain node_1", true)
+	expectWarning("plan drain node_1", false)
+	s.Close()
+	expectWarning("drain node_1", false)
+}
