@@ -50,7 +50,7 @@ func (o *Observer) RepairEvents() repair.Events {
 		},
 		Key: func(ctx context.Context, k key.Key, cause repair.Cause, result repair.Result, bytes int64, err error) {
 			m.RepairKeys.At(RepairCauses.Index(string(cause)), RepairResults.Index(string(result))).Inc()
-			repairedBytes.Add(int64(bytes))
+			repairedBytes.Add(bytes)
 			switch {
 			case result == repair.Blocked:
 				logBlocked(ctx, k, err)

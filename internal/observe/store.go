@@ -55,7 +55,7 @@ func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Recor
 	if !traceOf(ctx).Sampled {
 		return rec, body, err
 	}
-	if body == nil || !s.tracer.IsSampled(ctx) {
+	if body == nil || !s.tracer.IsSampled(ctx) { // without an exporter, even a sampled trace gets no spans
 		endSpan(s.backdateSpan(ctx, storeSpanNames[StoreRead], start, took, result, trace.SpanKindInternal), result, err)
 		return rec, body, err
 	}

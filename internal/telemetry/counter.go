@@ -6,7 +6,7 @@ import (
 )
 
 // Each request updates about a dozen counters and gauges. The types of client_golang are interfaces, so each update
-// would be an indirect call into code that is rarely in the CPU's cache. The compiler inlines the types in this file.
+// would be an indirect call into code that is rarely in the CPU's cache. The methods in this file can be inlined.
 
 // A Counter counts events or bytes.
 type Counter struct{ n atomic.Int64 }
@@ -14,8 +14,13 @@ type Counter struct{ n atomic.Int64 }
 // Inc adds 1.
 func (c *Counter) Inc() { c.n.Add(1) }
 
-// Add adds n, which must not be negative.
-func (c *Counter) Add(n int64) { c.n.Add(n) }
+// Add adds n. It panics if n is negative, because Prometheus would take a decrease for a restart.
+func (c *Counter) Add(n int64) {
+	if n < 0 {
+		panic("telemetry: a counter cannot decrease")
+	}
+	c.n.Add(n)
+}
 
 // Value returns the current count.
 func (c *Counter) Value() float64 { return float64(c.n.Load()) }

@@ -146,3 +146,14 @@ func BenchmarkHistogram(b *testing.B) {
 		}
 	})
 }
+
+func TestCounterCannotDecrease(t *testing.T) {
+	var c Counter
+	c.Add(2)
+	defer func() {
+		if cause := recover(); cause == nil || c.Value() != 2 {
+			t.Errorf("Add(-1): panic %v, value %v; want a panic and 2", cause, c.Value())
+		}
+	}()
+	c.Add(-1)
+}
