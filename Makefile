@@ -19,9 +19,9 @@ TREE      ?= bin/.debian
 # Released versions, by commit. make test-upgrade checks that each works in a cluster with the current code.
 RELEASED  := acff133
 # Go module versions of the third-party programs that are built below. They can differ from the release numbers: module
-# v0.316 is Prometheus 3.16, and module v1.76 contains Jaeger 2.13.
+# v0.316 is Prometheus 3.16, and module v1.75 contains Jaeger 2.12.
 CADDY     := v2.11.9
-JAEGER    := v1.76.0
+JAEGER    := v1.75.0
 PROMETHEUS         := v0.316.0
 PROMETHEUS_VERSION := -X github.com/prometheus/common/version.Version=3.16.0
 PROMETHEUS_TAGS    := netgo,remove_all_sd,enable_dns_sd
@@ -70,7 +70,7 @@ prometheus: ## bin/prometheus and bin/promtool, for the tests of dashboards and 
 	$(call program,prometheus,github.com/prometheus/prometheus,$(PROMETHEUS),cmd/prometheus,$(PROMETHEUS_VERSION),$(PROMETHEUS_TAGS))
 
 jaeger: ## bin/jaeger, for the tests of traces; the first build takes about five minutes
-	$(call program,jaeger,github.com/jaegertracing/jaeger,$(JAEGER),cmd/jaeger,-X github.com/jaegertracing/jaeger/internal/version.latestVersion=v2.13.0)
+	$(call program,jaeger,github.com/jaegertracing/jaeger,$(JAEGER),cmd/jaeger,-X github.com/jaegertracing/jaeger/internal/version.latestVersion=v2.12.0)
 
 image: ## the container image estorajed: the daemon and nothing else (needs Docker); IMAGE=name:tag
 	@mkdir -p bin/image/data
