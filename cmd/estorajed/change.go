@@ -32,8 +32,8 @@ func plannableCommands() []string { return []string{"drain", "undrain", "remove"
 const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
 // parseChange separates a changeCommand and its arguments from the flags that select the node. It returns those flags
-// as a command line for 'estorajed health', because that command finds the node in the same way. For any other command
-// it returns args unchanged and a nil command.
+// with "health" prepended, so that Parse finds the node's configuration as it does for 'estorajed health'. No health
+// check runs. For any other command, parseChange returns args unchanged and a nil command.
 func parseChange(args []string) ([]string, *changeCommand, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {

@@ -26,7 +26,7 @@ type overview struct {
 type nodeRow struct {
 	node.Member
 	Rate       float64 `json:"requests_per_second"`
-	Missed     int     `json:"missed_keys"` // number of keys that other nodes still have to send to this node
+	Missed     int     `json:"missed_keys"` // the most keys that any one peer still has to send to this node
 	CatchingUp bool    `json:"catching_up"`
 
 	fetchedAt time.Time

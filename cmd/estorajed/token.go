@@ -36,9 +36,8 @@ func (c Config) tokens() (*security.Tokens, error) {
 type tokenCommand struct{ token security.Token }
 
 // parseToken separates the arguments of 'estorajed token' from the flags that say where the token file is. It returns
-// those flags as a command line for the subcommand "health". The function Parse then finds the node's configuration as
-// it does for 'estorajed health'. For any command other than "token", parseToken returns args unchanged and a nil
-// command.
+// those flags with "health" prepended, so that Parse finds the node's configuration as it does for 'estorajed health'.
+// For any other command, parseToken returns args unchanged and a nil command.
 func parseToken(args []string) ([]string, *tokenCommand, error) {
 	if len(args) == 0 || args[0] != "token" {
 		return args, nil, nil

@@ -287,8 +287,8 @@ func foldDuration(labels []int) {
 	}
 }
 
-// hideUnusedDuration reports whether a series of request durations is hidden until its first observation. The series
-// for successful key requests exist from the start, because service levels are computed from them.
+// hideUnusedDuration reports whether a series of request durations is hidden until its first observation. All series
+// are, except those for a GET, POST, PUT or DELETE of a key with status 2xx. These four are exported from the start.
 func hideUnusedDuration(labels []int) bool {
 	return labels[0] != RouteKey || labels[1] == MethodHead || labels[1] == MethodOther || labels[2] != Class2xx
 }
@@ -300,7 +300,8 @@ func foldOperation(labels []int) {
 	}
 }
 
-// foldStore maps three results to ResultError. The store never returns these three, so they need no series.
+// foldStore counts three results as ResultError, so that they need no series. The store never returns "precondition" or
+// "unknown". It does return "overload", for example when the process runs out of file descriptors.
 func foldStore(labels []int) {
 	switch labels[1] {
 	case ResultPrecondition, ResultUnknown, ResultOverload:
@@ -312,9 +313,10 @@ func foldStore(labels []int) {
 // "learn" or "purge", so these two need no series.
 func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept) }
 
-// foldRepairResult saves the series for results that a repair's cause rules out, by merging them into "error". The
-// results "mended" and "blocked" apply to damaged copies. All other results except "error" apply only to copies that
-// differ but are undamaged.
+// foldRepairResult maps impossible pairs of cause and result to the result "error", so that they need no series. Any
+// repair can end in "error". The other results depend on the cause:
+//   - "damage" and "suspect" end in "mended" or "blocked";
+//   - "hint" and "round" end in "sound", "taught" or "settled".
 func foldRepairResult(labels []int) {
 	damageCause := labels[0] >= RepairDamage
 	if damageResult := labels[1] == RepairMended || labels[1] == RepairBlocked; damageResult != damageCause {

@@ -146,8 +146,8 @@ func (o *Observer) scrapeStore(s *telemetry.Scrape, status store.Status) {
 	s.Flag(m.DiskFull, status.Full)
 }
 
-// scrubDue returns the Unix time by which the current or next scrub pass (a check of all files) should finish. It
-// returns 0 before the first pass.
+// scrubDue returns the Unix time by which the running scrub pass should finish. Between passes, it returns the time for
+// the next pass. It returns 0 before the first pass.
 func (o *Observer) scrubDue(status store.ScrubStatus) float64 {
 	if status.Started.IsZero() {
 		return 0

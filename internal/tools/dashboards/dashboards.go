@@ -2,7 +2,7 @@
 // files are up to date, and regenerates them when run with -rewrite.
 package dashboards
 
-//lint:file-ignore SA1019 All Grafana versions can load or import this schema; its successor needs a recent version.
+//lint:file-ignore SA1019 dashboard.Dashboard is deprecated, but its successor dashboardv2 needs a recent Grafana.
 
 import (
 	"bytes"
