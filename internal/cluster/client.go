@@ -28,8 +28,8 @@ const (
 var errNoVoter = errors.New("no voter is known yet")
 
 // etcdClient returns the etcd client, creating it if necessary. It returns errNoVoter until a voter is known. The
-// client uses only the voters that were healthy at the last poll, or all voters if none was healthy. A hung voter would
-// block a request until the timeout, or until gRPC's keepalive fails.
+// client uses only the voters that were healthy at the last poll. An unhealthy voter may hang, and would then block a
+// request until the timeout, or until gRPC's keepalive fails. If no voter was healthy, the client uses all of them.
 func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()

@@ -47,12 +47,13 @@ func ExplainUnreachable(err error) string {
 }
 
 // retryable reports whether the node should try to restart etcd after this error. It should if the cause can go away
-// and etcd's files are known to be intact.
+// and etcd's files are known to be intact. That depends on the operation that failed (see [failedOp]):
 //
-// A failed sync is never retryable. An error that does not name its operation (see [failedOp]) counts as a failed sync,
-// because it may come from a sync of etcd's write-ahead log. If the failed operation changes no data, such as a read,
-// any temporary error is retryable. A failed write is retryable only if the disk was full, because the rejected data
-// then never reaches the disk. Earlier writes that succeeded are synced before etcd restarts.
+//   - An operation that changes no data, such as a read, is retryable after any temporary error.
+//   - A write is retryable only if the disk was full, because the rejected data then never reaches the disk. Earlier
+//     writes that succeeded are synced before etcd restarts.
+//   - A sync is never retryable; see supervisor.
+//   - An unknown operation is never retryable, because it may have been a sync of etcd's write-ahead log.
 func retryable(err error) bool {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {

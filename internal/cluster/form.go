@@ -125,8 +125,8 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 }
 
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
-// node's flags. A node that once ran standalone already has a node number. Its proposal also stores that number as the
-// highest one assigned (numberKey), so other nodes get higher numbers.
+// node's flags. The proposal also starts the counter of node numbers (numberKey), normally at 0. A node that once ran
+// standalone already has a number. It starts the counter at that number, so other nodes get higher ones.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, a)

@@ -40,9 +40,8 @@ func oddAtMost(n int) int {
 }
 
 // voters returns the voter addresses that this node knows at startup. A new cluster chooses its voters from c.Initial.
-// In an existing cluster, Member.VoterID says who votes. A member that runs estorajed's first release does not set that
-// field. Such a member counts as a voter if chooseVoters picks it from the cluster's founding members. A voter's
-// address in c.Initial overrides its registered address.
+// In an existing cluster, the stored view says who votes. A voter's address in c.Initial overrides its registered
+// address.
 func (c Config) voters() []Initial {
 	if c.isJoining() { // a joining node does not know the voters yet, so it tries all other nodes
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })
@@ -61,7 +60,9 @@ func (c Config) voters() []Initial {
 	return list
 }
 
-// voters returns the members that are voters according to v. A voter's port is 0 if it is not known.
+// voters returns the members that are voters according to Member.VoterID. A member that runs estorajed's first release
+// does not set that field. Such a member counts as a voter if chooseVoters picks it from the cluster's founding
+// members. A voter's port is 0 if it is not known.
 func (v *View) voters() (list []Initial) {
 	var founders []Initial
 	for _, m := range v.Members {

@@ -195,7 +195,8 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		// 'estorajed rescue' advances the epoch by RescueGap. A table that far ahead is accepted only from etcd.
+		// 'estorajed rescue' advances the epoch by RescueGap. A table that far ahead is accepted only from etcd,
+		// because package cluster must first check that the rescue did not start from an older table than this node's.
 		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap {
 			continue
 		}

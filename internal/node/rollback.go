@@ -32,10 +32,10 @@ import (
 // are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
 // Node.onRollbackReported).
 //
-// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). A write
-// that the node coordinates itself involves no such answer, and so triggers no report. The node may acknowledge that
-// write to the client, and die before the next report. A rollback that loses only these unreported writes goes
-// undetected.
+// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). When the
+// node coordinates a write itself, it stores its own copy without answering any peer, so it sends no report. The node
+// may acknowledge that write to the client, and die before the next report. A rollback that loses only these
+// unreported writes goes undetected.
 
 // Timing of the rollback check, and of storing the peers' progress.
 const (
@@ -186,9 +186,9 @@ func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*p
 	n.refusal.Store(&reason)
 }
 
-// witnesses returns the members that may know this node's progress. It leaves out a member if that member holds no
-// partition and joined after the cluster was formed. Such members have seen no write. They may also never start again,
-// so waiting for them could block this node forever.
+// witnesses returns the members that count in the rollback check, including this node. It leaves out peers that joined
+// after the cluster was formed and hold no partition. Such peers store no writes. They may also never start again, so
+// waiting for them could block this node forever.
 func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
 		return m.Joined && m.Node != n.identity.Node && !view.Table.HasNode(m.Node)

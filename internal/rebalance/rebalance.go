@@ -28,8 +28,7 @@ const (
 	askTimeout         = 2 * time.Second  // timeout for collecting the progress of moves
 	maxConcurrentMoves = 64               // maximum number of concurrent moves per node
 	goneAfter          = 30 * time.Second // moves stop waiting for a node that has been down this long
-	// After each failoverInterval without a new table, one more live node may
-	// publish, in order of node number.
+	// After each failoverInterval without a new table, the live node with the next higher number starts deciding too.
 	failoverInterval = 30 * time.Second
 	replanInterval   = 10 * time.Second // minimum time before replanning, unless the members change
 	// A ring with more than largeRingSize partitions has large tables. They are published less often to save space,
