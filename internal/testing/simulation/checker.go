@@ -233,8 +233,8 @@ func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.St
 	return version
 }
 
-// newestTombstone returns the version that r stands for, which is normally r.Version. But 'no record' may stand for a
-// purged tombstone. So for 'no record', the result is the version of the newest proven tombstone, if there is one.
+// newestTombstone returns r.Version if r is a value or a tombstone. If r means 'no record', the replica may have purged
+// a tombstone. The result is then the version of the newest proven tombstone, or zero if there is none.
 func (c *checker) newestTombstone(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version
@@ -293,7 +293,9 @@ func (w *world) checkStillChosen(c *checker) {
 	}
 }
 
-// noteChosen notes that a quorum has held r. It checks that the states chosen at lower ballots are ancestors of r.
+// noteChosen notes that a quorum has held r. It checks that r and c.chosen lie on one chain of versions. Of these two
+// records, the one with the lower ballot must be an ancestor of the other, unless a blind write has replaced it.
+// noteChosen also fails the run if r belongs to a write whose client was told 'no effect'.
 func (w *world) noteChosen(c *checker, r *register.Record) {
 	older, newer := &c.chosen, r
 	if newer.Ballot.Less(older.Ballot) {
@@ -309,9 +311,12 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 	c.chosen = *newer
 }
 
-// overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot. The
-// blind write must be newVersion or one of its ancestors, and must be newer than the ballot. If the result is true,
-// oldVersion is recorded as the predecessor of the earliest such write.
+// overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot.
+//
+// A blind write cannot name its real predecessor, so overwritten fills in that link. Among newVersion and its
+// ancestors, it finds the earliest blind write whose version is above the ballot. It then makes oldVersion that write's
+// predecessor in c.parent. The write's former predecessor must stay in the chain, as an ancestor of oldVersion. If that
+// is impossible, or if there is no such blind write, the result is false.
 func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp
 	for ; !newVersion.IsZero(); newVersion = c.parent[newVersion] {

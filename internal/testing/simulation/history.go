@@ -61,7 +61,7 @@ type clientOp struct {
 	ended         int64
 	result        opResult
 	got           int32          // for a read: the ID of the returned value, or 0 if the key was absent
-	replaced      bool           // for a successful put: whether it replaced a value
+	replaced      bool           // for a successful put or delete: whether the key had a value before
 	replacedKnown bool           // whether clientOp.replaced is reliable
 	final         bool           // true for a read issued after all faults have stopped
 	disconnected  bool           // the client had disconnected before the answer

@@ -115,10 +115,12 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 	})
 }
 
-// forgetLostCopies tells the invariant checkers that a node has lost its untrusted copies in a suspect leaf. The node
-// had acknowledged these copies. By the time the leaf is ready for repair, all operations that relied on these
-// acknowledgements have ended. From then on, a lost copy must not count towards a quorum, even if other nodes later
-// store the same record.
+// forgetLostCopies tells the invariant checkers that a node has lost its untrusted copies in a suspect leaf. It skips
+// the copies that are marked as damaged.
+//
+// The node had acknowledged the lost copies. By the time the leaf is ready for repair, all operations that relied on
+// these acknowledgements have ended. From then on, a lost copy must not count towards a quorum, even if other nodes
+// later store the same record.
 func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
 	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {

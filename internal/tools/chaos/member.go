@@ -122,8 +122,8 @@ func (m *member) runSubcommand(ctx context.Context, subcommand string) error {
 	return nil
 }
 
-// join starts the node with -add, as a new member. The flag applies to this start only, because on later starts the
-// node must refuse an empty data directory.
+// join starts the node with -add, so that it joins as a new member with an empty data directory. Later starts omit the
+// flag, because the fault 'directory wiped' expects the node to refuse an empty directory.
 func (m *member) join() error {
 	flags := m.Flags
 	defer func() { m.Flags = flags }()

@@ -54,7 +54,8 @@ func toleratedKinds() []faultKind {
 	return append(commonKinds(), restarted, outboundCut, linkCut, oneWayCut, powerCut, rolledBack, journalFlipped, restartedWithSkew, diskLost, drained, removed, balancerKilled)
 }
 
-// commonKinds returns the subset of toleratedKinds that even a three-minute campaign must include.
+// commonKinds returns the subset of toleratedKinds that a campaign injects first. A campaign of at least
+// minFullCampaign must include them (see schedule.incomplete).
 func commonKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, diskFull, syncFailed, filesDamaged, wiped, skewed}
 }
