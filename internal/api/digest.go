@@ -155,8 +155,8 @@ func (d *digests) verify(trailer http.Header) error {
 	return nil
 }
 
-// addTrailer reads the digests in the trailer. It refuses a digest that the Trailer header did not announce, because
-// the matching hash may not have been computed. It also refuses a body whose announced digest is missing, for example
+// addTrailer reads the digests in the trailer. It refuses them if the Trailer header announced no digest, because the
+// matching hashes may not have been computed. It also refuses a body whose announced digest is missing, for example
 // because a proxy dropped the trailer.
 func (d *digests) addTrailer(trailer http.Header) error {
 	for _, field := range digestFields {

@@ -19,7 +19,8 @@ import (
 // partition's replica set, the answer has neither digests nor entries.
 
 // Digests returns digests of the peer's copies. A large ring has more partitions than fit into one request, so Digests
-// may send several. If the peer rejects any of them, Digests returns that rejection.
+// may send several requests. The peer rejects a request by answering with a different epoch. Digests then returns only
+// that answer, and no error.
 func (p *Peer) Digests(ctx context.Context, inquiry inventory.Inquiry) (all inventory.Digests, _ error) {
 	if len(inquiry.Places) <= digestsMax {
 		return p.requestDigests(ctx, inquiry)
@@ -35,7 +36,9 @@ func (p *Peer) Digests(ctx context.Context, inquiry inventory.Inquiry) (all inve
 	}
 	all.Floor = slices.Max(floors)
 	if slices.Contains(floors, 0) {
-		all.Floor = 0 // the caller must know if any digests came from the first release, which reports no floor
+		// Only the first release reports no floor. Its digests cannot prove that a copy is complete, so the caller must
+		// see the 0 (see repair.Comparison.Compare).
+		all.Floor = 0
 	}
 	return all, nil
 }

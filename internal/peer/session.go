@@ -102,7 +102,9 @@ func (s *session) receiveAnswers() {
 		s.received.Store(true)
 		if lsn := batch.GetMark(); lsn > lastLSN {
 			lastLSN = lsn
-			s.peer.peers.recordProgress(s.peer.node, lsn, 0) // must happen before the answers are delivered
+			// Record the LSN before delivering the answers, so that the peer's known progress covers every write that
+			// the answers acknowledge.
+			s.peer.peers.recordProgress(s.peer.node, lsn, 0)
 		}
 		for _, e := range batch.GetEnvelopes() {
 			s.deliver(e)

@@ -150,8 +150,9 @@ func (c *CopyRepair) Asked() {
 	}
 }
 
-// compare compares the copy with the chosen state. A proven tombstone (one that all replicas have confirmed) counts as
-// no record, because it is being purged. If a replica missed the purge, the purging node resends the Purge message.
+// compare compares the copy with the chosen state. A proven tombstone counts as no record, because it is being purged.
+// If the chosen state is "no record", the copy gets no update, even if it still holds the tombstone. If a replica
+// missed the purge, the purging node resends the Purge message.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {

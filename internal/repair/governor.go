@@ -87,8 +87,9 @@ func (g *governor) updateBaseline(measured p99s) {
 	g.latest = measured
 }
 
-// slowdown compares the p99 of reads and of writes with the baseline, and returns the worse ratio. It returns 0 if too
-// few reads or too few writes finished, perhaps because they hang.
+// slowdown divides the p99 of reads and of writes by their baselines, and returns the higher ratio. A kind of request
+// without a baseline is skipped. slowdown returns 0 (unknown) if neither kind has a baseline. It also returns 0 if a
+// kind has a baseline but too few of its requests finished, perhaps because they hang.
 func (g *governor) slowdown() (worst float64) {
 	reads, writes := g.p99()
 	for i, measured := range (p99s{reads, writes}) {

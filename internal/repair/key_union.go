@@ -9,9 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A KeyUnion works out which keys a suspect leaf should hold. A leaf is one part of a partition's digest; it is suspect
-// if this node's files do not match it. The result is the union of the keys listed by this node and by the other
-// replicas.
+// A KeyUnion works out which keys a suspect leaf should cover. A leaf is one hash in a partition's digest, and is
+// suspect if it does not match this node's files. The result is the union of the keys listed by this node and by the
+// other replicas.
 //
 // The union needs listings from a quorum of the other replicas. Suppose that this node was in the quorum of a write,
 // and then lost the key. The two quorums share a replica, so at least one listing has that key. A replica whose own

@@ -85,7 +85,7 @@ func (c *Comparison) Inquiry() inventory.Inquiry {
 func nextBatch(places []int) []int { return places[:min(len(places), digestBatchSize)] }
 
 // Compare compares both nodes' answers to Inquiry. The last argument is the other node's floor: that node may have
-// purged tombstones below this time. A floor of 0 means that the other node runs the first release of estorajed. After
+// purged tombstones up to this time. A floor of 0 means that the other node runs the first release of estorajed. After
 // sending its digests, such a node may still acknowledge writes from an earlier epoch. The digests do not cover those
 // writes. So a comparison with such a node never proves that this node's copies are complete.
 func (c *Comparison) Compare(local, remote []uint64, floor register.Time) {
@@ -168,7 +168,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // a listing split this often cannot be too large, so one node answered wrongly
+			c.result.Failed++ // a piece this small always fits in one answer, so one node reported TooLarge wrongly
 			return
 		}
 		halves := l.Halves()
@@ -252,7 +252,7 @@ func (c *Comparison) Examined(results []Result) {
 
 // Complete returns the partitions in which this node now has all of the other node's records. Before relying on the
 // result, the caller must raise this node's floor to the returned floor. The other node may have purged tombstones
-// below that time, and only the floor stops delayed writes from bringing the deleted keys back.
+// up to that time, and only the floor stops delayed writes from bringing the deleted keys back.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	for _, p := range c.parts {
 		if !c.incomplete[p] {
