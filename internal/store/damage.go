@@ -74,7 +74,8 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 	return true
 }
 
-// errNotDamaged means that the copy is no longer damaged, or that a write to its key is pending.
+// errNotDamaged means that there is no damage to record or clear. The copy may be intact, or a pending write or discard
+// may be about to remove it. An attempt to record damage that is already recorded also gets this error.
 var errNotDamaged = errors.New("the copy is not damaged, or is no longer damaged")
 
 // newMarkItem returns the pending journal entry that marks the copy of a key as damaged. If there are too many marks
@@ -97,8 +98,8 @@ func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 }
 
 // confirmDamage verifies a copy again just before the copy is marked. It returns errNotDamaged if the damage is gone or
-// a write is pending. seq is the write counter of the key's stripe (its hash bucket), read before the verification. If
-// the counter changes afterwards, a concurrent write may have replaced the copy.
+// a write is pending. seq is the sequence number of the key's stripe (its hash bucket), read before the verification.
+// If that number changes afterwards, a concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

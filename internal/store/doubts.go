@@ -53,8 +53,8 @@ type mark struct {
 // A suspicion holds the state of one suspect leaf.
 type suspicion struct {
 	trusted trustedShares
-	since   time.Time // time of the leaf's latest Suspect or Recheck entry; reset at startup
-	segment uint64    // journal segment of the leaf's latest Suspect or Recheck entry; 0 if loaded from the checkpoint
+	since   time.Time // when the leaf became suspect; each Recheck entry and each restart resets this time
+	segment uint64    // journal segment of the entry that last set suspicion.since; 0 if loaded from the checkpoint
 }
 
 // trustedShares holds the keys that have been written since their leaf became suspect. It maps the hash of each key
@@ -194,11 +194,11 @@ func (d *doubts) suspectLeaves() []inventory.Suspect {
 	})
 }
 
-// Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
-// suspect for at least suspectRepairDelay. By then, writes that were in flight when the leaf became suspect appear in
-// the key lists of other nodes (see ClearSuspect). Second, a checkpoint has dropped the journal entries from before the
-// leaf became suspect, so a replay cannot bring their records back. If no such checkpoint has run yet, Suspects
-// requests one.
+// Suspects returns the suspect leaves that are ready for repair. A leaf is ready when both conditions hold:
+//   - The leaf has been suspect for at least suspectRepairDelay, so other nodes have finished the writes that were in
+//     flight when it became suspect.
+//   - A checkpoint has dropped the journal entries from before the leaf became suspect (see machine.mayReplay). If no
+//     such checkpoint has run yet, Suspects requests one.
 func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -244,7 +244,7 @@ var errDiscarded = errors.New("the partition was discarded meanwhile")
 // repair all those keys. listedAt must be a time before the first listing request was sent.
 //
 // ClearSuspect checks two things for every file of the leaf: the file was rewritten after the leaf became suspect, and
-// the file still holds the key's latest write. If all files pass, ClearSuspect recomputes the leaf's digest from the
+// the file still holds the key's latest write. If all files pass, ClearSuspect recomputes the leaf's hash from the
 // files. Otherwise the leaf stays suspect, and keys whose files lack their latest write become untrusted again. Lost
 // files also make the partition's record counts (journal.Tally) wrong. The counts are corrected when the partition's
 // last suspect leaf is cleared.

@@ -287,8 +287,8 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records that were written to a leaf before it became suspect. If
-// so, the leaf's hash must not be recomputed from the files yet. Suppose that the file of such a record was lost. The
+// mayReplay reports whether the journal may still hold records that are older than the suspicion u. If so, the suspect
+// leaf's hash must not be recomputed from the key files yet. Suppose that the file of such a record was lost. The
 // recomputed hash would omit the record, but a replay after a crash would restore the record's file. The hash and the
 // files would then disagree again.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }

@@ -286,7 +286,7 @@ func (s *Store) cacheRecord(v *view, rec *register.Record) {
 // write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often
 // read soon. The key's next write needs this record, too. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {
-	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // a replayed item may be stale
+	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // after a replay, the file may be newer
 		return
 	}
 	if s.m.unwritten(job.key) == job.item {

@@ -161,8 +161,11 @@ func (sc *scrubber) recordResult(ctx context.Context, report *fileReport, pace f
 	return nil
 }
 
-// markDamaged journals that a copy is damaged. It returns false if the key is being written, or if a second check finds
-// no damage.
+// markDamaged journals that a copy is damaged. It returns false if the file should not be counted as damaged:
+//   - The copy is already marked, or a write or discard is pending.
+//   - A second check finds no damage.
+//   - The file's key is unknown, and this is not the partition's first slice. Every slice sees such a file, so only the
+//     first slice counts it.
 func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found bool, err error) {
 	s := sc.s
 	damage, _ := errors.AsType[*register.DamageError](report.damage)

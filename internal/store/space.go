@@ -62,7 +62,7 @@ func (sp *space) refresh() error {
 	defer sp.mu.Unlock()
 	sp.usage = u
 	// Budget only a quarter of the available space, because other programs may use the disk too. Using up the budget
-	// forces a new query. The store thus notices the other programs' writes well before it has used the rest.
+	// forces a new query. The store thus notices the other programs' writes before it spends the other three quarters.
 	sp.byteBudget = (u.Free - u.ReserveBytes) / 4
 	sp.inodeBudget = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {

@@ -32,8 +32,8 @@ func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.R
 	return s.write(ctx, it)
 }
 
-// Discard durably removes a partition's records that were accepted before the given epoch. It is idempotent. From then
-// on, Generation returns this epoch for the partition.
+// Discard durably removes all records of a partition, and raises its Generation to the given epoch. It does nothing if
+// Generation has already reached that epoch. The caller must not Put records of that epoch until Discard has returned.
 func (s *Store) Discard(ctx context.Context, part int, epoch uint64) error {
 	if s.Generation(part) >= epoch {
 		return nil
@@ -134,9 +134,9 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 // errStalePrior means that a newer record reached the key's file after the writer had read that file.
 var errStalePrior = errors.New("the prior state is out of date")
 
-// submit queues an item. The caller has read the key's previous state into item.Prior. The seq argument is the write
-// counter of the key's stripe (its hash bucket) at the time of that read. If the counter has changed since, item.Prior
-// may be out of date.
+// submit queues an item. The caller has read the key's previous state into item.Prior. seq is the sequence number of
+// the key's stripe (its hash bucket) at the time of that read. If that number has changed since, item.Prior may be out
+// of date.
 func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
