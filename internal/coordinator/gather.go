@@ -92,10 +92,10 @@ func (p *proposer) markLateReplicas(ctx context.Context, round uint32, roundStar
 	}
 }
 
-// dispatch sends the messages of a phase. In the first round, it may send only enough messages for a majority, and hold
-// back the rest. Messages to replicas that are known to be down fail at once. If the local replica is expected to
-// answer promptly, dispatch returns that replica's message unsent, with askInline set to true. The caller then asks the
-// local replica while the other messages are in flight.
+// dispatch sends the messages of a phase. In the first round, a Look or Prepare goes to just enough replicas for a
+// majority, unless p.askAll is set. The other messages are held back as hedges. Messages to replicas that are known to
+// be down fail at once. If the local replica is expected to answer promptly, dispatch returns that replica's message
+// unsent, with askInline set to true. The caller then asks the local replica while the other messages are in flight.
 func (p *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (localMsg register.Message, askInline bool) {
 	var order, down [membersMax]uint8
 	n, numDown := p.rank(out, now, &order, &down)

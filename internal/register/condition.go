@@ -38,6 +38,6 @@ type Change struct {
 
 // An Outcome is the result of a finished write, as reported to the client.
 type Outcome struct {
-	Version  Stamp // version of the key's current state
+	Version  Stamp // version that the write stored; a write that changed nothing reports the version it found
 	Replaced bool  // false only if the key is known to have had no value before
 }

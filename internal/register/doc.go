@@ -16,8 +16,9 @@
 //   - A Stamp is a hybrid logical time and a node number. Stamps serve as ballots, as versions and as the IDs of
 //     writes. Stamps increase with time, but safety does not depend on accurate clocks. To draw a stamp is to generate
 //     a new one.
-//   - A record's version is the ballot of its write's first proposal. Clients see the version as the ETag. Retries,
-//     repairs and settling raise a record's ballot but keep its version.
+//   - A record's version is the ballot at which the record was first proposed. Clients see the version as the ETag.
+//     Retries, repairs and settling raise a record's ballot but keep its version. A write that starts over, for example
+//     because the key has changed, proposes a new record with a new version.
 //   - A record's operation is the unique ID of its write. The node where the write entered the cluster (the entry
 //     node) draws this ID before any ballot for that write.
 //   - A record's history lists the last eight states that the record replaced. Each state has a higher version than the

@@ -44,9 +44,10 @@ func (q *Request) Gathered(res MendResult) {
 }
 
 // install replaces a damaged copy, in two steps. First it registers the mend, releases the key's turn and asks the
-// caller to run the round. The round cannot start earlier, because its ballot must be generated after the damage was
-// found. Second, install stores the round's outcome, but only if nothing else was stored meanwhile. A record stored
-// meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is now damaged too.
+// caller to run the round. The round cannot start earlier: only a ballot generated after the damage was found is sure
+// to exceed the lost record's ballot. Second, install stores the round's outcome, but only if nothing else was stored
+// meanwhile. A record stored meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is
+// now damaged too.
 func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged

@@ -41,10 +41,10 @@ type Message struct {
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
-	//   - Learn, or a Look sent by a Survey: the Survey began at or after this time. (A Survey compares the key's
-	//     copies.)
+	//   - Learn, or a Look sent by a Survey: Evidence is the Survey's start time. (A Survey compares the key's copies.)
 	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
-	//   - Mend, if it found no record at the other replicas: their highest floor.
+	//   - Mend: Evidence is set only if the mend's round found no record. It is the highest floor that the other
+	//     replicas reported. The mended replica raises its own floor to this time.
 	Evidence Time
 	// Sources lists the replicas that hold the record's version (Accept, Learn). A receiver that lacks the value's
 	// bytes fetches them from a source.
@@ -65,10 +65,12 @@ func (m *Message) Time() Time { return max(m.ballot().Time, m.Evidence) }
 // Reply is how a replica answers a message.
 type Reply uint8
 
-// The replies. Shown answers a Look and promises nothing. After Refused, nothing has changed at the replica.
+// The replies. Shown answers a Look and promises nothing. After Refused, nothing has changed at the replica. Stale
+// gives no such guarantee: the replica also checks the epoch after processing a message, so it may have stored the
+// message's record.
 const (
 	Refused  Reply = iota + 1 // rejected because of a higher ballot or the replica's floor
-	Stale                     // the epochs differ; the replica may have stored the record before its epoch changed
+	Stale                     // the message's epoch differs from the replica's epoch
 	Shown                     // Record is the newest durable state
 	Promised                  // like Shown, and the replica refuses lower ballots from now on
 	Accepted                  // the record, or one at least as new, is durable at the replica
@@ -101,8 +103,8 @@ type Answer struct {
 	Bound Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
-	// Record is set in Shown and Promised. When another node answers a Look, it may omit all of Record but Ballot,
-	// Version and Kind. It does not omit the rest if a Survey sent the Look.
+	// Record is set in Shown and Promised. If another node answers a read's Look, rely only on Ballot, Version and
+	// Kind. Promises, and answers to a Survey's Look, also include History and Metadata.
 	Record Record
 	Proven bool // Record is a tombstone that every replica is known to hold; set in Shown and Promised
 	// Clock is the replica's hybrid time after it read the record. It is set only in answers to a Survey's Look.

@@ -152,8 +152,9 @@ func (q *Request) minBallot(ks keyState) Stamp {
 	return highest(q.acceptor.floorBallot(), ks.promised, ks.writing, ks.accepted)
 }
 
-// belowCeiling reports whether the durable ceiling lies above the ballot that the request will promise or store. A Mend
-// may raise the floor to Message.Evidence, so for a Mend the ceiling must lie above that time instead.
+// belowCeiling reports whether the durable ceiling lies above the ballot that the request will promise or store. The
+// ballot of a Mend needs no check, because this node generated it below the ceiling. But a Mend may raise the floor to
+// Message.Evidence, so the ceiling must lie above that time.
 func (q *Request) belowCeiling() bool {
 	switch q.Message.Phase {
 	case Prepare, Accept, Learn: // a restart turns the ceiling into the floor, which must exceed all stored ballots

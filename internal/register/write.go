@@ -94,10 +94,13 @@ func (o *Operation) finishUndecidable(reason error) {
 
 // resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by
 // any coordinator. This is necessary because an interrupted attempt may have reached a minority of the replicas, and
-// another round may complete that attempt. resolveEarlierAttempts either decides the operation, or proves that no
-// attempt was applied or ever will be. In the second case notApplied is true, and the change may be evaluated. If the
-// newest state has not changed since the last attempt, that attempt's version is returned for reuse. Otherwise the
-// returned version is zero.
+// another round may complete that attempt. There are three results:
+//   - An attempt is found. The write succeeds, at once or after settling the newest state.
+//   - The search cannot tell whether an attempt was applied. The write ends with an unknown outcome.
+//   - No attempt was applied or ever will be. Only then is notApplied true, and the caller evaluates the change.
+//
+// The returned version is usually zero. If the newest state has not changed since the last attempt, it is that
+// attempt's version, for the caller to reuse.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -155,7 +158,8 @@ func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (fou
 	return nil, oldest.Version.Less(minVersion)
 }
 
-// minVersion returns a lower bound for the versions of this write.
+// minVersion returns a lower bound for the version of any attempt of this write. Attempts can have different versions.
+// An attempt gets a new version if it builds on a different state, or if a new coordinator makes it.
 func (o *Operation) minVersion() Stamp {
 	if o.sent && !o.entry.SentBefore {
 		return o.firstVersion // no earlier coordinator has sent an accept

@@ -15,7 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// put stores the message's record. If the local copy lacks the value's bytes, put fetches them from another replica.
+// put stores the message's record. If the value's bytes are not in the message or on this node, put fetches them from
+// another replica.
 func (r *Replica) put(ctx context.Context, k key.Key, q *register.Request) error {
 	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
 	if errors.Is(err, register.ErrNoBytes) && r.fetch != nil {

@@ -161,10 +161,10 @@ func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 	return false
 }
 
-// canFinishMove reports whether Next can take over. Every joining node must have reported that it uses the joint set.
-// That report implies that the node has discarded its earlier copies. If any node is leaving, the move also waits until
-// all joining nodes have complete copies. This wait is skipped if every leaving node is gone (see Progress.Gone). In
-// all cases, each record must be on a majority of Next.
+// canFinishMove reports whether Next can take over. Three conditions must hold:
+//   - Every joining node has reported that it uses the joint set, and has thus discarded its earlier copies.
+//   - All joining nodes have complete copies. This is required only if a leaving node is not gone (see Progress.Gone).
+//   - Each record is on a majority of Next.
 func (p *Progress) canFinishMove(part int, s Set) bool {
 	joining, allComplete := Without(s.Next, s.Current), true
 	for _, node := range joining {
@@ -180,7 +180,7 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 	return s.nextHasAllRecords(func(node NodeID) bool { return p.reports[report{node, part, s.Epoch}] })
 }
 
-// nextHasAllRecords reports whether every record that was committed before the move is on a majority of Next. Such a
+// nextHasAllRecords reports whether every record that was chosen before the move is on a majority of Next. Such a
 // record is on a majority of Current. In the worst case, each leaving node takes one of those copies away. For example,
 // two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. A node that reported
 // complete copies is also certain to have the record, and counts towards the majority of Next.

@@ -8,15 +8,17 @@ import (
 
 // A node that loses its disk loses its copies permanently. If a majority of a partition's current holders survives,
 // the partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case:
-// its quorum needs both nodes, so every committed record is on both. Losing one node then loses no data. Such a set
+// its quorum needs both nodes, so every chosen record is on both. Losing one node then loses no data. Such a set
 // shrinks directly to the survivor, without the usual move through a joint set.
 
-// survivors returns the nodes of Current that are not gone.
+// survivors returns the nodes of Current that are not gone. In this file, a node is gone if its copies are permanently
+// lost. That corresponds to Progress.Lost, not to Progress.Gone.
 func (s Set) survivors(gone func(NodeID) bool) []NodeID {
 	return slices.DeleteFunc(slices.Clone(s.Current), gone)
 }
 
-// Survives reports whether the surviving copies still have every committed record.
+// Survives reports whether the partition can continue without losing a chosen record. It can if a majority of Current
+// survives, or if one of two nodes survives.
 func (s Set) Survives(gone func(NodeID) bool) bool {
 	survivors := len(s.survivors(gone))
 	return survivors > len(s.Current)/2 || survivors == 1 && len(s.Current) == 2
