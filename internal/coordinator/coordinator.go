@@ -32,7 +32,7 @@
 // # Takeover
 //
 // The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node sets
-// the highest ballot that the coordinator may use (register.Entry.MaxBallot), and waits for a report. If no report
+// the highest ballot that the coordinator may use (register.Assignment.MaxBallot), and waits for a report. If no report
 // comes in time, or the connection is lost, the entry node moves its clock past that ballot. Its new ballots thus
 // outrank those of that coordinator. Then the entry node delegates the write to the next coordinator, which is usually
 // the entry node itself. The new coordinator first finds out what the earlier one may have done. So a coordinator's
@@ -202,10 +202,10 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
-// for the key's turn. The operation id (o.Entry.Operation) is zero if no other node can take the write over. In that
+// for the key's turn. The operation id (o.Assignment.Operation) is zero if no other node can take the write over. In that
 // case c.propose generates the id after the turn is acquired.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
-	urgent := o.Entry.SentBefore // the write may be applied already, so refusing it would leave its outcome unknown
+	urgent := o.Assignment.SentBefore // the write may be applied already, so refusing it would leave its outcome unknown
 	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
 		return register.Report{Err: err}
 	}
@@ -215,14 +215,14 @@ func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Orde
 
 // propose runs the rounds of a write. The caller must hold the key's turn.
 func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, deadline time.Time) register.Report {
-	if o.Entry.Operation.IsZero() {
+	if o.Assignment.Operation.IsZero() {
 		id, err := c.clock.Stamp(ctx, 0)
 		if err != nil {
 			return register.Report{Err: err}
 		}
-		o.Entry.Operation = id
+		o.Assignment.Operation = id
 	}
-	op := register.NewWrite(o.Change, o.Value, o.Entry)
+	op := register.NewWrite(o.Change, o.Value, o.Assignment)
 	op.UseLineage(&c.lineage)
 	p := proposer{Coordinator: c, k: k, op: op, deadline: deadline}
 	defer p.close()

@@ -106,7 +106,7 @@ func newPutOrder(t *testing.T, m *member, value string) register.Order {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return register.Order{Entry: register.Entry{Operation: id}, Change: put, Value: v, Clock: id.Time}
+	return register.Order{Assignment: register.Assignment{Operation: id}, Change: put, Value: v, Clock: id.Time}
 }
 
 func TestSlowReplicaIsHedgedAndThenAskedLast(t *testing.T) {
@@ -202,7 +202,7 @@ func TestReadThatSettlesReturnsTheValue(t *testing.T) {
 					m := c.nodes[0]
 					o := newPutOrder(t, m, value)
 					id, _ := m.Stamp(t.Context(), 0)
-					rec := register.Record{Ballot: id, Version: id, Operation: o.Entry.Operation, Kind: register.Data, Value: o.Value}
+					rec := register.Record{Ballot: id, Version: id, Operation: o.Assignment.Operation, Kind: register.Data, Value: o.Value}
 					if a, err := m.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Epoch: 1, Record: &rec}); err != nil || a.Reply != register.Accepted {
 						t.Fatalf("%+v, %v", a, err)
 					}

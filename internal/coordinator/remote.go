@@ -12,7 +12,7 @@ import (
 )
 
 // Execute coordinates a write that another node delegated by Peer.Execute. The sender (the entry node) sets the highest
-// ballot that the write may use, o.Entry.MaxBallot. Ballots are timestamps, so MaxBallot acts as a deadline. That
+// ballot that the write may use, o.Assignment.MaxBallot. Ballots are timestamps, so MaxBallot acts as a deadline. That
 // deadline limits how long the write waits behind other writes of the key. Once Execute has sent an accept, it
 // continues until the write is decided, even if ctx ends.
 func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {
@@ -23,9 +23,9 @@ func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) 
 	return report
 }
 
-// errExpired says that a delegated write (a register.Order) arrived after its deadline, Entry.MaxBallot, or too close
+// errExpired says that a delegated write (a register.Order) arrived after its deadline, Assignment.MaxBallot, or too close
 // to it. The order was in transit for too long, or the two nodes' clocks are far apart. Execute returns this node's
-// time in Report.Clock, so that the entry node can set Entry.MaxBallot high enough in its next order.
+// time in Report.Clock, so that the entry node can set Assignment.MaxBallot high enough in its next order.
 var errExpired = errors.New("the forwarded write arrived after its deadline or too close to it")
 
 func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) register.Report {
@@ -39,16 +39,16 @@ func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) 
 	began := time.Now()
 	defer c.writeLatency.observeSince(began)
 	deadline := began.Add(c.timeout)
-	if o.Entry.MaxBallot.IsZero() {
+	if o.Assignment.MaxBallot.IsZero() {
 		return c.coordinate(ctx, k, o, c.timeout, deadline)
 	}
 	now, err := c.clock.Stamp(ctx, 0)
 	if err != nil {
 		return register.Report{Err: err}
 	}
-	last := o.Entry.MaxBallot.Time.Wall()
+	last := o.Assignment.MaxBallot.Time.Wall()
 	budget, remaining := last.Sub(o.Clock.Wall()), last.Sub(now.Time.Wall())
-	if o.Entry.MaxBallot.Less(now) {
+	if o.Assignment.MaxBallot.Less(now) {
 		return register.Report{Err: c.newExpiredError(k)}
 	}
 	report := c.coordinate(ctx, k, o, max(min(c.timeout, remaining-writeTimeReserve), 0), deadline)

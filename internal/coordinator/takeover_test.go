@@ -317,7 +317,7 @@ func TestExpiredOrderIsNotBegun(t *testing.T) {
 			t.Fatal(err)
 		}
 		value := register.Value{Length: 1, Inline: []byte("v")}
-		order := register.Order{Change: put, Value: value, Clock: now.Time, Entry: register.Entry{
+		order := register.Order{Change: put, Value: value, Clock: now.Time, Assignment: register.Assignment{
 			Operation: register.Stamp{Time: now.Time, Node: 2}, MaxBallot: register.LastBallot(now.Time.Add(time.Second)),
 		}}
 		time.Sleep(2 * time.Second)

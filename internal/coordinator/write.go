@@ -84,10 +84,10 @@ type delegation struct {
 
 // assignmentResult is the result of one assignment: the coordinator's report, or why none came.
 type assignmentResult struct {
-	assignment int
-	node       ring.NodeID
-	report     register.Report
-	err        error
+	number int
+	node   ring.NodeID
+	report register.Report
+	err    error
 }
 
 // delegate hands the write to one coordinator after another until it is decided.
@@ -143,10 +143,10 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 		return
 	}
 	defer d.turns.release(d.k)
-	assignment, entry := d.BeginAssignment(register.Stamp{})
-	entry.Optimistic = true
-	report := d.propose(ctx, d.k, register.Order{Entry: entry, Change: d.change, Value: d.value}, d.deadline)
-	d.HandleReport(assignment, report)
+	number, assignment := d.BeginAssignment(register.Stamp{})
+	assignment.Optimistic = true
+	report := d.propose(ctx, d.k, register.Order{Assignment: assignment, Change: d.change, Value: d.value}, d.deadline)
+	d.HandleReport(number, report)
 	if report.Sent {
 		d.unknownCause = report.Err
 	}
@@ -201,28 +201,28 @@ func (d *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
 // coordinateLocally coordinates the write at this node. If an earlier coordinator is still at work, a report of success
 // from that coordinator also decides the write.
 func (d *delegation) coordinateLocally(ctx context.Context) {
-	assignment, entry := d.BeginAssignment(register.Stamp{})
-	order := register.Order{Entry: entry, Change: d.change, Value: d.value}
+	number, assignment := d.BeginAssignment(register.Stamp{})
+	order := register.Order{Assignment: assignment, Change: d.change, Value: d.value}
 	if d.reports == nil {
-		d.handle(assignmentResult{assignment, d.node, d.coordinate(ctx, d.k, order, time.Until(d.deadline), d.deadline), nil})
+		d.handle(assignmentResult{number, d.node, d.coordinate(ctx, d.k, order, time.Until(d.deadline), d.deadline), nil})
 		return
 	}
 	d.stragglers.Go(func() {
 		stack.Grow()
-		d.reports <- assignmentResult{assignment, d.node, d.coordinate(d.assignmentCtx, d.k, order, time.Until(d.deadline), d.deadline), nil}
+		d.reports <- assignmentResult{number, d.node, d.coordinate(d.assignmentCtx, d.k, order, time.Until(d.deadline), d.deadline), nil}
 	})
-	d.await(assignment, 0)
+	d.await(number, 0)
 }
 
 // coordinateRemotely delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
 // write is not cancelled: nobody could tell whether the cancellation came in time.
 func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
 	timeout := max(min(assignmentTimeout, time.Until(d.deadline)), time.Millisecond) // 0 would mean no limit
-	assignment, entry := d.BeginAssignment(register.LastBallot(d.assignedAt.Time.Add(timeout)))
-	order := register.Order{Entry: entry, Change: d.change, Value: d.value, Clock: d.assignedAt.Time}
+	number, assignment := d.BeginAssignment(register.LastBallot(d.assignedAt.Time.Add(timeout)))
+	order := register.Order{Assignment: assignment, Change: d.change, Value: d.value, Clock: d.assignedAt.Time}
 	peer := d.peer(to)
 	if peer == nil {
-		d.handle(assignmentResult{assignment, to, register.Report{Err: register.ErrUnreachable}, nil})
+		d.handle(assignmentResult{number, to, register.Report{Err: register.ErrUnreachable}, nil})
 		return
 	}
 	if d.reports == nil {
@@ -232,14 +232,14 @@ func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
 	d.stragglers.Go(func() {
 		stack.Grow()
 		report, err := peer.Execute(d.assignmentCtx, d.k, order)
-		d.reports <- assignmentResult{assignment, to, report, err}
+		d.reports <- assignmentResult{number, to, report, err}
 	})
-	d.await(assignment, timeout)
+	d.await(number, timeout)
 }
 
-// await handles reports until the write is decided or the given assignment is over. An assignment is over when its
-// report arrives or the timeout expires. A timeout of 0 means no limit.
-func (d *delegation) await(assignment int, timeout time.Duration) {
+// await handles reports until the write is decided or the assignment with the given number is over. An
+// assignment is over when its report arrives or the timeout expires. A timeout of 0 means no limit.
+func (d *delegation) await(number int, timeout time.Duration) {
 	var timedOut <-chan time.Time
 	if timeout > 0 {
 		timer := time.NewTimer(timeout)
@@ -250,7 +250,7 @@ func (d *delegation) await(assignment int, timeout time.Duration) {
 		select {
 		case res := <-d.reports:
 			d.handle(res)
-			if res.assignment == assignment {
+			if res.number == number {
 				return
 			}
 		case <-timedOut:
@@ -262,7 +262,7 @@ func (d *delegation) await(assignment int, timeout time.Duration) {
 
 // handle processes the result of an assignment.
 func (d *delegation) handle(res assignmentResult) {
-	current := res.assignment == d.Assignments()
+	current := res.number == d.Assignments()
 	if res.err != nil {
 		if current {
 			d.markOverdue(fmt.Errorf("%w: %s: %w", ErrLost, d.name(res.node), res.err))
@@ -273,7 +273,7 @@ func (d *delegation) handle(res assignmentResult) {
 	if errors.Is(res.report.Err, context.Canceled) && res.node != d.node {
 		res.report.Err = register.ErrStopped // this node did not cancel, so the coordinator must be shutting down
 	}
-	d.HandleReport(res.assignment, res.report)
+	d.HandleReport(res.number, res.report)
 	if d.Decided() || !current {
 		return
 	}

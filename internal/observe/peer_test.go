@@ -85,7 +85,7 @@ func (f *fakeLocal) Execute(_ context.Context, k key.Key, o register.Order) regi
 
 func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 	rec := register.Record{Kind: register.Data, Version: register.Stamp{Time: 7, Node: 1}, Value: register.Value{Length: 5}}
-	order := register.Order{Entry: register.Entry{Operation: register.Stamp{Time: 9, Node: 2}}, Value: rec.Value}
+	order := register.Order{Assignment: register.Assignment{Operation: register.Stamp{Time: 9, Node: 2}}, Value: rec.Value}
 	for _, endpoint := range []string{"", newSink(t).url} {
 		for _, err := range []error{nil, register.ErrFull, &peer.DownError{Node: 2, Cause: errors.New("gone"), Unsent: true}} {
 			t.Run(fmt.Sprintf("%v kept %v", err, endpoint != ""), func(t *testing.T) {
@@ -113,8 +113,8 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 						return []any{a, body, err, b, localBody, localErr}
 					},
 					"stage": func(p coordinator.Peer, l peer.Local) []any {
-						a, err := p.Stage(o.Extract(t.Context(), sampledTraceparent), order.Entry.Operation, strings.NewReader("value"), 5)
-						b, localErr := l.Stage(o.Extract(t.Context(), sampledTraceparent), order.Entry.Operation, strings.NewReader("value"), 5)
+						a, err := p.Stage(o.Extract(t.Context(), sampledTraceparent), order.Assignment.Operation, strings.NewReader("value"), 5)
+						b, localErr := l.Stage(o.Extract(t.Context(), sampledTraceparent), order.Assignment.Operation, strings.NewReader("value"), 5)
 						return []any{a, err, b, localErr}
 					},
 					"carry": func(p coordinator.Peer, l peer.Local) []any {

@@ -20,7 +20,7 @@ import (
 func TestOperationsRoundTrip(t *testing.T) {
 	server, peer := startPair(t, nil)
 	m := register.Message{To: 2, Epoch: 3, Round: 4, Phase: register.Accept, Record: fullRecord(register.Value{Length: 2, Inline: []byte("ab")})}
-	order := register.Order{Entry: register.Entry{Operation: stampAt(1, 1)}, Change: register.Change{Kind: register.Data}, Value: m.Record.Value}
+	order := register.Order{Assignment: register.Assignment{Operation: stampAt(1, 1)}, Change: register.Change{Kind: register.Data}, Value: m.Record.Value}
 	const k = key.Key("any\xffkey/\x00")
 	check := func(got key.Key) {
 		if got != k {

@@ -143,9 +143,9 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 // number equals wantStart. The put or delete itself is encoded as a record without a ballot.
 func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{
-		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Entry.MaxBallot.Time), LastNode: uint32(o.Entry.MaxBallot.Node), Taker: o.Entry.SentBefore,
+		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Assignment.MaxBallot.Time), LastNode: uint32(o.Assignment.MaxBallot.Node), Taker: o.Assignment.SentBefore,
 		Change: encodeRecord(&register.Record{
-			Operation: o.Entry.Operation, Kind: o.Change.Kind, Metadata: o.Change.Metadata, Value: o.Value,
+			Operation: o.Assignment.Operation, Kind: o.Change.Kind, Metadata: o.Change.Metadata, Value: o.Value,
 		}),
 		IfMatch: encodeTags(&o.Change.Condition.IfMatch), IfNoneMatch: encodeTags(&o.Change.Condition.IfNoneMatch),
 	}
@@ -160,9 +160,9 @@ func decodeOrder(w *wire.Order) (o register.Order, err error) {
 		return o, malformed("a forwarded write is neither a put nor a delete")
 	}
 	o = register.Order{
-		Entry:  register.Entry{Operation: r.Operation, MaxBallot: decodeStamp(w.GetLastTime(), w.GetLastNode()), SentBefore: w.GetTaker()},
-		Change: register.Change{Kind: r.Kind, Metadata: r.Metadata},
-		Value:  r.Value, Clock: register.Time(w.GetClock()),
+		Assignment: register.Assignment{Operation: r.Operation, MaxBallot: decodeStamp(w.GetLastTime(), w.GetLastNode()), SentBefore: w.GetTaker()},
+		Change:     register.Change{Kind: r.Kind, Metadata: r.Metadata},
+		Value:      r.Value, Clock: register.Time(w.GetClock()),
 	}
 	if o.Change.Condition.IfMatch, err = decodeTags(w.GetIfMatch()); err != nil {
 		return o, err

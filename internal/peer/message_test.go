@@ -115,25 +115,25 @@ func TestInquiriesAndListingsAreEncodedExactly(t *testing.T) {
 func TestOrdersAreEncodedExactly(t *testing.T) {
 	for name, o := range map[string]register.Order{
 		"put": {
-			Entry: register.Entry{Operation: stampAt(7, 1), MaxBallot: register.LastBallot(99), SentBefore: true}, Clock: 66,
+			Assignment: register.Assignment{Operation: stampAt(7, 1), MaxBallot: register.LastBallot(99), SentBefore: true}, Clock: 66,
 			Change: register.Change{Kind: register.Data, Metadata: fullRecord(register.Value{}).Metadata},
 			Value:  register.Value{Length: 2, Sum: 3, Inline: []byte("ab")},
 		},
 		"put of an empty value": {
-			Entry: register.Entry{Operation: stampAt(7, 1)}, Change: register.Change{Kind: register.Data},
+			Assignment: register.Assignment{Operation: stampAt(7, 1)}, Change: register.Change{Kind: register.Data},
 		},
 		"put of a staged value": {
-			Entry: register.Entry{Operation: stampAt(7, 1)}, Change: register.Change{Kind: register.Data}, Value: register.Value{Length: 1 << 20, Stage: stampAt(6, 1)},
+			Assignment: register.Assignment{Operation: stampAt(7, 1)}, Change: register.Change{Kind: register.Data}, Value: register.Value{Length: 1 << 20, Stage: stampAt(6, 1)},
 		},
 		"delete with conditions": {
-			Entry: register.Entry{Operation: stampAt(7, 1)},
+			Assignment: register.Assignment{Operation: stampAt(7, 1)},
 			Change: register.Change{Kind: register.Tombstone, Condition: register.Condition{
 				IfMatch: register.Tags{Sent: true, Versions: []register.Stamp{stampAt(1, 2), stampAt(3, 4)}}, IfNoneMatch: register.Tags{Sent: true, Any: true},
 			}},
 		},
 		"a condition that nothing meets": {
-			Entry:  register.Entry{Operation: stampAt(7, 1)},
-			Change: register.Change{Kind: register.Tombstone, Condition: register.Condition{IfMatch: register.Tags{Sent: true}}},
+			Assignment: register.Assignment{Operation: stampAt(7, 1)},
+			Change:     register.Change{Kind: register.Tombstone, Condition: register.Condition{IfMatch: register.Tags{Sent: true}}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

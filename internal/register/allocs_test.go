@@ -12,7 +12,7 @@ import (
 func TestWriteToOneReplicaAllocatesTwice(t *testing.T) {
 	oneReplica := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 	got := testing.AllocsPerRun(100, func() {
-		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+		o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 		o.Begin(oneReplica, bal(0x50, 9))
 		m := o.Outbox()[0]
 		o.Deliver(1, m.Round, Answer{Reply: Promised, Record: Record{Ballot: bal(0x30, 1), Version: bal(0x30, 1), Kind: Data}})

@@ -91,11 +91,11 @@ func soundPromise(r Record) Answer { return Answer{Reply: Promised, Record: r, F
 // of all damaged copies, it holds the newest state. Otherwise the newest state is unknown.
 func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 	value, tombstone, silent := makeRecord(Data, 0x21, 0x20, 0x10), makeRecord(Tombstone, 0x21, 0x20, 0x10), Answer{}
-	takeover, first := Entry{Operation: bal(40, 9), SentBefore: true}, Entry{Operation: bal(40, 9)}
+	takeover, first := Assignment{Operation: bal(40, 9), SentBefore: true}, Assignment{Operation: bal(40, 9)}
 	for _, tc := range []struct {
 		name        string
 		change      Change
-		entry       Entry
+		assignment  Assignment
 		seen        []Answer // answers of nodes 1 to 3; the zero Answer means that the node is unreachable
 		want        string
 		wantHistory []HistoryEntry
@@ -116,7 +116,7 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 		{"the lost records are older than the operation", put, takeover, []Answer{damagedPromise(0x26), damagedPromise(0x27)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x27, 1)}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			o := NewWrite(tc.change, Value{}, tc.entry)
+			o := NewWrite(tc.change, Value{}, tc.assignment)
 			o.Begin(threeReplicas, bal(0x50, 9))
 			round := o.Outbox()[0].Round
 			for i, a := range tc.seen {
@@ -139,7 +139,7 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 // A blind write waits for sound copies until the round times out. After that, any majority of promises is enough, even
 // if it includes damaged copies.
 func TestBlindWriteWaitsForIntactCopies(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	round := o.Outbox()[0].Round
 	o.Deliver(1, round, damagedPromise(0x30))
@@ -151,7 +151,7 @@ func TestBlindWriteWaitsForIntactCopies(t *testing.T) {
 	if !o.IsOverwriting() || o.Quorums() != 1 {
 		t.Errorf("after the timeout: phase %v, %d quorums, IsOverwriting() = %v; want 1 quorum and true", o.Phase(), o.Quorums(), o.IsOverwriting())
 	}
-	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o = NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}, bal(0x50, 9))
 	o.Deliver(1, round, damagedPromise(0x30))
 	o.Deliver(2, round, Answer{Reply: Refused, Bound: bal(0x60, 1)})
@@ -171,7 +171,7 @@ func TestRefusingIntactCopyIsAskedAgain(t *testing.T) {
 		"refusal comes first":            {refused, damagedPromise(0x30), value},
 		"refusal and two damaged copies": {refused, damagedPromise(0x30), damagedPromise(0x31)},
 	} {
-		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+		o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 		o.Begin(threeReplicas, bal(0x50, 9))
 		round := o.Outbox()[0].Round
 		for i, a := range seen {
@@ -186,8 +186,8 @@ func TestRefusingIntactCopyIsAskedAgain(t *testing.T) {
 // Only unconditional writes may use damaged copies, because all other operations depend on the old state.
 func TestOnlyUnconditionalWritesReplaceDamagedCopies(t *testing.T) {
 	for name, o := range map[string]*Operation{
-		"put if absent": NewWrite(putAbsent, Value{}, Entry{Operation: bal(40, 9)}),
-		"put over":      NewWrite(putIfMatch20, Value{}, Entry{Operation: bal(40, 9)}),
+		"put if absent": NewWrite(putAbsent, Value{}, Assignment{Operation: bal(40, 9)}),
+		"put over":      NewWrite(putIfMatch20, Value{}, Assignment{Operation: bal(40, 9)}),
 		"settle":        NewSettle(),
 		"mend":          NewMend(3),
 	} {
@@ -196,7 +196,7 @@ func TestOnlyUnconditionalWritesReplaceDamagedCopies(t *testing.T) {
 			t.Errorf("%s: damaged copies are asked for a promise", name)
 		}
 	}
-	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	if !o.Outbox()[0].Unconditional {
 		t.Error("put: damaged copies are not asked for a promise")
@@ -216,7 +216,7 @@ func TestBlindWriteFindsItsEarlierAttempt(t *testing.T) {
 		{"the attempt may be in the damaged copy", 0x51, Record{}, "unknown"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+			o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 			o.Begin(threeReplicas, bal(0x50, 9))
 			round := o.Outbox()[0].Round
 			o.Deliver(1, round, damagedPromise(0x30))
@@ -256,7 +256,7 @@ func TestOutcomeOfWriteBelowBlindWriteIsUnknown(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			base := makeRecord(Data, 0x21, 0x20, 0x10)
-			o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+			o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 			o.Begin(threeReplicas, bal(tc.first, 9))
 			deliverPromises(o, 5, base, base)
 			o.Outbox()

@@ -21,7 +21,7 @@ type Report struct {
 	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
 	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time. This
-	// ensures that the next ballot limit (Entry.MaxBallot) lies above this coordinator's clock.
+	// ensures that the next ballot limit (Assignment.MaxBallot) lies above this coordinator's clock.
 	Clock Time
 }
 
@@ -30,12 +30,25 @@ func (r *Report) isDefinite() bool {
 	return r.Err == nil || errors.Is(r.Err, ErrPrecondition)
 }
 
+// An Assignment puts one coordinator in charge of a write. It identifies the write, limits the coordinator's ballots,
+// and says whether earlier coordinators may have sent an accept.
+type Assignment struct {
+	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
+	// MaxBallot is the highest ballot that this coordinator may use. Higher ballots are reserved for later
+	// coordinators. Zero means no limit, and is used when no other coordinator will take over.
+	MaxBallot  Stamp
+	SentBefore bool // an earlier coordinator may have sent an accept
+	// Optimistic limits the write to one round. The flag is never sent to another node, because it is set only when the
+	// entry node itself coordinates the write.
+	Optimistic bool
+}
+
 // An Order is a write on its way to a coordinator.
 type Order struct {
-	Entry  Entry
-	Change Change
-	Value  Value // inline, or staged at the replicas
-	Clock  Time  // the entry node's time when it sent the order; the coordinator's ballots lie above it
+	Assignment Assignment
+	Change     Change
+	Value      Value // inline, or staged at the replicas
+	Clock      Time  // the entry node's time when it sent the order; the coordinator's ballots lie above it
 }
 
 // A Delegation tracks a write at its entry node, the node that received the client's request. The entry node delegates
@@ -44,14 +57,14 @@ type Order struct {
 // Its caller, the runner, drives it with this loop:
 //
 //	for !d.Decided() {
-//		assignment, entry := d.BeginAssignment(lastBallot)
+//		number, assignment := d.BeginAssignment(lastBallot)
 //		have a coordinator work on the write, and call d.HandleReport with its report;
 //		or call d.MarkOverdue if a remote coordinator takes too long,
 //		and move the clock past d.MinClock() before the next d.BeginAssignment;
 //		or call d.GiveUp
 //	}
 //
-// The first assignment may be an optimistic round (Entry.Optimistic): the entry node tries a single round itself, to
+// The first assignment may be an optimistic round (Assignment.Optimistic): the entry node tries a single round itself, to
 // avoid forwarding the write. Even if that round fails, its proposal may have reached a replica. A later round may then
 // complete the proposal.
 //
@@ -66,7 +79,7 @@ type Order struct {
 // coordinator's refusal may be outdated: a later coordinator may have applied the write since.
 type Delegation struct {
 	operation         Stamp
-	assignment        int
+	assignments       int     // assignments begun so far; also the number of the current one
 	lastBallot        Stamp   // ballot limit of the current assignment; zero if the entry node itself coordinates
 	minClock          Time    // the entry node's clock must pass this time before the next assignment
 	sent              bool    // some coordinator may have sent an accept
@@ -79,26 +92,25 @@ type Delegation struct {
 // node.
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
-// BeginAssignment begins the next assignment and returns what its coordinator must know. lastBallot is the highest
-// ballot that the coordinator may use. For a remote coordinator, pass LastBallot(t), where t is a future time. If the
-// entry node itself coordinates, pass zero. A local assignment needs no limit, because it always finishes before the
-// next one begins.
-func (d *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
-	d.assignment++
+// BeginAssignment begins the next assignment and returns it with its number. lastBallot is the highest ballot that the
+// coordinator may use. For a remote coordinator, pass LastBallot(t), where t is a future time. If the entry node itself
+// coordinates, pass zero. A local assignment needs no limit, because it always finishes before the next one begins.
+func (d *Delegation) BeginAssignment(lastBallot Stamp) (number int, a Assignment) {
+	d.assignments++
 	d.lastBallot = lastBallot
-	return d.assignment, Entry{Operation: d.operation, MaxBallot: lastBallot, SentBefore: d.sent}
+	return d.assignments, Assignment{Operation: d.operation, MaxBallot: lastBallot, SentBefore: d.sent}
 }
 
 // LastBallot is the highest ballot that any node can generate at time t.
 func LastBallot(t Time) Stamp { return Stamp{Time: t, Node: ^ring.NodeID(0)} }
 
 // Assignments is how many assignments have begun.
-func (d *Delegation) Assignments() int { return d.assignment }
+func (d *Delegation) Assignments() int { return d.assignments }
 
-// HandleReport processes the report for an assignment. That assignment may be over already. If the coordinator never
-// started the write, r.Err says why, and r.Sent is false.
-func (d *Delegation) HandleReport(assignment int, r Report) {
-	current := assignment == d.assignment
+// HandleReport processes the report for the assignment with the given number, which may be over already. If the
+// coordinator never started the write, r.Err says why, and r.Sent is false.
+func (d *Delegation) HandleReport(number int, r Report) {
+	current := number == d.assignments
 	switch {
 	case d.decided:
 	case r.isDefinite() && (current || r.Changed):
@@ -113,7 +125,7 @@ func (d *Delegation) HandleReport(assignment int, r Report) {
 		if r.Sent {
 			d.markInFlight()
 		}
-		if assignment == 1 { // only the first assignment can be optimistic
+		if number == 1 { // only the first assignment can be optimistic
 			d.optimisticOutcome = r.Outcome
 		}
 		d.report = r

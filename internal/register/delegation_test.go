@@ -219,7 +219,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 	}
 }
 
-func takeoverSuffix(e Entry) string {
+func takeoverSuffix(e Assignment) string {
 	if e.SentBefore {
 		return " as taker"
 	}

@@ -47,7 +47,7 @@
 // outcome is unknown. To recognize an earlier attempt, it searches the newest record and its history for the write's
 // unique ID (Record.Operation). So a write is applied at most once.
 //
-// An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
+// An entry node that holds a copy may begin with one optimistic round of its own (Assignment.Optimistic). If that round
 // fails, the next coordinator takes over by the same rules.
 //
 // # Structure of the package

@@ -17,19 +17,6 @@ const (
 	pauseDoublingsMax   = 5                    // maximum number of times that the pause doubles
 )
 
-// An Entry identifies a write. It also describes the attempts of earlier coordinators. It comes from the entry node,
-// which received the write from the client.
-type Entry struct {
-	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
-	// MaxBallot is the highest ballot that this coordinator may use. Higher ballots are reserved for later
-	// coordinators. Zero means no limit, and is used when no other coordinator will take over.
-	MaxBallot  Stamp
-	SentBefore bool // an earlier coordinator may have sent an accept
-	// Optimistic limits the write to one round. The flag is never sent to another node, because it is set only when the
-	// entry node itself coordinates the write.
-	Optimistic bool
-}
-
 // An Operation is one client operation on one key, at its coordinator. It is a state machine: it holds no clock, starts
 // no goroutine and sends nothing. Its caller, the runner, drives it with this loop:
 //
@@ -68,9 +55,9 @@ type Operation struct {
 // A task is what an operation was asked to do. It never changes.
 type task struct {
 	isWrite       bool
-	change        Change // only writes set change, value and entry
+	change        Change // only writes set change, value and assignment
 	value         Value
-	entry         Entry
+	assignment    Assignment
 	damagedNode   ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
 	waitForRecord bool        // set by NewSettle; see awaitsRecord
 }
@@ -151,7 +138,7 @@ func (o *Operation) State() (Record, error) {
 // Report returns a decided write's result for the entry node.
 func (o *Operation) Report() Report {
 	r := Report{Outcome: o.result.outcome, Changed: o.result.changed, Sent: o.sent, Undeterminable: o.result.lost, Err: o.result.err}
-	if o.entry.Optimistic && o.sent {
+	if o.assignment.Optimistic && o.sent {
 		r.Outcome = o.onAccept.outcome
 	}
 	return r
@@ -217,7 +204,7 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 		o.giveUp()
 	case o.lookNext:
 		o.beginPhase(looking, Message{Phase: Look})
-	case !o.entry.MaxBallot.IsZero() && o.entry.MaxBallot.Less(ballot):
+	case !o.assignment.MaxBallot.IsZero() && o.assignment.MaxBallot.Less(ballot):
 		o.cause = errBallotLimit // the entry node may have assigned another coordinator
 		o.giveUp()
 	default:
@@ -356,7 +343,7 @@ func (o *Operation) Timeout() {
 
 // failRound ends the round without a result. Another round will follow, unless the write is optimistic.
 func (o *Operation) failRound() {
-	if o.entry.Optimistic {
+	if o.assignment.Optimistic {
 		o.giveUp()
 		return
 	}
@@ -379,7 +366,7 @@ func (o *Operation) giveUp() {
 	switch {
 	case o.isWrite && o.sent && o.hasSingleReplica() && o.cause != nil:
 		o.finish(result{err: &UnknownError{o.cause}})
-	case o.isWrite && (o.sent || o.entry.SentBefore):
+	case o.isWrite && (o.sent || o.assignment.SentBefore):
 		o.finishUnknown(fmt.Errorf("too few of the %d replicas confirmed the write", replicas))
 	case o.hasSingleReplica() && o.cause != nil:
 		o.finish(result{err: o.cause})

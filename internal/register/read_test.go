@@ -125,7 +125,7 @@ func TestLateAnswerCompletesRead(t *testing.T) {
 }
 
 func TestAnswersToEarlierRoundsAreIgnored(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	oldRound := o.Outbox()[0].Round
 	o.Timeout()
@@ -151,7 +151,7 @@ func TestAnswersToEarlierRoundsAreIgnored(t *testing.T) {
 func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 	cause := errors.New("not reached")
 	beginWrite := func(change Change) *Operation {
-		o := NewWrite(change, Value{}, Entry{Operation: bal(40, 9)})
+		o := NewWrite(change, Value{}, Assignment{Operation: bal(40, 9)})
 		o.Begin(threeReplicas, bal(0x50, 9))
 		return o
 	}
@@ -213,7 +213,7 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 // An operation fails at once if a majority is down. After a refusal it retries instead, because a higher ballot may get
 // a quorum. The number of rounds is bounded.
 func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	o.Fail(1, o.round, errors.New("down"))
 	if o.Decided() {
@@ -230,7 +230,7 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 	if !o.Decided() {
 		t.Error("the read continues although a majority is down")
 	}
-	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o = NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	for range roundsMax {
 		o.Begin(threeReplicas, bal(0x50, 9))
 		o.Deliver(1, o.round, Answer{Reply: Refused, Bound: bal(0x60, 1)})
@@ -246,7 +246,7 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 }
 
 func TestOutdatedEpochEndsTheRound(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	o.Deliver(1, o.round, Answer{Reply: Stale, Epoch: 2})
 	if !o.Idle() {
@@ -261,7 +261,7 @@ func TestOutdatedEpochEndsTheRound(t *testing.T) {
 func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 	newer := ring.Set{Epoch: 5, Current: []ring.NodeID{1, 2, 3}}
 	outdated := Answer{Reply: Stale, Epoch: 4}
-	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(newer, bal(0x50, 9))
 	for _, reply := range []Reply{Promised, Accepted} {
 		o.Outbox()
@@ -274,7 +274,7 @@ func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 		t.Errorf("decided %v, %v, though two of three replicas have accepted", o.Decided(), err)
 	}
 
-	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+	o = NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(newer, bal(0x50, 9))
 	o.Deliver(1, o.round, outdated)
 	o.Deliver(2, o.round, outdated)
@@ -294,7 +294,7 @@ func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 	oneReplica := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 	begin := func() *Operation {
-		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
+		o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 		o.Begin(oneReplica, bal(0x50, 9))
 		if !o.Outbox()[0].Unconditional {
 			t.Error("the Prepare of an unconditional write does not have Unconditional set")
@@ -351,7 +351,7 @@ func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
 		{"a conditional put needs the old record", putIfMatch20, false, "undecided"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(40, 9)})
+			o := NewWrite(tc.change, Value{}, Assignment{Operation: bal(40, 9)})
 			o.Begin(oneReplica, bal(0x50, 9))
 			m := o.Outbox()[0]
 			if m.Unconditional != tc.wantUnconditional {

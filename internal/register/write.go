@@ -8,8 +8,8 @@ import (
 
 // NewWrite begins a write. The write applies the change if change.Condition holds. The value argument describes the
 // bytes to store.
-func NewWrite(change Change, value Value, entry Entry) *Operation {
-	return &Operation{task: task{isWrite: true, change: change, value: value, entry: entry}}
+func NewWrite(change Change, value Value, assignment Assignment) *Operation {
+	return &Operation{task: task{isWrite: true, change: change, value: value, assignment: assignment}}
 }
 
 // A Lineage remembers chosen states that are too old to appear in Record.History.
@@ -59,7 +59,7 @@ var errTooManyDamaged = errors.New("cannot tell whether the write was applied: t
 // lostBound, a damaged copy may have held that attempt. Clients may have read that attempt, so writing again could
 // apply the change twice. In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lostBound Stamp) {
-	if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {
+	if (o.sent || o.assignment.SentBefore) && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
 		return
 	}
@@ -72,7 +72,7 @@ func (o *Operation) overwrite(lostBound Stamp) {
 // that tombstone could still be chosen later. Settling the newest state would rule this out, but there is no record to
 // settle. So such a delete writes a tombstone as usual.
 func (o *Operation) nothingToDelete(newest *Record) bool {
-	unsettled := newest.Ballot.IsZero() && (o.sent || o.entry.SentBefore)
+	unsettled := newest.Ballot.IsZero() && (o.sent || o.assignment.SentBefore)
 	return o.change.Kind == Tombstone && !newest.Present() && !unsettled
 }
 
@@ -112,7 +112,7 @@ func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version
 	}
 	applied, searchedAll := o.searchHistory(newest.History, minVersion)
 	switch {
-	case !noRecord && newest.Operation == o.entry.Operation:
+	case !noRecord && newest.Operation == o.assignment.Operation:
 		o.settle(o.withValue(newest), o.success(newest.Version)) // this write is the newest record: complete it
 	case applied != nil && o.isKnownChosen(newest):
 		o.finish(o.success(applied.Version)) // this write was applied, and replaced since
@@ -124,7 +124,7 @@ func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version
 		return Stamp{}, true // even the newest version predates this write, so the history cannot contain it
 	case !noRecord && searchedAll:
 		return Stamp{}, true // the history starts before this write and does not contain it
-	case !tried && !o.entry.SentBefore:
+	case !tried && !o.assignment.SentBefore:
 		return Stamp{}, true // nobody has sent an accept
 	default:
 		o.finishUndecidable(errHistoryTooShort)
@@ -137,7 +137,7 @@ func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version
 // search covered all states since that version.
 func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (found *HistoryEntry, searchedAll bool) {
 	for i := range history {
-		if history[i].Operation == o.entry.Operation {
+		if history[i].Operation == o.assignment.Operation {
 			return &history[i], true
 		}
 	}
@@ -145,12 +145,12 @@ func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (fou
 		return nil, false
 	}
 	oldest := history[len(history)-1]
-	for (o.sent || o.entry.SentBefore) && o.lineage != nil && !oldest.Version.Less(minVersion) {
+	for (o.sent || o.assignment.SentBefore) && o.lineage != nil && !oldest.Version.Less(minVersion) {
 		prev, known := o.lineage.Predecessor(oldest)
 		if !known || !prev.Version.Less(oldest.Version) {
 			return nil, false
 		}
-		if prev.Operation == o.entry.Operation {
+		if prev.Operation == o.assignment.Operation {
 			return new(prev), true
 		}
 		oldest = prev
@@ -161,10 +161,10 @@ func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (fou
 // minVersion returns a lower bound for the version of any attempt of this write. Attempts can have different versions.
 // An attempt gets a new version if it builds on a different state, or if a new coordinator makes it.
 func (o *Operation) minVersion() Stamp {
-	if o.sent && !o.entry.SentBefore {
+	if o.sent && !o.assignment.SentBefore {
 		return o.firstVersion // no earlier coordinator has sent an accept
 	}
-	return o.entry.Operation
+	return o.assignment.Operation
 }
 
 // finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. The result
@@ -174,7 +174,7 @@ func (o *Operation) minVersion() Stamp {
 // may exist but there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
-	sent, noRecord := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
+	sent, noRecord := o.sent || o.assignment.SentBefore, newest.Ballot.IsZero()
 	switch {
 	case !sent && (noRecord || o.isKnownChosen(newest)):
 		o.finish(res)
@@ -197,7 +197,7 @@ func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue
 	r := Record{
 		Ballot:    o.ballot,
 		Version:   version,
-		Operation: o.entry.Operation,
+		Operation: o.assignment.Operation,
 		History:   newest.successorHistory(floor),
 		Kind:      o.change.Kind,
 	}

@@ -98,7 +98,7 @@ func TestRetryLooksForEarlierAttempt(t *testing.T) {
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(40, 9)})
+			o := NewWrite(tc.change, Value{}, Assignment{Operation: bal(40, 9)})
 			o.Begin(threeReplicas, bal(0x50, 9))
 			deliverPromises(o, 5, tc.first, tc.first)
 			if out := o.Outbox(); o.Phase() != Accept || len(out) != 3 {
@@ -115,7 +115,7 @@ func TestRetryLooksForEarlierAttempt(t *testing.T) {
 }
 
 func TestThirdAttemptLooksForTheFirst(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(0x40, 9)})
 	attempt := func(ballot int, seen Record) {
 		o.Begin(threeReplicas, bal(ballot, 9))
 		deliverPromises(o, 5, seen, seen)
@@ -160,7 +160,7 @@ func TestTakeoverAssumesAnEarlierAccept(t *testing.T) {
 		{"'no record' cannot be settled: the delete writes a tombstone", del, 0x1f, []Record{{}, {}}, "propose tombstone 50-9 then done 50-9"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(40, 9), SentBefore: true})
+			o := NewWrite(tc.change, Value{}, Assignment{Operation: bal(40, 9), SentBefore: true})
 			o.Begin(threeReplicas, bal(0x50, 9))
 			deliverPromises(o, tc.floor, tc.seen...)
 			if got := acceptAndDescribe(o); got != tc.want {
@@ -175,7 +175,7 @@ func TestTakeoverAssumesAnEarlierAccept(t *testing.T) {
 // that of the first attempt.
 func TestOutcomeIsThatOfTheChosenAttempt(t *testing.T) {
 	value, tombstone := makeRecord(Data, 0x21, 0x20, 0x10), makeRecord(Tombstone, 0x30, 0x30, 0x20)
-	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(0x40, 9)})
 	for i, seen := range []Record{value, tombstone} {
 		o.Begin(threeReplicas, bal(0x50+0x10*i, 9))
 		deliverPromises(o, 5, seen, seen)
@@ -202,7 +202,7 @@ func TestTakeoverProposesTheValueItWasGiven(t *testing.T) {
 		{"inline", Value{Length: 5, Sum: 7, Inline: inline}},
 		{"staged", Value{Length: InlineMax + 1, Sum: 7, Stage: stage}},
 	} {
-		o := NewWrite(put, tc.value, Entry{Operation: bal(40, 9), SentBefore: true})
+		o := NewWrite(put, tc.value, Assignment{Operation: bal(40, 9), SentBefore: true})
 		o.Begin(threeReplicas, bal(100, 9))
 		found := ownRecord(Data, 60, 60)
 		found.Value = Value{Length: tc.value.Length, Sum: tc.value.Sum}
@@ -237,7 +237,7 @@ func TestRefusedWriteHasNoLaterEffect(t *testing.T) {
 			}
 		}
 	}
-	o := NewWrite(putAbsent, Value{Sum: 9}, Entry{Operation: bal(0x40, 9)})
+	o := NewWrite(putAbsent, Value{Sum: 9}, Assignment{Operation: bal(0x40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	for _, m := range o.Outbox() {
 		if m.To != 2 {

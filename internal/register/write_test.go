@@ -100,7 +100,7 @@ func TestFirstAttemptEvaluatesNewestState(t *testing.T) {
 		{"one promise is not a majority", put, []Record{value}, "undecided"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(0x40, 9)})
+			o := NewWrite(tc.change, Value{}, Assignment{Operation: bal(0x40, 9)})
 			o.Begin(threeReplicas, bal(0x50, 9))
 			deliverPromises(o, 5, tc.seen...)
 			if got := acceptAndDescribe(o); got != tc.want {
@@ -112,7 +112,7 @@ func TestFirstAttemptEvaluatesNewestState(t *testing.T) {
 
 func TestProvenTombstoneCountsAsNoRecord(t *testing.T) {
 	tombstone := makeRecord(Tombstone, 0x21, 0x20, 0x10)
-	o := NewWrite(del, Value{}, Entry{Operation: bal(0x40, 9)})
+	o := NewWrite(del, Value{}, Assignment{Operation: bal(0x40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	out := o.Outbox()
 	o.Deliver(1, out[0].Round, Answer{Reply: Promised, Record: tombstone, Proven: true})
@@ -140,7 +140,7 @@ func TestHistoryKeepsTheLastStates(t *testing.T) {
 }
 
 func TestHistoryWithoutRecordStartsAtFloor(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(0x40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	out := o.Outbox()
 	o.Deliver(1, out[0].Round, Answer{Reply: Promised, Floor: 0x30})
@@ -152,10 +152,10 @@ func TestHistoryWithoutRecordStartsAtFloor(t *testing.T) {
 }
 
 func TestWriteStopsAtItsLastBallot(t *testing.T) {
-	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), MaxBallot: bal(0x50, 9)})
+	o := NewWrite(put, Value{}, Assignment{Operation: bal(0x40, 9), MaxBallot: bal(0x50, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	if o.Decided() {
-		t.Fatal("the write gave up at Entry.Last; want that ballot to be allowed")
+		t.Fatal("the write gave up at Assignment.MaxBallot; want that ballot to be allowed")
 	}
 	deliverPromises(o, 5, Record{}, Record{})
 	if o.Sent() {
@@ -167,7 +167,7 @@ func TestWriteStopsAtItsLastBallot(t *testing.T) {
 	if got := acceptAndDescribe(o); got != "unknown" || !o.Sent() {
 		t.Errorf("%s, sent %v; want it to give up and to say that it sent an accept", got, o.Sent())
 	}
-	o = NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), MaxBallot: bal(0x50, 9)})
+	o = NewWrite(put, Value{}, Assignment{Operation: bal(0x40, 9), MaxBallot: bal(0x50, 9)})
 	o.Begin(threeReplicas, bal(0x51, 9))
 	var quorumErr *QuorumError
 	if _, err := o.Outcome(); !errors.As(err, &quorumErr) || o.Sent() {

@@ -176,20 +176,20 @@ func (e *entryWrite) chooseCoordinator() *node {
 }
 
 func (e *entryWrite) coordinateLocally(optimistic bool) {
-	assignment, regEntry := e.delegation.BeginAssignment(register.Stamp{})
-	regEntry.Optimistic = optimistic
-	e.logf("%v coordinates %v itself, assignment %d", e.n.id, e.id, assignment)
+	number, assignment := e.delegation.BeginAssignment(register.Stamp{})
+	assignment.Optimistic = optimistic
+	e.logf("%v coordinates %v itself, assignment %d", e.n.id, e.id, number)
 	e.takeTurn(e.n, e.checker, func(release func()) {
 		if e.delegation.Decided() {
 			release()
 			return
 		}
-		e.localProposer = e.coordinate(e.n, e.checker, register.Order{Entry: regEntry, Change: e.change, Value: e.value}, func(r register.Report) {
+		e.localProposer = e.coordinate(e.n, e.checker, register.Order{Assignment: assignment, Change: e.change, Value: e.value}, func(r register.Report) {
 			release()
 			e.localProposer = nil
-			e.handleReport(assignment, r)
+			e.handleReport(number, r)
 		})
-	}, func() { e.handleReport(assignment, register.Report{Err: register.ErrOverload}) })
+	}, func() { e.handleReport(number, register.Report{Err: register.ErrOverload}) })
 }
 
 func (e *entryWrite) handOverTo(to *node) {
@@ -198,17 +198,17 @@ func (e *entryWrite) handOverTo(to *node) {
 		timeout = operationTimeout // there is no other coordinator to try
 	}
 	now := e.n.clock.Time(e.wallClock(e.n))
-	assignment, regEntry := e.delegation.BeginAssignment(register.LastBallot(now.Add(timeout)))
-	order := register.Order{Entry: regEntry, Change: e.change, Value: e.value, Clock: now}
-	id := handOverID{e.id, assignment, to.life}
-	e.logf("%v hands %v to %v, assignment %d, highest allowed ballot %v, accept already sent: %v", e.n.id, e.id, to.id, assignment, regEntry.MaxBallot.Time, regEntry.SentBefore)
+	number, assignment := e.delegation.BeginAssignment(register.LastBallot(now.Add(timeout)))
+	order := register.Order{Assignment: assignment, Change: e.change, Value: e.value, Clock: now}
+	id := handOverID{e.id, number, to.life}
+	e.logf("%v hands %v to %v, assignment %d, highest allowed ballot %v, accept already sent: %v", e.n.id, e.id, to.id, number, assignment.MaxBallot.Time, assignment.SentBefore)
 	reply := e.replyTo(e.n)
-	report := func(r register.Report) { reply(to, func() { e.handleReport(assignment, r) }) }
+	report := func(r register.Report) { reply(to, func() { e.handleReport(number, r) }) }
 	e.send(e.n, to, func() { e.beginHandedOver(to, e.checker, id, order, report) }, func() {
-		e.handleReport(assignment, register.Report{Err: errUnreachable})
+		e.handleReport(number, register.Report{Err: errUnreachable})
 	})
 	e.scheduleOn(e.n, timeout, func() {
-		if e.delegation.Assignments() == assignment && e.waiting && !e.delegation.Decided() {
+		if e.delegation.Assignments() == number && e.waiting && !e.delegation.Decided() {
 			e.waiting = false
 			e.counts.Overdue++
 			e.delegation.MarkOverdue()
@@ -218,17 +218,17 @@ func (e *entryWrite) handOverTo(to *node) {
 }
 
 // handleReport handles a coordinator's report.
-func (e *entryWrite) handleReport(assignment int, r register.Report) {
+func (e *entryWrite) handleReport(number int, r register.Report) {
 	if e.delegation.Decided() {
 		return
 	}
-	e.logf("%v gets the report on %v, assignment %d: changed %v, accept sent %v, undeterminable %v, version %v, %v", e.n.id, e.id, assignment, r.Changed, r.Sent, r.Undeterminable, r.Outcome.Version, r.Err)
-	e.delegation.HandleReport(assignment, r)
+	e.logf("%v gets the report on %v, assignment %d: changed %v, accept sent %v, undeterminable %v, version %v, %v", e.n.id, e.id, number, r.Changed, r.Sent, r.Undeterminable, r.Outcome.Version, r.Err)
+	e.delegation.HandleReport(number, r)
 	if e.delegation.Decided() {
 		e.finish()
 		return
 	}
-	if assignment == e.delegation.Assignments() && e.waiting {
+	if number == e.delegation.Assignments() && e.waiting {
 		e.waiting = false
 		e.lastErr = r.Err
 		e.scheduleOn(e.n, e.randDuration(5*time.Millisecond), e.delegate)
@@ -262,7 +262,7 @@ func (w *world) beginHandedOver(n *node, c *checker, id handOverID, order regist
 
 // coordinate runs a write at node n. The caller must hold the key's turn (the coordinator's lock on that key).
 func (w *world) coordinate(n *node, c *checker, order register.Order, report func(register.Report)) *proposer {
-	op := register.NewWrite(order.Change, order.Value, order.Entry)
+	op := register.NewWrite(order.Change, order.Value, order.Assignment)
 	op.UseLineage(n.lineage)
 	var p *proposer
 	p = w.runOperation(n, c, op, func() {
