@@ -126,7 +126,7 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 				}
 				o.Deliver(ring.NodeID(i+1), round, a)
 			}
-			if r := o.proposal; r != nil && !slices.Equal(r.History, tc.wantHistory) {
+			if r := o.proposal.record; r != nil && !slices.Equal(r.History, tc.wantHistory) {
 				t.Errorf("history %v, want %v", r.History, tc.wantHistory)
 			}
 			if got := acceptAndDescribe(o); got != tc.want {
@@ -177,8 +177,8 @@ func TestRefusingIntactCopyIsAskedAgain(t *testing.T) {
 		for i, a := range seen {
 			o.Deliver(ring.NodeID(i+1), round, a)
 		}
-		if o.stage != idle || o.highestRefusal != bal(0x60, 1) {
-			t.Errorf("%s: phase %v, ballot to exceed %v; want a retry above 60-1", name, o.Phase(), o.highestRefusal)
+		if o.stage != idle || o.rounds.highestRefusal != bal(0x60, 1) {
+			t.Errorf("%s: phase %v, ballot to exceed %v; want a retry above 60-1", name, o.Phase(), o.rounds.highestRefusal)
 		}
 	}
 }

@@ -38,13 +38,17 @@ const (
 // To look is to ask the replicas for their states without requesting promises. To settle a state is to propose it again
 // at a new ballot, so that it becomes chosen. A mend is an operation that repairs a damaged copy.
 type Operation struct {
-	task
-	roundState
-	phaseState
-	latestProposal
+	task    task
+	stage   stage
+	phaseID uint32 // rises with each phase; sent as Message.Round, so that answers to earlier phases can be ignored
 
-	attempts         // used by writes only
-	lineage  Lineage // used by writes only; may be nil
+	rounds   rounds
+	outbox   outbox   // messages of the current phase
+	tally    tally    // answers of the current phase
+	proposal proposal // of the latest accept phase
+
+	attempts attempts // used by writes only
+	lineage  Lineage  // used by writes only; may be nil
 
 	lookNext    bool // the next round sends Look instead of Prepare; set only for reads
 	failedLooks int  // Look rounds in which the replicas disagreed; reset when the read tries to settle
@@ -62,38 +66,44 @@ type task struct {
 	waitForRecord bool        // set by NewSettle; see awaitsRecord
 }
 
-// roundState describes the current round, and what the operation has learned from earlier rounds.
-type roundState struct {
-	stage          stage
-	rounds         int // rounds begun so far
-	ballot         Stamp
-	refused        bool  // a replica refused in this round
+// rounds describes the current round, and what the operation has learned from earlier rounds.
+type rounds struct {
+	begun          int   // rounds begun so far
+	ballot         Stamp // of the current round
+	refused        bool  // a replica refused in the current round
 	highestRefusal Stamp // highest ballot that a refusing replica reported; the next ballot must lie above it
 	cause          error // the latest replica error, or errBallotLimit
 	answered       int   // replicas that showed their state in the latest phase
 	quorums        int   // phases that reached their quorum
 }
 
-// phaseState holds the messages and answers of the current phase.
-type phaseState struct {
-	tally
-	round       uint32 // incremented for each phase; sent as Message.Round
-	outbox      []Message
-	outboxTaken bool // the runner has already fetched these messages by calling Outbox
-
-	outboxBuf [1]Message // backing array for outbox; saves an allocation if there is one replica
+// An outbox holds the messages of one phase.
+type outbox struct {
+	messages []Message
+	taken    bool       // the runner has already fetched the messages by calling Outbox
+	buf      [1]Message // backing array for messages; saves an allocation if there is one replica
 }
 
-// latestProposal describes the record of the latest accept phase.
-type latestProposal struct {
-	proposal  *Record
-	proposals int           // rounds that reached the accept phase, to write a new record or to settle a state
-	sources   []ring.NodeID // replicas that have the value's bytes, if the proposal settles an existing state
-	settling  bool          // the proposal repeats a state found at the replicas, to make it chosen
-	blind     bool          // the proposal overwrites a state that is unknown because too many copies are damaged
-	onAccept  result        // the outcome, once the proposal is accepted
+// fill replaces the messages with a copy of m for each replica of set.
+func (b *outbox) fill(set ring.Set, m Message) {
+	if b.messages == nil {
+		b.messages = b.buf[:0]
+	}
+	b.messages, b.taken = b.messages[:0], false
+	for node := range set.Members() {
+		m.To = node
+		b.messages = append(b.messages, m)
+	}
+}
 
-	proposalBuf Record // holds the first proposal, to save an allocation
+// A proposal is the record that an accept phase sends, and the reason for sending it.
+type proposal struct {
+	record   *Record
+	count    int    // proposals so far, including this one
+	settling bool   // the record repeats a state found at the replicas, to make that state chosen
+	blind    bool   // the record overwrites a state that is unknown because too many copies are damaged
+	onAccept result // the outcome, once the record is accepted
+	buf      Record // holds the first record, to save an allocation
 }
 
 // stage is what an operation waits for.
@@ -114,7 +124,8 @@ type result struct {
 	floor   Time // highest Answer.Floor in the quorum, if a mend found no record
 	err     error
 	changed bool // whether the write was applied; if not, record holds the key's existing state
-	lost    bool // the outcome is unknown, and no further attempt could determine it
+	// undeterminable means that the outcome is unknown, and that no further attempt could determine it.
+	undeterminable bool
 }
 
 // Decided reports whether the operation is over.
@@ -137,29 +148,32 @@ func (o *Operation) State() (Record, error) {
 
 // Report returns a decided write's result for the entry node.
 func (o *Operation) Report() Report {
-	r := Report{Outcome: o.result.outcome, Changed: o.result.changed, Sent: o.sent, Undeterminable: o.result.lost, Err: o.result.err}
-	if o.assignment.Optimistic && o.sent {
-		r.Outcome = o.onAccept.outcome
+	r := Report{Outcome: o.result.outcome, Changed: o.result.changed, Sent: o.attempts.sent, Undeterminable: o.result.undeterminable, Err: o.result.err}
+	if o.task.assignment.Optimistic && o.attempts.sent {
+		r.Outcome = o.proposal.onAccept.outcome
 	}
 	return r
 }
 
 // Sent reports whether an accept with the operation's own record may have reached a replica.
-func (o *Operation) Sent() bool { return o.sent }
+func (o *Operation) Sent() bool { return o.attempts.sent }
+
+// anySent reports whether this coordinator, or an earlier one, may have sent an accept for the write.
+func (o *Operation) anySent() bool { return o.attempts.sent || o.task.assignment.SentBefore }
 
 // IsSettling reports whether the operation is settling a state that it found.
-func (o *Operation) IsSettling() bool { return o.stage == accepting && o.settling }
+func (o *Operation) IsSettling() bool { return o.stage == accepting && o.proposal.settling }
 
 // IsOverwriting reports whether the operation is replacing a state that is unknown because too many copies are damaged.
-func (o *Operation) IsOverwriting() bool { return o.stage == accepting && o.blind }
+func (o *Operation) IsOverwriting() bool { return o.stage == accepting && o.proposal.blind }
 
 // Quorums is how many phases have reached their quorum.
-func (o *Operation) Quorums() int { return o.quorums }
+func (o *Operation) Quorums() int { return o.rounds.quorums }
 
 // Awaits reports whether the operation still waits for answers with the given Message.Round. That number changes with
 // each phase, not just with each Paxos round.
 func (o *Operation) Awaits(round uint32) bool {
-	return o.round == round && o.stage != idle && o.stage != decided
+	return o.phaseID == round && o.stage != idle && o.stage != decided
 }
 
 // Phase is the current phase, or 0 if there is none.
@@ -168,7 +182,7 @@ func (o *Operation) Phase() Phase {
 }
 
 // Rounds returns the number of rounds started.
-func (o *Operation) Rounds() int { return o.rounds }
+func (o *Operation) Rounds() int { return o.rounds.begun }
 
 // Idle reports whether a new round must begin, after a pause.
 func (o *Operation) Idle() bool { return o.stage == idle }
@@ -176,39 +190,39 @@ func (o *Operation) Idle() bool { return o.stage == idle }
 // MaxPause is the longest pause before the next round. The runner waits for a random fraction of that time, so that
 // competing proposers do not block each other forever.
 func (o *Operation) MaxPause() time.Duration {
-	if o.rounds == 0 {
+	if o.rounds.begun == 0 {
 		return 0
 	}
-	return initialPause << min(o.rounds-1, pauseDoublingsMax)
+	return initialPause << min(o.rounds.begun-1, pauseDoublingsMax)
 }
 
 // NeedsBallot reports whether the next round proposes something. Its ballot must then lie above o.HighestRefusal().
 func (o *Operation) NeedsBallot() bool { return !o.lookNext }
 
 // HighestRefusal returns the highest ballot reported in any Refused answer.
-func (o *Operation) HighestRefusal() Stamp { return o.highestRefusal }
+func (o *Operation) HighestRefusal() Stamp { return o.rounds.highestRefusal }
 
 // Begin starts a round with the replicas of set. The ballot must be newly generated; it is ignored if the round needs
 // none.
 func (o *Operation) Begin(set ring.Set, ballot Stamp) {
-	if o.damagedNode != 0 {
-		set = set.Without(o.damagedNode)
+	if o.task.damagedNode != 0 {
+		set = set.Without(o.task.damagedNode)
 	}
-	o.set = set
-	o.rounds++
-	o.refused = false
+	o.tally.set = set
+	o.rounds.begun++
+	o.rounds.refused = false
 	switch {
 	case len(set.Current) == 0:
 		o.giveUp() // no other node holds a copy
-	case o.rounds > roundsMax:
+	case o.rounds.begun > roundsMax:
 		o.giveUp()
 	case o.lookNext:
 		o.beginPhase(looking, Message{Phase: Look})
-	case !o.assignment.MaxBallot.IsZero() && o.assignment.MaxBallot.Less(ballot):
-		o.cause = errBallotLimit // the entry node may have assigned another coordinator
+	case !o.task.assignment.MaxBallot.IsZero() && o.task.assignment.MaxBallot.Less(ballot):
+		o.rounds.cause = errBallotLimit // the entry node may have assigned another coordinator
 		o.giveUp()
 	default:
-		o.ballot = ballot
+		o.rounds.ballot = ballot
 		o.beginPhase(preparing, Message{Phase: Prepare, Ballot: ballot, Unconditional: o.isUnconditional()})
 	}
 }
@@ -220,34 +234,27 @@ var errBallotLimit = errors.New("the coordinator was too slow; another coordinat
 // beginPhase begins a phase and addresses m to every replica.
 func (o *Operation) beginPhase(s stage, m Message) {
 	o.stage = s
-	o.round++
-	o.reset()
-	if o.outbox == nil {
-		o.outbox = o.outboxBuf[:0]
-	}
-	o.outbox, o.outboxTaken = o.outbox[:0], false
-	m.Epoch, m.Round = o.set.Epoch, o.round
-	for node := range o.set.Members() {
-		m.To = node
-		o.outbox = append(o.outbox, m)
-	}
+	o.phaseID++
+	o.tally.reset()
+	m.Epoch, m.Round = o.tally.set.Epoch, o.phaseID
+	o.outbox.fill(o.tally.set, m)
 }
 
 // Outbox returns the messages to send now. It returns each message only once. The slice is valid until the next call
 // that advances the operation, such as Deliver or Begin.
 func (o *Operation) Outbox() []Message {
-	if o.outboxTaken {
+	if o.outbox.taken {
 		return nil
 	}
-	o.outboxTaken = true
-	o.sent = o.sent || o.isWrite && o.stage == accepting && !o.settling
-	return o.outbox
+	o.outbox.taken = true
+	o.attempts.sent = o.attempts.sent || o.task.isWrite && o.stage == accepting && !o.proposal.settling
+	return o.outbox.messages
 }
 
 // Deliver processes a replica's answer. The round argument is the Message.Round of the message being answered. Only a
 // replica's first answer in the current phase counts.
 func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
-	if o.stage == decided || round != o.round || o.seen(from) {
+	if o.stage == decided || round != o.phaseID || o.tally.seen(from) {
 		return
 	}
 	switch {
@@ -257,7 +264,7 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	case o.stage == idle:
 		// the round is over
 	case answer.Reply == Promised && o.stage == preparing && answer.Damaged:
-		o.addDamaged(from, answer)
+		o.tally.addDamaged(from, answer)
 		o.exclude(from)
 	case answer.Reply == Promised && o.stage == preparing:
 		o.recordAnswer(from, answer)
@@ -265,64 +272,64 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 			o.decide()
 		}
 	case answer.Reply == Accepted && o.stage == accepting:
-		o.ack(from)
+		o.tally.ack(from)
 		if o.checkQuorum() {
-			o.finish(o.onAccept)
+			o.finish(o.proposal.onAccept)
 		}
 	case answer.Reply == Refused:
-		o.highestRefusal = highest(o.highestRefusal, answer.Bound)
-		o.refused = true
+		o.rounds.highestRefusal = highest(o.rounds.highestRefusal, answer.Bound)
+		o.rounds.refused = true
 		o.exclude(from)
-	case answer.Reply == Stale && answer.Epoch < o.set.Epoch:
+	case answer.Reply == Stale && answer.Epoch < o.tally.set.Epoch:
 		// The replica's ring table is outdated. If the others cannot form a quorum, retry while this replica catches
 		// up. After staleTableRoundsMax rounds, treat the replica as if it had not answered.
-		o.cause = errOlderTable
-		o.refused = o.refused || o.rounds < staleTableRoundsMax
+		o.rounds.cause = errOlderTable
+		o.rounds.refused = o.rounds.refused || o.rounds.begun < staleTableRoundsMax
 		o.exclude(from)
 	case answer.Reply == Stale:
-		o.refused = true
+		o.rounds.refused = true
 		o.failRound()
 	}
 }
 
 // recordAnswer records the state that an undamaged copy showed.
 func (o *Operation) recordAnswer(from ring.NodeID, answer Answer) {
-	o.add(from, answer)
-	o.answered = len(o.responses)
+	o.tally.add(from, answer)
+	o.rounds.answered = len(o.tally.responses)
 }
 
 // Fail records that a replica gave no answer in the given round, and why.
 func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
-	if o.stage == decided || o.stage == idle || round != o.round || o.seen(from) {
+	if o.stage == decided || o.stage == idle || round != o.phaseID || o.tally.seen(from) {
 		return
 	}
-	o.cause = cause
-	if _, notWritten := errors.AsType[*NotWrittenError](cause); notWritten && o.stage == accepting && o.hasSingleReplica() && o.proposals == 1 {
-		o.sent = false // this was the only proposal, and the replica will never accept it
+	o.rounds.cause = cause
+	if _, notWritten := errors.AsType[*NotWrittenError](cause); notWritten && o.stage == accepting && o.hasSingleReplica() && o.proposal.count == 1 {
+		o.attempts.sent = false // this was the only proposal, and the replica will never accept it
 	}
 	o.exclude(from)
 }
 
-// checkQuorum reports whether the phase has its quorum. If so, it increments o.quorums.
+// checkQuorum reports whether the phase has its quorum. If so, it counts the quorum.
 func (o *Operation) checkQuorum() bool {
-	if o.verdict() != ring.Won || o.awaitsRecord() {
+	if o.tally.verdict() != ring.Won || o.awaitsRecord() {
 		return false
 	}
-	o.quorums++
+	o.rounds.quorums++
 	return true
 }
 
 // exclude removes a replica from this round's quorum, and decides how to continue.
 func (o *Operation) exclude(from ring.NodeID) {
-	o.refuseVote(from)
+	o.tally.refuseVote(from)
 	switch {
-	case o.refused && o.votes.Verdict() == ring.Lost:
+	case o.rounds.refused && o.tally.votes.Verdict() == ring.Lost:
 		o.failRound() // a retry at a higher ballot may still get a quorum of undamaged copies
 	case o.checkQuorum():
 		o.decide()
-	case o.verdict() != ring.Lost:
+	case o.tally.verdict() != ring.Lost:
 		// others may still make up a quorum
-	case o.sent && !o.hasSingleReplica():
+	case o.attempts.sent && !o.hasSingleReplica():
 		o.failRound()
 	default:
 		o.giveUp()
@@ -333,8 +340,8 @@ func (o *Operation) exclude(from ring.NodeID) {
 func (o *Operation) Timeout() {
 	switch {
 	case o.stage == decided || o.stage == idle:
-	case o.stage == preparing && !o.refused && o.promises.Verdict() == ring.Won: // stop waiting for undamaged copies
-		o.quorums++
+	case o.stage == preparing && !o.rounds.refused && o.tally.promises.Verdict() == ring.Won: // stop waiting for undamaged copies
+		o.rounds.quorums++
 		o.decide()
 	default:
 		o.failRound()
@@ -343,14 +350,14 @@ func (o *Operation) Timeout() {
 
 // failRound ends the round without a result. Another round will follow, unless the write is optimistic.
 func (o *Operation) failRound() {
-	if o.assignment.Optimistic {
+	if o.task.assignment.Optimistic {
 		o.giveUp()
 		return
 	}
 	o.stage = idle
-	o.round++ // late answers are ignored
-	o.outboxTaken = true
-	o.lookNext = !o.isWrite && o.damagedNode == 0 // a read returns to Look: the conflicting write may be complete by now
+	o.phaseID++ // late answers are ignored
+	o.outbox.taken = true
+	o.lookNext = !o.task.isWrite && o.task.damagedNode == 0 // a read returns to Look: the conflicting write may be complete by now
 }
 
 // Expire ends the operation, since its time is up.
@@ -362,31 +369,31 @@ func (o *Operation) Expire() {
 
 // giveUp ends the operation without a result. If a replica may have accepted the write, its outcome is unknown.
 func (o *Operation) giveUp() {
-	replicas := o.replicaCount()
+	replicas := o.tally.replicaCount()
 	switch {
-	case o.isWrite && o.sent && o.hasSingleReplica() && o.cause != nil:
-		o.finish(result{err: &UnknownError{o.cause}})
-	case o.isWrite && (o.sent || o.assignment.SentBefore):
+	case o.task.isWrite && o.attempts.sent && o.hasSingleReplica() && o.rounds.cause != nil:
+		o.finish(result{err: &UnknownError{o.rounds.cause}})
+	case o.task.isWrite && o.anySent():
 		o.finishUnknown(fmt.Errorf("too few of the %d replicas confirmed the write", replicas))
-	case o.hasSingleReplica() && o.cause != nil:
-		o.finish(result{err: o.cause})
+	case o.hasSingleReplica() && o.rounds.cause != nil:
+		o.finish(result{err: o.rounds.cause})
 	default:
-		o.finish(result{err: &QuorumError{Answered: o.answered, Replicas: replicas, Cause: o.cause}})
+		o.finish(result{err: &QuorumError{Answered: o.rounds.answered, Replicas: replicas, Cause: o.rounds.cause}})
 	}
 }
 
 func (o *Operation) finishUnknown(reason error) {
-	if o.cause != nil {
-		reason = fmt.Errorf("%w: %w", reason, o.cause)
+	if o.rounds.cause != nil {
+		reason = fmt.Errorf("%w: %w", reason, o.rounds.cause)
 	}
 	o.finish(result{err: &UnknownError{reason}})
 }
 
 func (o *Operation) finish(res result) {
-	o.result, o.stage, o.outboxTaken = res, decided, true
+	o.result, o.stage, o.outbox.taken = res, decided, true
 }
 
-func (o *Operation) hasSingleReplica() bool { return HasSingleReplica(o.set) }
+func (o *Operation) hasSingleReplica() bool { return HasSingleReplica(o.tally.set) }
 
 // HasSingleReplica reports whether set has a single replica. A record is then chosen as soon as it is durable on that
 // replica, so a read needs no Operation.

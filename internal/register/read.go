@@ -1,5 +1,7 @@
 package register
 
+import "github.com/estorajed/estorajed/internal/ring"
+
 // NewRead begins a read. The read starts with a Look phase: it asks a majority of the replicas for their states,
 // without requesting promises. If all of them show the same ballot, the state is chosen, and the read ends without
 // generating a ballot or writing anything. If the ballots differ, a write is probably in flight, so the read repeats
@@ -17,11 +19,11 @@ func NewSettle() *Operation { return &Operation{task: task{waitForRecord: true}}
 // waits as long as no replica has shown a record. Without this wait, the operation would never find a record held only
 // by the slowest replica.
 func (o *Operation) awaitsRecord() bool {
-	if !o.waitForRecord || o.stage != preparing {
+	if !o.task.waitForRecord || o.stage != preparing {
 		return false
 	}
-	newest, _ := o.newest()
-	return newest.Ballot.IsZero() && len(o.responses)+o.failed < o.replicaCount()
+	newest, _ := o.tally.newest()
+	return newest.Ballot.IsZero() && len(o.tally.responses)+o.tally.failed < o.tally.replicaCount()
 }
 
 // compareLooks continues the read once a quorum of replicas have shown their states.
@@ -33,8 +35,8 @@ func (o *Operation) compareLooks() {
 	if !o.checkQuorum() {
 		return
 	}
-	if i, ok := o.findAgreed(); ok {
-		o.finish(result{record: o.recordAt(i)})
+	if i, ok := o.tally.findAgreed(); ok {
+		o.finish(result{record: o.tally.recordAt(i)})
 		return
 	}
 	o.stage = idle
@@ -47,31 +49,30 @@ func (o *Operation) compareLooks() {
 // compareLateLook handles an answer that arrives during the pause between two rounds. If a quorum now agrees, the next
 // round is unnecessary.
 func (o *Operation) compareLateLook() {
-	if i, ok := o.findAgreed(); ok {
-		o.finish(result{record: o.recordAt(i)})
+	if i, ok := o.tally.findAgreed(); ok {
+		o.finish(result{record: o.tally.recordAt(i)})
 	}
 }
 
 // settle proposes the newest state again, at this operation's ballot. If the proposal is accepted, res is the outcome.
 func (o *Operation) settle(newest *Record, res result) {
 	rec := *newest
-	rec.Ballot = o.ballot
-	o.sources = o.holders(newest)
-	o.propose(rec, res)
-	o.settling = true
+	rec.Ballot = o.rounds.ballot
+	o.propose(rec, o.tally.holders(newest), res)
+	o.proposal.settling = true
 }
 
-// propose starts this round's accept phase for r. If r is accepted, res is the outcome.
-func (o *Operation) propose(r Record, res result) {
-	if o.proposal == nil {
-		o.proposal = &o.proposalBuf
+// propose starts this round's accept phase for r. If r is accepted, res is the outcome. Replicas that lack
+// the value's bytes fetch them from sources.
+func (o *Operation) propose(r Record, sources []ring.NodeID, res result) {
+	if o.proposal.record == nil {
+		o.proposal.record = &o.proposal.buf
 	} else {
-		o.proposal = new(Record) // messages in flight may still point to the previous proposal
+		o.proposal.record = new(Record) // messages in flight may still point to the previous proposal
 	}
-	*o.proposal, o.settling, o.blind = r, false, false
-	o.proposals++
-	res.record = o.proposal
-	o.onAccept = res
-	o.beginPhase(accepting, Message{Phase: Accept, Record: o.proposal, Sources: o.sources})
-	o.sources = nil
+	*o.proposal.record, o.proposal.settling, o.proposal.blind = r, false, false
+	o.proposal.count++
+	res.record = o.proposal.record
+	o.proposal.onAccept = res
+	o.beginPhase(accepting, Message{Phase: Accept, Record: o.proposal.record, Sources: sources})
 }

@@ -94,11 +94,11 @@ func TestReadDuringWriteRetriesThenSettles(t *testing.T) {
 	if r.Version != recent.Record.Version || r.Ballot != bal(0x50, 9) || r.Operation != recent.Record.Operation {
 		t.Errorf("the read proposed %+v, want the newest state at its own ballot", r)
 	}
-	o.Deliver(1, o.round, Answer{Reply: Refused, Bound: bal(0x60, 8)})
+	o.Deliver(1, o.phaseID, Answer{Reply: Refused, Bound: bal(0x60, 8)})
 	if o.Idle() {
 		t.Error("the round ended after only one of three replicas refused")
 	}
-	o.Deliver(2, o.round, Answer{Reply: Refused, Bound: bal(0x58, 8)})
+	o.Deliver(2, o.phaseID, Answer{Reply: Refused, Bound: bal(0x58, 8)})
 	if !o.Idle() || o.NeedsBallot() {
 		t.Error("the read did not return to a Look after its proposal was refused")
 	}
@@ -118,7 +118,7 @@ func TestLateAnswerCompletesRead(t *testing.T) {
 		t.Fatal("the read is not idle after two different answers")
 	}
 	recent.Reply = Shown
-	o.Deliver(3, o.round, recent)
+	o.Deliver(3, o.phaseID, recent)
 	if r, err := o.State(); !o.Decided() || err != nil || r.Version != bal(0x30, 1) {
 		t.Errorf("got version %v, %v; want 30-1 and no error", r.Version, err)
 	}
@@ -195,7 +195,7 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := tc.o()
-			o.Fail(3, o.round, cause)
+			o.Fail(3, o.phaseID, cause)
 			o.Expire()
 			_, err := o.Outcome()
 			var unknown *UnknownError
@@ -215,26 +215,26 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
-	o.Fail(1, o.round, errors.New("down"))
+	o.Fail(1, o.phaseID, errors.New("down"))
 	if o.Decided() {
 		t.Fatal("the write gave up although a majority could still answer")
 	}
-	o.Fail(2, o.round, errors.New("down"))
+	o.Fail(2, o.phaseID, errors.New("down"))
 	if !o.Decided() {
 		t.Error("the write continues although a majority is down")
 	}
 	o = NewRead()
 	o.Begin(threeReplicas, Stamp{})
-	o.Fail(1, o.round, errors.New("down"))
-	o.Fail(3, o.round, errors.New("down"))
+	o.Fail(1, o.phaseID, errors.New("down"))
+	o.Fail(3, o.phaseID, errors.New("down"))
 	if !o.Decided() {
 		t.Error("the read continues although a majority is down")
 	}
 	o = NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	for range roundsMax {
 		o.Begin(threeReplicas, bal(0x50, 9))
-		o.Deliver(1, o.round, Answer{Reply: Refused, Bound: bal(0x60, 1)})
-		o.Fail(2, o.round, errors.New("down"))
+		o.Deliver(1, o.phaseID, Answer{Reply: Refused, Bound: bal(0x60, 1)})
+		o.Fail(2, o.phaseID, errors.New("down"))
 		if !o.Idle() {
 			t.Fatal("the write does not retry at a higher ballot")
 		}
@@ -248,7 +248,7 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 func TestOutdatedEpochEndsTheRound(t *testing.T) {
 	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
-	o.Deliver(1, o.round, Answer{Reply: Stale, Epoch: 2})
+	o.Deliver(1, o.phaseID, Answer{Reply: Stale, Epoch: 2})
 	if !o.Idle() {
 		t.Fatal("the round continues with the outdated replica set")
 	}
@@ -265,7 +265,7 @@ func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 	o.Begin(newer, bal(0x50, 9))
 	for _, reply := range []Reply{Promised, Accepted} {
 		o.Outbox()
-		round := o.round
+		round := o.phaseID
 		o.Deliver(1, round, outdated)
 		o.Deliver(2, round, Answer{Reply: reply})
 		o.Deliver(3, round, Answer{Reply: reply})
@@ -276,15 +276,15 @@ func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 
 	o = NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(newer, bal(0x50, 9))
-	o.Deliver(1, o.round, outdated)
-	o.Deliver(2, o.round, outdated)
+	o.Deliver(1, o.phaseID, outdated)
+	o.Deliver(2, o.phaseID, outdated)
 	if !o.Idle() {
 		t.Error("the write does not retry, though two of three replicas may soon have the new table")
 	}
 	for o.Rounds() < staleTableRoundsMax {
 		o.Begin(newer, bal(0x51, 9))
-		o.Deliver(1, o.round, outdated)
-		o.Deliver(2, o.round, outdated)
+		o.Deliver(1, o.phaseID, outdated)
+		o.Deliver(2, o.phaseID, outdated)
 	}
 	if _, err := o.Outcome(); !o.Decided() || !errors.Is(err, errOlderTable) {
 		t.Errorf("after %d rounds, decided %v: %v", o.Rounds(), o.Decided(), err)
@@ -306,14 +306,14 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 		fail    func(o *Operation)
 		unknown bool
 	}{
-		{"no promise", func(o *Operation) { o.Fail(1, o.round, ErrStopped) }, false},
+		{"no promise", func(o *Operation) { o.Fail(1, o.phaseID, ErrStopped) }, false},
 		{"a record that was surely not written", func(o *Operation) {
 			promiseAndSendAccept(o)
-			o.Fail(1, o.round, &NotWrittenError{ErrStopped})
+			o.Fail(1, o.phaseID, &NotWrittenError{ErrStopped})
 		}, false},
 		{"a record that may have been written", func(o *Operation) {
 			promiseAndSendAccept(o)
-			o.Fail(1, o.round, ErrStopped)
+			o.Fail(1, o.phaseID, ErrStopped)
 		}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -334,7 +334,7 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 
 // promiseAndSendAccept lets the only replica promise, and takes the accept from the outbox.
 func promiseAndSendAccept(o *Operation) {
-	o.Deliver(1, o.round, Answer{Reply: Promised})
+	o.Deliver(1, o.phaseID, Answer{Reply: Promised})
 	o.Outbox()
 }
 
@@ -359,7 +359,7 @@ func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
 			}
 			if m.Unconditional {
 				o.Deliver(1, m.Round, Answer{Reply: Promised, Damaged: true, Bound: bal(0x30, 1), Floor: 5})
-				if h := o.proposal.History; len(h) != 1 || h[0] != (HistoryEntry{Version: bal(0x30, 1)}) {
+				if h := o.proposal.record.History; len(h) != 1 || h[0] != (HistoryEntry{Version: bal(0x30, 1)}) {
 					t.Errorf("history %v, want only the upper bound that the damaged copy reported", h)
 				}
 			}

@@ -23,19 +23,19 @@ func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
 
 // isUnconditional reports whether o is a write without a condition. Only such a write may replace damaged copies.
 func (o *Operation) isUnconditional() bool {
-	return o.isWrite && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
+	return o.task.isWrite && !o.task.change.Condition.IfMatch.Sent && !o.task.change.Condition.IfNoneMatch.Sent
 }
 
 // decide chooses the next step once a quorum has promised. It may finish, propose a new record, or settle the newest
 // state. To settle a state is to propose it again at this round's ballot, so that it becomes chosen.
 func (o *Operation) decide() {
-	newest, floor := o.newest()
-	if !o.isWrite {
+	newest, floor := o.tally.newest()
+	if !o.task.isWrite {
 		o.settleRead(newest, floor)
 		return
 	}
-	if o.votes.Verdict() != ring.Won && !o.lostBound.Less(newest.Ballot) {
-		o.overwrite(highest(floor, o.lostBound))
+	if o.tally.votes.Verdict() != ring.Won && !o.tally.lostBound.Less(newest.Ballot) {
+		o.overwrite(highest(floor, o.tally.lostBound))
 		return
 	}
 	version, notApplied := o.resolveEarlierAttempts(newest, floor)
@@ -43,7 +43,7 @@ func (o *Operation) decide() {
 		return
 	}
 	switch {
-	case !o.change.Condition.Holds(newest):
+	case !o.task.change.Condition.Holds(newest):
 		o.finishUnchanged(newest, ErrPrecondition)
 	case o.nothingToDelete(newest):
 		o.finishUnchanged(newest, nil) // deleting an absent key succeeds and changes nothing
@@ -59,12 +59,12 @@ var errTooManyDamaged = errors.New("cannot tell whether the write was applied: t
 // lostBound, a damaged copy may have held that attempt. Clients may have read that attempt, so writing again could
 // apply the change twice. In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lostBound Stamp) {
-	if (o.sent || o.assignment.SentBefore) && !lostBound.Less(o.minVersion()) {
+	if o.anySent() && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
 		return
 	}
-	o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)
-	o.blind = true
+	o.proposeChange(&o.tally.noRecord, lostBound, Stamp{}, true)
+	o.proposal.blind = true
 }
 
 // nothingToDelete reports whether the write is a delete and the key certainly has no value. A retried delete cannot
@@ -72,8 +72,8 @@ func (o *Operation) overwrite(lostBound Stamp) {
 // that tombstone could still be chosen later. Settling the newest state would rule this out, but there is no record to
 // settle. So such a delete writes a tombstone as usual.
 func (o *Operation) nothingToDelete(newest *Record) bool {
-	unsettled := newest.Ballot.IsZero() && (o.sent || o.assignment.SentBefore)
-	return o.change.Kind == Tombstone && !newest.Present() && !unsettled
+	unsettled := newest.Ballot.IsZero() && o.anySent()
+	return o.task.change.Kind == Tombstone && !newest.Present() && !unsettled
 }
 
 func (o *Operation) settleRead(newest *Record, floor Stamp) {
@@ -89,7 +89,7 @@ var errHistoryTooShort = errors.New("cannot tell whether the write was applied: 
 // finishUndecidable ends a write whose outcome can no longer be determined.
 func (o *Operation) finishUndecidable(reason error) {
 	o.finishUnknown(reason)
-	o.result.lost = true
+	o.result.undeterminable = true
 }
 
 // resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by
@@ -104,7 +104,7 @@ func (o *Operation) finishUndecidable(reason error) {
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
-	tried, noRecord := o.sent, newest.Ballot.IsZero()
+	tried, noRecord := o.attempts.sent, newest.Ballot.IsZero()
 	minVersion := o.minVersion()
 	maxVersion := newest.Version
 	if noRecord {
@@ -112,19 +112,19 @@ func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version
 	}
 	applied, searchedAll := o.searchHistory(newest.History, minVersion)
 	switch {
-	case !noRecord && newest.Operation == o.assignment.Operation:
+	case !noRecord && newest.Operation == o.task.assignment.Operation:
 		o.settle(o.withValue(newest), o.success(newest.Version)) // this write is the newest record: complete it
-	case applied != nil && o.isKnownChosen(newest):
+	case applied != nil && o.tally.isKnownChosen(newest):
 		o.finish(o.success(applied.Version)) // this write was applied, and replaced since
 	case applied != nil:
 		o.settle(newest, o.success(applied.Version))
-	case tried && newest.Version == o.baseVersion && (!noRecord || floor.Less(minVersion)):
-		return o.lastVersion, true // the last attempt's base is still the newest state: repeat that proposal
+	case tried && newest.Version == o.attempts.baseVersion && (!noRecord || floor.Less(minVersion)):
+		return o.attempts.lastVersion, true // the last attempt's base is still the newest state: repeat that proposal
 	case maxVersion.Less(minVersion):
 		return Stamp{}, true // even the newest version predates this write, so the history cannot contain it
 	case !noRecord && searchedAll:
 		return Stamp{}, true // the history starts before this write and does not contain it
-	case !tried && !o.assignment.SentBefore:
+	case !tried && !o.task.assignment.SentBefore:
 		return Stamp{}, true // nobody has sent an accept
 	default:
 		o.finishUndecidable(errHistoryTooShort)
@@ -137,7 +137,7 @@ func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version
 // search covered all states since that version.
 func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (found *HistoryEntry, searchedAll bool) {
 	for i := range history {
-		if history[i].Operation == o.assignment.Operation {
+		if history[i].Operation == o.task.assignment.Operation {
 			return &history[i], true
 		}
 	}
@@ -145,12 +145,12 @@ func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (fou
 		return nil, false
 	}
 	oldest := history[len(history)-1]
-	for (o.sent || o.assignment.SentBefore) && o.lineage != nil && !oldest.Version.Less(minVersion) {
+	for o.anySent() && o.lineage != nil && !oldest.Version.Less(minVersion) {
 		prev, known := o.lineage.Predecessor(oldest)
 		if !known || !prev.Version.Less(oldest.Version) {
 			return nil, false
 		}
-		if prev.Operation == o.assignment.Operation {
+		if prev.Operation == o.task.assignment.Operation {
 			return new(prev), true
 		}
 		oldest = prev
@@ -161,10 +161,10 @@ func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (fou
 // minVersion returns a lower bound for the version of any attempt of this write. Attempts can have different versions.
 // An attempt gets a new version if it builds on a different state, or if a new coordinator makes it.
 func (o *Operation) minVersion() Stamp {
-	if o.sent && !o.assignment.SentBefore {
-		return o.firstVersion // no earlier coordinator has sent an accept
+	if o.attempts.sent && !o.task.assignment.SentBefore {
+		return o.attempts.firstVersion // no earlier coordinator has sent an accept
 	}
-	return o.assignment.Operation
+	return o.task.assignment.Operation
 }
 
 // finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. The result
@@ -174,9 +174,9 @@ func (o *Operation) minVersion() Stamp {
 // may exist but there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
-	sent, noRecord := o.sent || o.assignment.SentBefore, newest.Ballot.IsZero()
+	sent, noRecord := o.anySent(), newest.Ballot.IsZero()
 	switch {
-	case !sent && (noRecord || o.isKnownChosen(newest)):
+	case !sent && (noRecord || o.tally.isKnownChosen(newest)):
 		o.finish(res)
 	case noRecord:
 		o.finishUndecidable(errHistoryTooShort)
@@ -189,22 +189,22 @@ func (o *Operation) finishUnchanged(newest *Record, err error) {
 // caller passes that attempt's version. Otherwise it passes a zero version. hasValue is true if the key has a value, or
 // may have one.
 func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue bool) {
-	o.baseVersion = newest.Version
+	o.attempts.baseVersion = newest.Version
 	if version.IsZero() {
-		version = o.ballot
-		o.attempt(version, hasValue)
+		version = o.rounds.ballot
+		o.attempts.add(version, hasValue)
 	}
 	r := Record{
-		Ballot:    o.ballot,
+		Ballot:    o.rounds.ballot,
 		Version:   version,
-		Operation: o.assignment.Operation,
+		Operation: o.task.assignment.Operation,
 		History:   newest.successorHistory(floor),
-		Kind:      o.change.Kind,
+		Kind:      o.task.change.Kind,
 	}
 	if r.Kind == Data {
-		r.Metadata, r.Value = o.change.Metadata, o.value
+		r.Metadata, r.Value = o.task.change.Metadata, o.task.value
 	}
-	o.propose(r, o.success(version))
+	o.propose(r, nil, o.success(version))
 }
 
 // attempts tracks a write's attempts, which are the proposals of its new record. Settling an existing state does not
@@ -214,9 +214,9 @@ type attempts struct {
 	firstVersion Stamp     // version of the first attempt that was sent
 	lastVersion  Stamp     // version of the latest attempt
 	baseVersion  Stamp     // version that the latest attempt replaces; zero if there was no record
-	attempted    []attempt // one for each version
+	list         []attempt // one for each version
 
-	attemptedBuf [1]attempt // backing array for attempts.attempted, to save an allocation
+	buf [1]attempt // backing array for list, to save an allocation
 }
 
 // An attempt records a proposal's version, and whether the proposal replaces an existing value.
@@ -225,13 +225,13 @@ type attempt struct {
 	replaces bool
 }
 
-// attempt records a proposal with a new version.
-func (a *attempts) attempt(version Stamp, replaces bool) {
+// add records a proposal with a new version.
+func (a *attempts) add(version Stamp, replaces bool) {
 	a.lastVersion = version
-	if a.attempted == nil {
-		a.attempted = a.attemptedBuf[:0]
+	if a.list == nil {
+		a.list = a.buf[:0]
 	}
-	a.attempted = append(a.attempted, attempt{version, replaces})
+	a.list = append(a.list, attempt{version, replaces})
 	if !a.sent {
 		a.firstVersion = version
 	}
@@ -243,7 +243,7 @@ func (a *attempts) attempt(version Stamp, replaces bool) {
 // key is new.
 func (o *Operation) success(version Stamp) result {
 	res := result{outcome: Outcome{Version: version, Replaced: true}, changed: true}
-	for _, a := range o.attempted {
+	for _, a := range o.attempts.list {
 		if a.version == version {
 			res.outcome.Replaced = a.replaces
 		}
@@ -256,7 +256,7 @@ func (o *Operation) success(version Stamp) result {
 func (o *Operation) withValue(r *Record) *Record {
 	rec := *r
 	if rec.Kind == Data {
-		rec.Value.Inline, rec.Value.Stage = o.value.Inline, o.value.Stage
+		rec.Value.Inline, rec.Value.Stage = o.task.value.Inline, o.task.value.Stage
 	}
 	return &rec
 }

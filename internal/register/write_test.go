@@ -42,8 +42,8 @@ func acceptAndDescribe(o *Operation) string {
 	if o.Phase() == Accept {
 		r := o.Outbox()[0].Record
 		s = "propose " + r.Kind.String() + " " + r.Version.String() + " then "
-		for node := range o.set.Members() {
-			o.Deliver(node, o.round, Answer{Reply: Accepted})
+		for node := range o.tally.set.Members() {
+			o.Deliver(node, o.phaseID, Answer{Reply: Accepted})
 		}
 	}
 	if !o.Decided() {
