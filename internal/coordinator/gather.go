@@ -11,6 +11,9 @@ import (
 )
 
 // gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.
+//
+// The phase's timer has one meaning at a time. While messages are held back (fanout.hedges), it says when to send them.
+// After that, it says when the phase times out.
 func (p *proposer) gather(ctx context.Context, out []register.Message, now time.Time) error {
 	f := p.ensureFanout(ctx)
 	round, phase := out[0].Round, out[0].Phase
@@ -22,13 +25,7 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 	f.allOK, f.preempted = true, false
 	f.setTimer(timeout)
 	if askInline {
-		localMsg.NoWait = true
-		resp := p.ask(ctx, f.requestCtx, p.k, localMsg, p.opensValue && localMsg.Phase == register.Look)
-		if localMsg.NoWait = false; resp.err == nil && resp.answer.Reply == 0 {
-			p.send(ctx, localMsg, now) // the local replica would have blocked, so ask it from a goroutine
-		} else {
-			p.handleReply(ctx, round, resp)
-		}
+		p.askLocal(ctx, localMsg, now)
 	}
 	for p.op.Awaits(round) {
 		select {
@@ -56,6 +53,19 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 	}
 	f.hedges = f.hedges[:0]
 	return nil
+}
+
+// askLocal asks this node's replica on the calling goroutine. If the replica would have to wait, askLocal sends the
+// message from a new goroutine instead, so that answers from other replicas are not held up.
+func (p *proposer) askLocal(ctx context.Context, m register.Message, now time.Time) {
+	immediate := m
+	immediate.NoWait = true
+	resp := p.ask(ctx, p.fanout.requestCtx, p.k, immediate, p.opensValue && m.Phase == register.Look)
+	if wouldWait := resp.err == nil && resp.answer.Reply == 0; wouldWait {
+		p.send(ctx, m, now)
+		return
+	}
+	p.handleReply(ctx, m.Round, resp)
 }
 
 // handleReply delivers an answer to the operation. If the round is still undecided, handleReply may also send the

@@ -59,10 +59,11 @@ var (
 
 // A delegation is the state of a write at its entry node, the node that received it from the client. The entry node
 // hands the write to one coordinator after another until one decides it. Each coordinator's attempt is called an
-// assignment. The embedded register.Delegation makes the decisions; this type does the I/O and runs the timers.
+// assignment. Its register.Delegation decides which report is final. This type picks the coordinators, does the I/O
+// and runs the timers.
 type delegation struct {
 	*Coordinator
-	*register.Delegation
+	state      *register.Delegation
 	k          key.Key
 	set        ring.Set
 	change     register.Change
@@ -97,22 +98,22 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 		return register.Report{Err: err}
 	}
 	d := &delegation{
-		Coordinator: c, Delegation: register.NewDelegation(id), k: k, set: set, change: change, value: value,
+		Coordinator: c, state: register.NewDelegation(id), k: k, set: set, change: change, value: value,
 		deadline: time.Now().Add(c.timeout), assignedAt: id,
 	}
 	defer d.close()
 	d.tryOptimisticRound(ctx)
-	if d.Sent() {
+	if d.state.Sent() {
 		ctx = context.WithoutCancel(ctx) // an accept was sent, so the write can no longer be cancelled
 	}
-	for !d.Decided() {
+	for !d.state.Decided() {
 		to, ok := d.nextCoordinator(ctx)
 		if !ok {
 			d.giveUp(ctx)
 			break
 		}
 		if err := d.advanceClock(ctx); err != nil {
-			d.GiveUp(err)
+			d.state.GiveUp(err)
 			break
 		}
 		d.reportAssignment(ctx, to)
@@ -123,7 +124,7 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 			d.coordinateRemotely(ctx, to)
 		}
 	}
-	return d.Report()
+	return d.state.Report()
 }
 
 // tryOptimisticRound runs a single round locally, which avoids forwarding the write to the first live replica. The
@@ -143,10 +144,10 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 		return
 	}
 	defer d.turns.release(d.k)
-	number, assignment := d.BeginAssignment(register.Stamp{})
+	number, assignment := d.state.BeginAssignment(register.Stamp{})
 	assignment.Optimistic = true
 	report := d.propose(ctx, d.k, register.Order{Assignment: assignment, Change: d.change, Value: d.value}, d.deadline)
-	d.HandleReport(number, report)
+	d.state.HandleReport(number, report)
 	if report.Sent {
 		d.unknownCause = report.Err
 	}
@@ -175,8 +176,8 @@ func (d *delegation) untried(node ring.NodeID) bool { return !slices.Contains(d.
 
 // advanceClock moves the clock past all ballots that earlier coordinators may still use.
 func (d *delegation) advanceClock(ctx context.Context) (err error) {
-	if d.Assignments() > 0 {
-		d.assignedAt, err = d.clock.Stamp(ctx, d.MinClock())
+	if d.state.Assignments() > 0 {
+		d.assignedAt, err = d.clock.Stamp(ctx, d.state.MinClock())
 	}
 	return err
 }
@@ -201,7 +202,7 @@ func (d *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
 // coordinateLocally coordinates the write at this node. If an earlier coordinator is still at work, a report of success
 // from that coordinator also decides the write.
 func (d *delegation) coordinateLocally(ctx context.Context) {
-	number, assignment := d.BeginAssignment(register.Stamp{})
+	number, assignment := d.state.BeginAssignment(register.Stamp{})
 	order := register.Order{Assignment: assignment, Change: d.change, Value: d.value}
 	if d.reports == nil {
 		d.handle(assignmentResult{number, d.node, d.coordinate(ctx, d.k, order, time.Until(d.deadline), d.deadline), nil})
@@ -218,7 +219,7 @@ func (d *delegation) coordinateLocally(ctx context.Context) {
 // write is not cancelled: nobody could tell whether the cancellation came in time.
 func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
 	timeout := max(min(assignmentTimeout, time.Until(d.deadline)), time.Millisecond) // 0 would mean no limit
-	number, assignment := d.BeginAssignment(register.LastBallot(d.assignedAt.Time.Add(timeout)))
+	number, assignment := d.state.BeginAssignment(register.LastBallot(d.assignedAt.Time.Add(timeout)))
 	order := register.Order{Assignment: assignment, Change: d.change, Value: d.value, Clock: d.assignedAt.Time}
 	peer := d.peer(to)
 	if peer == nil {
@@ -246,7 +247,7 @@ func (d *delegation) await(number int, timeout time.Duration) {
 		defer timer.Stop()
 		timedOut = timer.C
 	}
-	for !d.Decided() {
+	for !d.state.Decided() {
 		select {
 		case res := <-d.reports:
 			d.handle(res)
@@ -262,7 +263,7 @@ func (d *delegation) await(number int, timeout time.Duration) {
 
 // handle processes the result of an assignment.
 func (d *delegation) handle(res assignmentResult) {
-	current := res.number == d.Assignments()
+	current := res.number == d.state.Assignments()
 	if res.err != nil {
 		if current {
 			d.markOverdue(fmt.Errorf("%w: %s: %w", ErrLost, d.name(res.node), res.err))
@@ -273,8 +274,8 @@ func (d *delegation) handle(res assignmentResult) {
 	if errors.Is(res.report.Err, context.Canceled) && res.node != d.node {
 		res.report.Err = register.ErrStopped // this node did not cancel, so the coordinator must be shutting down
 	}
-	d.HandleReport(res.number, res.report)
-	if d.Decided() || !current {
+	d.state.HandleReport(res.number, res.report)
+	if d.state.Decided() || !current {
 		return
 	}
 	d.lastErr = res.report.Err
@@ -290,13 +291,13 @@ func (d *delegation) handle(res assignmentResult) {
 	if tooFewReplicas || d.quorumsMissed == 0 {
 		d.cause = d.lastErr
 	}
-	if errors.Is(d.lastErr, register.ErrOverload) && !d.Sent() {
-		d.GiveUp(d.lastErr) // another coordinator would only add load
+	if errors.Is(d.lastErr, register.ErrOverload) && !d.state.Sent() {
+		d.state.GiveUp(d.lastErr) // another coordinator would only add load
 	}
 }
 
 func (d *delegation) markOverdue(cause error) {
-	d.MarkOverdue()
+	d.state.MarkOverdue()
 	d.unknownCause, d.lastErr = cause, cause
 }
 
@@ -307,14 +308,14 @@ func (d *delegation) giveUp(ctx context.Context) {
 	}
 	cause := d.cause
 	switch {
-	case d.Sent() && d.unknownCause != nil:
+	case d.state.Sent() && d.unknownCause != nil:
 		cause = d.unknownCause
 	case ctx.Err() != nil:
 		cause = ctx.Err()
 	case cause == nil, d.quorumsMissed == 0 && errors.Is(cause, register.ErrUnreachable):
 		cause = d.newQuorumError(d.k, d.set, register.ErrUnreachable, nil)
 	}
-	d.GiveUp(cause)
+	d.state.GiveUp(cause)
 }
 
 // close cancels the coordinators that are still at work. Those that have sent an accept continue until the write is

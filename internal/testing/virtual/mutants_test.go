@@ -52,7 +52,7 @@ var mutants = []mutant{
 	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
 `)},
 	{"a coordinator that stops answering is assumed not to have started the write", oneChange(writeFile, "	if res.err != nil {\n		if current {\n", `	if res.err != nil {
-		d.HandleReport(res.number, register.Report{Err: register.ErrUnreachable})
+		d.state.HandleReport(res.number, register.Report{Err: register.ErrUnreachable})
 		if false {
 `)},
 	{"a client disconnect aborts a write even after its Accept messages were sent", oneChange(proposerFile, "	if p.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
