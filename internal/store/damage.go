@@ -65,7 +65,7 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 	f := s.toMark[0]
 	s.toMark = s.toMark[1:]
 	s.mu.Unlock()
-	_ = write(ctx, s.newMarkItem(ctx, f.key)) // if this fails, the next read of the damaged file triggers a retry
+	_ = s.recordDamage(ctx, f.key, write) // if this fails, the next read of the damaged file triggers a retry
 	s.mu.Lock()
 	if s.damagedFiles[f.name] == f {
 		delete(s.damagedFiles, f.name)
@@ -74,30 +74,38 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 	return true
 }
 
-// errNotDamaged means that there is no damage to record or clear. The copy may be intact, or a pending write or discard
-// may be about to remove it. An attempt to record damage that is already recorded also gets this error.
-var errNotDamaged = errors.New("the copy is not damaged, or is no longer damaged")
+var (
+	// errNothingToRecord cancels a Mark, Suspect or Recheck entry. The damage is gone, is recorded already, or is about
+	// to be overwritten or discarded.
+	errNothingToRecord = errors.New("there is no damage to record")
+	errTooManyMarks    = errors.New("too many copies are marked as damaged")
+)
 
-// newMarkItem returns the pending journal entry that marks the copy of a key as damaged. If there are too many marks
-// already, the key's whole leaf becomes suspect instead.
-func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
-	it := &item{Entry: journal.Entry{Kind: journal.Mark, Key: k, Damaged: true}, ctx: ctx}
-	it.hash, it.Part = s.cfg.Locate(k)
-	it.decide = func() (journal.Entry, error) {
-		marks := s.m.state.doubts.marks
-		_, marked := marks[k]
-		switch {
-		case marked || s.m.slots[k] != nil || s.m.gens[it.Part] != s.m.state.parts[it.Part].gen:
-			return it.Entry, errNotDamaged
-		case len(marks) >= maxMarks:
-			return journal.Entry{Kind: journal.Suspect, Part: it.Part, Leaf: leafOf(it.hash)}, nil
+// recordDamage journals a mark for the damaged copy of k. If there are too many marks already, it makes the key's whole
+// leaf suspect instead. It returns errNothingToRecord if neither entry is needed.
+func (s *Store) recordDamage(ctx context.Context, k key.Key, write func(context.Context, *item) error) error {
+	hash, part := s.cfg.Locate(k)
+	gen := s.generations[part].Load()
+	checkNeeded := func() error {
+		if _, marked := s.m.state.doubts.marks[k]; marked || s.m.slots[k] != nil || s.m.gens[part] != gen {
+			return errNothingToRecord
 		}
-		return it.Entry, nil
+		return nil
 	}
-	return it
+	mark := &item{Entry: journal.Entry{Kind: journal.Mark, Key: k, Part: part, Damaged: true}, hash: hash, ctx: ctx}
+	mark.check = func() error {
+		if err := checkNeeded(); err != nil || len(s.m.state.doubts.marks) < maxMarks {
+			return err
+		}
+		return errTooManyMarks
+	}
+	if err := write(ctx, mark); !errors.Is(err, errTooManyMarks) {
+		return err
+	}
+	return write(ctx, &item{Entry: journal.Entry{Kind: journal.Suspect, Part: part, Leaf: leafOf(hash)}, ctx: ctx, check: checkNeeded})
 }
 
-// confirmDamage verifies a copy again just before the copy is marked. It returns errNotDamaged if the damage is gone or
+// confirmDamage verifies a copy again just before the copy is marked. It returns errNothingToRecord if the damage is gone or
 // a write is pending. seq is the sequence number of the key's stripe (its hash bucket), read before the verification.
 // If that number changes afterwards, a concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
@@ -107,7 +115,7 @@ func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	writePending := s.m.slots[it.Key] != nil
 	s.mu.RUnlock()
 	if writePending {
-		return seq, errNotDamaged
+		return seq, errNothingToRecord
 	}
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		name := s.keyPath(folder, it.Key, kind)
@@ -123,7 +131,7 @@ func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 			return seq, err
 		}
 	}
-	return seq, errNotDamaged
+	return seq, errNothingToRecord
 }
 
 // quarantine moves a key's damaged files into the quarantine folder, for the operator to examine. The journal holds the

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -208,6 +209,31 @@ func TestCopyRewrittenBeforeMarkingIsNotMarked(t *testing.T) {
 	}
 	if rec, err := s.Head("k"); err != nil || rec.Ballot != dataRecord(3, nil).Ballot {
 		t.Errorf("Head returned ballot %v, error %v; want ballot 3", rec.Ballot, err)
+	}
+}
+
+func TestDamageBeyondTheLimitOfMarksMakesItsLeafSuspect(t *testing.T) {
+	d := newSimDisk(t)
+	s, name := newOverwrittenStore(t, d)
+	clear(s.s.stripes[:])
+	for i := range maxMarks {
+		s.s.m.state.doubts.marks[key.Key(fmt.Sprint("other", i))] = mark{}
+	}
+	if !d.Corrupt(name, -1) {
+		t.Fatal("there is no key file to damage")
+	}
+	if _, err := s.Head("k"); !isDamage(err) {
+		t.Fatalf("Head of a corrupt copy returned %v, want a DamageError", err)
+	}
+	task, ok := s.MarkDamage()
+	if !ok {
+		t.Fatal("the damaged copy was not queued for marking")
+	}
+	for task.Step() {
+		runUntilIdle(s)
+	}
+	if marks, suspect := len(s.s.m.state.doubts.marks), s.s.IsSuspect(s.Leaf("k")); marks != maxMarks || !suspect {
+		t.Errorf("%d marks, suspect leaf: %v; want %d marks and a suspect leaf", marks, suspect, maxMarks)
 	}
 }
 

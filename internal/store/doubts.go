@@ -235,6 +235,7 @@ var (
 	errNeedsCheckpoint = errors.New("the suspect leaf cannot be cleared until a checkpoint has dropped the leaf's older writes from the journal")
 	errCannotCount     = errors.New("the partition's records cannot be counted now: damage to a file is not recorded in the journal yet, or another suspect leaf was cleared during the count")
 	errFilesChanged    = errors.New("key files in the suspect leaf have changed since they were repaired")
+	errStaleKeys       = errors.New("repaired keys in the suspect leaf have lost their latest write")
 )
 
 // errDiscarded means that the partition was discarded, or that the leaf being cleared is no longer suspect.
@@ -274,54 +275,50 @@ func (s *Store) clearSuspect(ctx context.Context, leafID inventory.Suspect, list
 			return err
 		}
 	}
-	it := &item{ctx: ctx, decide: func() (journal.Entry, error) { return s.decideClearSuspect(a, leafID, lastSuspect, listedAt) }}
+	it := &item{Entry: journal.Entry{Kind: journal.ClearSuspect, Part: leafID.Partition, Leaf: leafID.Leaf}, ctx: ctx}
+	it.check = func() (err error) {
+		it.Delta, it.Surplus, err = s.corrections(a, leafID, lastSuspect, listedAt)
+		return err
+	}
 	err = write(ctx, it)
-	switch {
-	case errors.Is(err, errDiscarded):
+	if errors.Is(err, errStaleKeys) {
+		if err = write(ctx, a.newRecheckItem(ctx, leafID.Leaf)); err == nil || errors.Is(err, errNothingToRecord) {
+			return errFilesChanged
+		}
+	}
+	if errors.Is(err, errDiscarded) {
 		return nil // there is nothing left to clear
-	case err == nil && it.Kind == journal.Recheck:
-		return errFilesChanged
 	}
 	return err
 }
 
-// decideClearSuspect evaluates an audit, which has compared a suspect leaf with its files. It returns the journal entry
-// to write: ClearSuspect, or Recheck if some files have changed. If lastSuspect is set, the partition has no other
-// suspect leaf, and the audit covers the whole partition. The caller holds mu.
-func (s *Store) decideClearSuspect(a *audit, leafID inventory.Suspect, lastSuspect bool, listedAt time.Time) (zero journal.Entry, err error) {
+// corrections evaluates an audit, which has compared a suspect leaf with its files. It returns an error if the leaf must
+// stay suspect. Otherwise it returns the corrections for the leaf's hash and for the partition's record counts. If
+// lastSuspect is set, the partition has no other suspect leaf, and the audit covers the whole partition. Only then are
+// the counts corrected. The caller holds mu.
+func (s *Store) corrections(a *audit, leafID inventory.Suspect, lastSuspect bool, listedAt time.Time) (delta uint64, surplus journal.Tally, err error) {
 	diffs, valid := a.differences()
 	susp := s.m.state.doubts.suspects[leafID]
-	if !valid || susp == nil {
-		return zero, errDiscarded
-	}
-	stale := a.staleHashes(leafID.Leaf)
 	switch {
+	case !valid || susp == nil:
+		err = errDiscarded
 	case listedAt.Sub(susp.since) < suspectRepairDelay:
-		return zero, errListedTooSoon
-	case len(stale) > 0:
-		return newRecheckEntry(leafID, stale), nil
+		err = errListedTooSoon
+	case len(a.staleHashes(leafID.Leaf)) > 0:
+		err = errStaleKeys
 	case a.inconclusive[leafID.Leaf] || a.hasUnrepairedFile(leafID.Leaf):
-		return zero, errFilesChanged
+		err = errFilesChanged
 	case s.m.mayReplay(susp):
-		return zero, errNeedsCheckpoint
-	}
-	entry := journal.Entry{Kind: journal.ClearSuspect, Part: leafID.Partition, Leaf: leafID.Leaf, Delta: diffs[leafID.Leaf]}
-	if lastSuspect {
-		var counted bool
-		entry.Surplus, counted = a.surplus()
+		err = errNeedsCheckpoint
+	case lastSuspect:
 		// The records cannot be counted while a damaged file is unmarked, so the caller should retry later. But if the
 		// limit of maxMarks is reached, the file cannot be marked. In that case, leave the record counts uncorrected.
-		if !counted && len(s.m.state.doubts.marks) < maxMarks {
-			return zero, errCannotCount
+		var counted bool
+		if surplus, counted = a.surplus(); !counted && len(s.m.state.doubts.marks) < maxMarks {
+			err = errCannotCount
 		}
 	}
-	return entry, nil
-}
-
-// newRecheckEntry returns the Recheck entry that makes a suspect leaf's stale keys untrusted again. A key is stale if
-// its file does not hold its latest write.
-func newRecheckEntry(leafID inventory.Suspect, stale []uint64) journal.Entry {
-	return journal.Entry{Kind: journal.Recheck, Part: leafID.Partition, Leaf: leafID.Leaf, Hashes: stale[:min(len(stale), maxRecheckKeys)]}
+	return diffs[leafID.Leaf], surplus, err
 }
 
 // isLastSuspect reports whether a leaf is the only suspect one of its partition.

@@ -78,9 +78,9 @@ type item struct {
 	recovered bool
 	epoch     uint64 // epoch of the replica set that accepted the record
 
-	// decide returns the entry to write, or an error that cancels the write. It is called under the store's lock, just
-	// before the item is queued. If decide is nil, the entry is written as it is.
-	decide func() (journal.Entry, error)
+	// check returns an error to cancel the write. It runs under the store's lock, just before the item is queued, and
+	// may be nil. It may fill in fields of the entry that depend on the latest state, but never changes the entry's kind.
+	check func() error
 
 	ctx      context.Context
 	queuedAt time.Time     // when the item was queued; used only for Events

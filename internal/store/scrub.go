@@ -176,8 +176,8 @@ func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found 
 			return false, nil
 		}
 	} else {
-		err = sc.write(ctx, s.newMarkItem(ctx, report.key))
-		if errors.Is(err, errNotDamaged) {
+		err = s.recordDamage(ctx, report.key, sc.write)
+		if errors.Is(err, errNothingToRecord) {
 			hash, _ := s.cfg.Locate(report.key)
 			s.mu.Lock()
 			if !sc.slice.shares[hash].overridesFile {
@@ -215,7 +215,7 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s.mu.Unlock()
 	slices.Sort(changed)
 	for _, leaf := range changed {
-		if err := sc.suspect(ctx, leaf, a.decideRecheck); err != nil {
+		if err := sc.suspect(ctx, a.newRecheckItem(ctx, leaf)); err != nil {
 			return err
 		}
 	}
@@ -223,7 +223,7 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 		if diffs[leaf] == 0 {
 			continue
 		}
-		if err := sc.suspect(ctx, leaf, a.suspect); err != nil {
+		if err := sc.suspect(ctx, a.newSuspectItem(ctx, leaf)); err != nil {
 			return err
 		}
 	}
@@ -235,11 +235,10 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	return sc.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
-// The suspect method journals the Suspect or Recheck entry that decide(leaf) returns. The store calls decide just
-// before it queues the entry, so the decision is based on the latest state.
-func (sc *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
-	err := sc.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
-	if errors.Is(err, errNotDamaged) {
+// suspect journals a Suspect or Recheck entry, and reports the entry's leaf.
+func (sc *scrubber) suspect(ctx context.Context, it *item) error {
+	err := sc.write(ctx, it)
+	if errors.Is(err, errNothingToRecord) {
 		return nil
 	}
 	if err != nil {
@@ -247,28 +246,37 @@ func (sc *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int)
 	}
 	sc.status.Suspects++
 	if f := sc.s.cfg.Events.Suspected; f != nil {
-		f(sc.slice.folder, leaf)
+		f(sc.slice.folder, it.Leaf)
 	}
 	return nil
 }
 
-// suspect returns the entry that makes a leaf suspect, unless the leaf is already suspect.
-func (a *audit) suspect(leaf int) (journal.Entry, error) {
-	m := a.s.m
-	_, alreadySuspect := m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
-	if alreadySuspect || a.discarded || a.inconclusive[leaf] || m.gens[a.part] != a.gen {
-		return journal.Entry{}, errNotDamaged
+// newSuspectItem returns the item that makes a leaf suspect, unless the leaf is already suspect.
+func (a *audit) newSuspectItem(ctx context.Context, leaf int) *item {
+	it := &item{Entry: journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, ctx: ctx}
+	it.check = func() error {
+		m := a.s.m
+		_, alreadySuspect := m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+		if alreadySuspect || a.discarded || a.inconclusive[leaf] || m.gens[a.part] != a.gen {
+			return errNothingToRecord
+		}
+		return nil
 	}
-	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
+	return it
 }
 
-// decideRecheck returns a Recheck entry for a suspect leaf. A repaired key is trusted, but its file may since have lost
-// the latest write (see audit.staleHashes). The entry makes such keys untrusted again.
-func (a *audit) decideRecheck(leaf int) (journal.Entry, error) {
-	_, valid := a.differences()
-	stale := a.staleHashes(leaf)
-	if !valid || len(stale) == 0 {
-		return journal.Entry{}, errNotDamaged
+// newRecheckItem returns the item that makes a suspect leaf's stale keys untrusted again. A key is stale if it was
+// repaired, but its file has since lost the latest write (see audit.staleHashes).
+func (a *audit) newRecheckItem(ctx context.Context, leaf int) *item {
+	it := &item{Entry: journal.Entry{Kind: journal.Recheck, Part: a.part, Leaf: leaf}, ctx: ctx}
+	it.check = func() error {
+		_, valid := a.differences()
+		stale := a.staleHashes(leaf)
+		if !valid || len(stale) == 0 {
+			return errNothingToRecord
+		}
+		it.Hashes = stale[:min(len(stale), maxRecheckKeys)]
+		return nil
 	}
-	return newRecheckEntry(inventory.Suspect{Partition: a.part, Leaf: leaf}, stale), nil
+	return it
 }

@@ -330,8 +330,8 @@ func TestScrubDoesNotCountPendingWrites(t *testing.T) {
 			r.Put("k", 1, register.Record{Ballot: next, Version: next, Operation: next, Kind: register.Data, Value: register.Value{Length: 3, Inline: []byte("new")}}, func(error) {})
 			deleteFile()
 			sc := &scrubber{s: r.s, write: func(_ context.Context, it *item) error {
-				if it.decide != nil {
-					if _, err := it.decide(); err != nil {
+				if it.check != nil {
+					if err := it.check(); err != nil {
 						return err
 					}
 				}

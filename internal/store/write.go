@@ -156,8 +156,8 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	if (it.Kind == journal.Put || it.Kind == journal.Staged) && it.epoch < uint64(s.m.gens[it.Part]) {
 		return nil, errEarlierEpoch
 	}
-	if it.decide != nil {
-		if it.Entry, err = it.decide(); err != nil {
+	if it.check != nil {
+		if err := it.check(); err != nil {
 			return nil, err
 		}
 	}
@@ -252,6 +252,9 @@ func (s *Store) Clear(ctx context.Context, k key.Key) error {
 	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, register.Stamp{})))
 }
 
+// errNotDamaged means that Clear found an intact copy, or a pending write of the key.
+var errNotDamaged = errors.New("the copy is not damaged, or is no longer damaged")
+
 // errNothingToPurge means that the tombstone is not the key's newest record.
 var errNothingToPurge = errors.New("there is nothing to purge")
 
@@ -267,20 +270,20 @@ func ignoreNothingToPurge(err error) error {
 func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Stamp) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Purge, Key: k}, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
-	it.decide = func() (journal.Entry, error) {
+	it.check = func() error {
 		if s.m.gens[it.Part] != s.m.state.parts[it.Part].gen { // a discard is queued ahead of this item
-			return it.Entry, errNothingToPurge
+			return errNothingToPurge
 		}
 		if ballot.IsZero() {
 			if pending := s.m.isPending(k) && s.m.slots[k].last.Kind != journal.Mark; pending || !it.Damaged {
-				return it.Entry, errNotDamaged // not errNothingToPurge, which Clear would report as success
+				return errNotDamaged // not errNothingToPurge, which Clear would report as success
 			}
-			return it.Entry, nil
+			return nil
 		}
 		if it.Damaged || !s.m.holdsTombstone(k, ballot, it.Prior) {
-			return it.Entry, errNothingToPurge
+			return errNothingToPurge
 		}
-		return it.Entry, nil
+		return nil
 	}
 	return it
 }
