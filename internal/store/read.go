@@ -2,23 +2,34 @@ package store
 
 import (
 	"context"
+	"errors"
 	"io"
-	"sync/atomic"
-
-	"github.com/maypok86/otter/v2"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// Head and Read take the same steps. They answer from memory if they can. Otherwise they read the key's file, and retry
-// if a write interfered.
-//
-// Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
-// number. If that number rose while the file was read, Head always tries again. Read tries again only if the number
-// rose and the file appeared damaged, missing or outdated. Head is stricter because a writer calls Head to find the
-// key's previous record. The writer must remove exactly that record from the digest.
+// Head and Read answer from memory if they can. Otherwise they read the key's file without a lock, so a write may
+// interfere. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence number. A reader
+// that sees a new sequence number may start over.
+
+// errRaced means that a write interfered with a read. Only retryRaced sees this error.
+var errRaced = errors.New("a write overlapped the read")
+
+// retryRaced calls read with a fresh view of k, until read returns anything but errRaced. The loop cannot spin:
+// each retry needs another durable write to the key's stripe.
+func (s *Store) retryRaced(k key.Key, read func(view) error) error {
+	for {
+		v, err := s.view(k)
+		if err == nil {
+			err = read(v)
+		}
+		if err != errRaced {
+			return err
+		}
+	}
+}
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -30,76 +41,82 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 // head does the work of Head. If allowUntrusted is set, it also returns the record of a copy that is not trusted. seq
 // is the sequence number of the key's stripe. The record is current as long as that number does not change.
 func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec register.Record, seq uint64, err error) {
-	for {
-		v, err := s.view(k)
-		if err == nil && !allowUntrusted {
-			err = s.checkTrusted(&v)
+	err = s.retryRaced(k, func(v view) (err error) {
+		seq = v.seq
+		rec, err = s.headOnce(ctx, &v, allowUntrusted)
+		return err
+	})
+	return rec, seq, err
+}
+
+// headOnce makes one attempt for head. Any write to the stripe causes a retry. This is stricter than readOnce, because
+// a writer calls head to find the record that it must remove from the digest.
+func (s *Store) headOnce(ctx context.Context, v *view, allowUntrusted bool) (register.Record, error) {
+	trusted := v.untrustedReason == ""
+	switch {
+	case !trusted && !allowUntrusted:
+		return register.Record{}, s.untrustedError(v)
+	case v.unwritten != nil:
+		return v.unwritten.Rec, nil
+	case trusted: // an untrusted copy skips the cache: digest updates need the file's real contents
+		if rec, ok := s.cachedHead(v); ok {
+			return rec, nil
 		}
-		if err != nil {
-			return register.Record{}, v.seq, err
-		}
-		if v.unwritten != nil {
-			return v.unwritten.Rec, v.seq, nil
-		}
-		if v.untrustedReason == "" { // an untrusted copy skips the cache: digest updates need the file's real contents
-			if rec, ok := s.cachedHead(&v); ok {
-				return rec, v.seq, nil
-			}
-		}
-		rec, err := s.readHead(&v)
-		outdated := rec.Ballot.Less(v.lastWritten.Ballot)
-		if !s.cacheHead(&v, &rec, err == nil && !outdated && v.untrustedReason == "") {
-			continue
-		}
-		switch {
-		case err != nil:
-			return register.Record{}, v.seq, s.reportDamage(ctx, k, err)
-		// The file is outdated. Return the record that was last written, because the digest holds that record's hash.
-		case outdated && allowUntrusted:
-			return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, v.seq, nil
-		case outdated:
-			return register.Record{}, v.seq, s.reportOutdated(v.folder, k)
-		}
-		return rec, v.seq, nil
 	}
+	rec, err := s.readHead(v)
+	outdated := rec.Ballot.Less(v.lastWritten.Ballot)
+	if raced := s.cacheHead(v, &rec, err == nil && trusted && !outdated); raced {
+		return register.Record{}, errRaced
+	}
+	switch {
+	case err != nil:
+		return register.Record{}, s.reportDamage(ctx, v.key, err)
+	case outdated && allowUntrusted: // return the record that was last written, because the digest holds that record's hash
+		return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, nil
+	case outdated:
+		return register.Record{}, s.reportOutdated(v.folder, v.key)
+	}
+	return rec, nil
 }
 
 // Read returns the newest record of k that is durable here. If the record has a value, Read also returns a reader for
 // that value, which the caller must close. Errors: register.ErrUnsettled; *register.DamageError, from Read or from the
 // reader. The reader verifies each block's checksum before returning bytes from it.
-func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	for {
-		v, err := s.view(k)
-		if err == nil {
-			err = s.checkTrusted(&v)
-		}
-		if err != nil {
-			return register.Record{}, nil, err
-		}
-		if rec, ok := s.cachedValue(&v); ok {
-			return rec, newMemoryBody(&rec), nil
-		}
-		rec, body, err := s.readValue(ctx, &v)
-		retry := s.racedWithWrite(&v, &rec, err)
-		switch {
-		case retry:
-		case err != nil:
-			err = s.reportDamage(ctx, k, err)
-		case v.unwritten != nil && rec.Ballot.Less(v.unwritten.Rec.Ballot):
-			err = &register.DamageError{Where: s.keyPath(v.folder, k, register.Data), What: "the file is gone"}
-		case rec.Ballot.Less(v.lastWritten.Ballot):
-			err = s.reportOutdated(v.folder, k)
-		default:
-			s.cacheRecord(&v, &rec)
-			return rec, body, nil
-		}
-		if body != nil {
-			body.Close()
-		}
-		if !retry {
-			return register.Record{}, nil, err
-		}
+func (s *Store) Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error) {
+	err = s.retryRaced(k, func(v view) (err error) {
+		rec, body, err = s.readOnce(ctx, &v)
+		return err
+	})
+	return rec, body, err
+}
+
+// readOnce makes one attempt for Read. A write to the stripe causes a retry only if the file looked damaged, missing or
+// outdated.
+func (s *Store) readOnce(ctx context.Context, v *view) (register.Record, io.ReadSeekCloser, error) {
+	if v.untrustedReason != "" {
+		return register.Record{}, nil, s.untrustedError(v)
 	}
+	if rec, ok := s.cachedValue(v); ok {
+		return rec, newMemoryBody(&rec), nil
+	}
+	rec, body, err := s.readValue(ctx, v)
+	switch {
+	case s.racedWithWrite(v, &rec, err):
+		err = errRaced
+	case err != nil:
+		err = s.reportDamage(ctx, v.key, err)
+	case v.unwritten != nil && rec.Ballot.Less(v.unwritten.Rec.Ballot):
+		err = &register.DamageError{Where: s.keyPath(v.folder, v.key, register.Data), What: "the file is gone"}
+	case rec.Ballot.Less(v.lastWritten.Ballot):
+		err = s.reportOutdated(v.folder, v.key)
+	default:
+		s.cacheRecord(v, &rec)
+		return rec, body, nil
+	}
+	if body != nil {
+		body.Close()
+	}
+	return register.Record{}, nil, err
 }
 
 // A view is a snapshot of a key's in-memory state.
@@ -131,11 +148,8 @@ func (s *Store) view(k key.Key) (view, error) {
 	return v, s.m.checkSettled(k)
 }
 
-// checkTrusted returns an error if the copy of the key is not trusted.
-func (s *Store) checkTrusted(v *view) error {
-	if v.untrustedReason == "" {
-		return nil
-	}
+// untrustedError returns the error for reading a copy that is not trusted.
+func (s *Store) untrustedError(v *view) error {
 	return &register.DamageError{Where: s.keyPath(v.folder, v.key, register.Data), What: v.untrustedReason}
 }
 
@@ -189,126 +203,4 @@ func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.Rea
 		return register.Record{}, nil, err
 	}
 	return rec, newMemoryBody(&rec), nil
-}
-
-// A cacheEntry is a cached record with its value inline. Its cost method estimates the memory that it takes, in
-// bytes.
-type cacheEntry struct {
-	rec register.Record
-	gen uint32 // the partition's generation when the record was cached; reads ignore older generations
-}
-
-func (c cacheEntry) cost(k key.Key) uint32 {
-	n := 256 + 2*len(k) + len(c.rec.Value.Inline) + len(c.rec.History)*32
-	for _, f := range c.rec.Metadata {
-		n += len(f.Name) + len(f.Value) + 32
-	}
-	return uint32(n)
-}
-
-func newCache(bytes int64, evictions *atomic.Int64) *otter.Cache[key.Key, cacheEntry] {
-	if bytes < 0 {
-		return nil
-	}
-	return otter.Must(&otter.Options[key.Key, cacheEntry]{
-		MaximumWeight: uint64(bytes),
-		Weigher:       func(k key.Key, c cacheEntry) uint32 { return c.cost(k) },
-		OnAtomicDeletion: func(e otter.DeletionEvent[key.Key, cacheEntry]) {
-			if e.WasEvicted() {
-				evictions.Add(1)
-			}
-		},
-		// Run the cache's short maintenance in the caller's goroutine, so that no goroutine outlives a test or Run.
-		Executor: func(f func()) { f() },
-	})
-}
-
-// cachedHead returns the key's record if it is cached.
-func (s *Store) cachedHead(v *view) (register.Record, bool) {
-	if v.head != nil {
-		return *v.head, true
-	}
-	if s.cache != nil {
-		if c, ok := s.cache.GetEntryQuietly(v.key); ok && c.Value.gen == v.gen {
-			return c.Value.rec, true
-		}
-	}
-	return register.Record{}, false
-}
-
-// cachedValue returns the key's record if both the record and its value are in memory.
-func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
-	if v.unwritten != nil && v.unwritten.Kind != journal.Staged {
-		rec, ok = v.unwritten.Rec, true
-	} else if s.cache != nil {
-		var c cacheEntry
-		c, ok = s.cache.GetIfPresent(v.key)
-		rec, ok = c.rec, ok && c.gen == v.gen
-	}
-	if f := s.cfg.Events.CacheHit; ok && f != nil {
-		f()
-	}
-	return rec, ok
-}
-
-// cacheHead returns false if a write to the key's stripe has become durable since v was taken. Otherwise it returns
-// true, and caches rec if cacheable is set. rec is a record that was read without its value.
-func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	st := s.stripe(v.hash)
-	if st.seq != v.seq {
-		return false
-	}
-	if cacheable {
-		st.lastHead = &headEntry{v.key, *rec}
-	}
-	return true
-}
-
-// cacheRecord caches a record with a small value that was read from a file. It caches nothing if a write to the key's
-// stripe has become durable since v was taken.
-func (s *Store) cacheRecord(v *view, rec *register.Record) {
-	if f := s.cfg.Events.CacheMiss; f != nil {
-		f()
-	}
-	if s.cache == nil || !rec.Present() || rec.Value.Inline == nil && rec.Value.Length > 0 {
-		return
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if s.stripe(v.hash).seq == v.seq {
-		s.cache.Set(v.key, cacheEntry{*rec, v.gen})
-	}
-}
-
-// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the pending
-// write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often
-// read soon. The key's next write needs this record, too. The caller holds mu for writing.
-func (s *Store) cacheWritten(job fileJob) {
-	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // after a replay, the file may be newer
-		return
-	}
-	if s.m.unwritten(job.key) == job.item {
-		s.cache.Set(job.key, cacheEntry{job.item.Rec, job.item.Gen})
-	}
-}
-
-// Peek looks k up in memory only. It returns the key's newest durable ballot, or zero if that is not in memory. noDisk
-// predicts whether Head could answer now without reading the disk. If withValue is set, the prediction is for Read
-// instead.
-func (s *Store) Peek(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
-	v, _ := s.view(k)
-	if v.unwritten != nil {
-		return v.unwritten.Rec.Ballot, v.unwritten.Kind != journal.Staged || !withValue
-	}
-	if s.cache != nil {
-		if c, ok := s.cache.GetEntryQuietly(k); ok && c.Value.gen == v.gen {
-			return c.Value.rec.Ballot, true
-		}
-	}
-	if v.head != nil {
-		return v.head.Ballot, !withValue || !v.head.Present()
-	}
-	return register.Stamp{}, false
 }

@@ -2,9 +2,7 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"strings"
 	"time"
 )
@@ -167,7 +165,7 @@ func (sc *scrubber) save() error {
 // load restores the saved progress. If there is none, or it cannot be read, the scrub starts from the beginning.
 func (sc *scrubber) load() {
 	b, err := sc.s.readFile(progressName)
-	if errors.Is(err, fs.ErrNotExist) || err != nil {
+	if err != nil {
 		return
 	}
 	line, sum, ok := strings.Cut(string(b), "\n")

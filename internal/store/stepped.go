@@ -39,7 +39,7 @@ func OpenStepped(cfg Config) (*Stepped, error) {
 	sd := &Stepped{}
 	cfg.FS = pausingFS{cfg.FS, sd}
 	var err error
-	if sd.s, err = open(cfg); err != nil {
+	if sd.s, err = Open(cfg); err != nil {
 		return nil, err
 	}
 	return sd, nil

@@ -110,14 +110,6 @@ type Store struct {
 // Open recovers the store of a data directory, or initializes an empty directory. Writes wait until Run is called.
 // A damaged journal causes a *journal.Error. Other errors say what is wrong with the directory and how to fix it.
 func Open(cfg Config) (*Store, error) {
-	s, err := open(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-func open(cfg Config) (*Store, error) {
 	cfg = cfg.withDefaults()
 	s := &Store{
 		cfg: cfg, fs: cfg.FS,

@@ -1,0 +1,133 @@
+package store
+
+import (
+	"sync/atomic"
+
+	"github.com/maypok86/otter/v2"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/store/journal"
+)
+
+// A cacheEntry is a cached record with its value inline. Its cost method estimates the memory that it takes, in
+// bytes.
+type cacheEntry struct {
+	rec register.Record
+	gen uint32 // the partition's generation when the record was cached; reads ignore older generations
+}
+
+func (c cacheEntry) cost(k key.Key) uint32 {
+	n := 256 + 2*len(k) + len(c.rec.Value.Inline) + len(c.rec.History)*32
+	for _, f := range c.rec.Metadata {
+		n += len(f.Name) + len(f.Value) + 32
+	}
+	return uint32(n)
+}
+
+func newCache(bytes int64, evictions *atomic.Int64) *otter.Cache[key.Key, cacheEntry] {
+	if bytes < 0 {
+		return nil
+	}
+	return otter.Must(&otter.Options[key.Key, cacheEntry]{
+		MaximumWeight: uint64(bytes),
+		Weigher:       func(k key.Key, c cacheEntry) uint32 { return c.cost(k) },
+		OnAtomicDeletion: func(e otter.DeletionEvent[key.Key, cacheEntry]) {
+			if e.WasEvicted() {
+				evictions.Add(1)
+			}
+		},
+		// Run the cache's short maintenance in the caller's goroutine, so that no goroutine outlives a test or Run.
+		Executor: func(f func()) { f() },
+	})
+}
+
+// cachedHead returns the key's record if it is cached.
+func (s *Store) cachedHead(v *view) (register.Record, bool) {
+	if v.head != nil {
+		return *v.head, true
+	}
+	if s.cache != nil {
+		if c, ok := s.cache.GetEntryQuietly(v.key); ok && c.Value.gen == v.gen {
+			return c.Value.rec, true
+		}
+	}
+	return register.Record{}, false
+}
+
+// cachedValue returns the key's record if both the record and its value are in memory.
+func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
+	if v.unwritten != nil && v.unwritten.Kind != journal.Staged {
+		rec, ok = v.unwritten.Rec, true
+	} else if s.cache != nil {
+		var c cacheEntry
+		c, ok = s.cache.GetIfPresent(v.key)
+		rec, ok = c.rec, ok && c.gen == v.gen
+	}
+	if f := s.cfg.Events.CacheHit; ok && f != nil {
+		f()
+	}
+	return rec, ok
+}
+
+// cacheHead caches a record that was read without its value, if cacheable is set. It reports whether a write to the
+// key's stripe has become durable since v was taken. In that case it caches nothing.
+func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) (raced bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st := s.stripe(v.hash)
+	if st.seq != v.seq {
+		return true
+	}
+	if cacheable {
+		st.lastHead = &headEntry{v.key, *rec}
+	}
+	return false
+}
+
+// cacheRecord caches a record with a small value that was read from a file. It caches nothing if a write to the key's
+// stripe has become durable since v was taken.
+func (s *Store) cacheRecord(v *view, rec *register.Record) {
+	if f := s.cfg.Events.CacheMiss; f != nil {
+		f()
+	}
+	if s.cache == nil || !rec.Present() || rec.Value.Inline == nil && rec.Value.Length > 0 {
+		return
+	}
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if s.stripe(v.hash).seq == v.seq {
+		s.cache.Set(v.key, cacheEntry{*rec, v.gen})
+	}
+}
+
+// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the pending
+// write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often
+// read soon. The key's next write needs this record, too. The caller holds mu for writing.
+func (s *Store) cacheWritten(job fileJob) {
+	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // after a replay, the file may be newer
+		return
+	}
+	if s.m.unwritten(job.key) == job.item {
+		s.cache.Set(job.key, cacheEntry{job.item.Rec, job.item.Gen})
+	}
+}
+
+// Peek looks k up in memory only. It returns the key's newest durable ballot, or zero if that is not in memory. noDisk
+// predicts whether Head could answer now without reading the disk. If withValue is set, the prediction is for Read
+// instead.
+func (s *Store) Peek(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
+	v, _ := s.view(k)
+	if v.unwritten != nil {
+		return v.unwritten.Rec.Ballot, v.unwritten.Kind != journal.Staged || !withValue
+	}
+	if s.cache != nil {
+		if c, ok := s.cache.GetEntryQuietly(k); ok && c.Value.gen == v.gen {
+			return c.Value.rec.Ballot, true
+		}
+	}
+	if v.head != nil {
+		return v.head.Ballot, !withValue || !v.head.Present()
+	}
+	return register.Stamp{}, false
+}
