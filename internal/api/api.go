@@ -133,8 +133,8 @@ const (
 	defaultStalled     = 256 // at most half of defaultTransfers, so that stalled clients cannot occupy all transfer slots
 	admitTimeout       = 4 * time.Second
 	defaultRefusals    = 4
-	guessDelay         = time.Second
-	defaultGuesses     = 64 // far below the connection limit, so that token guessers cannot exhaust it
+	wrongTokenDelay    = time.Second
+	defaultWrongTokens = 64 // far below the connection limit, so that token guessers cannot exhaust it
 
 	chunkBytes       = 64 << 10  // size of the buffer that a value streams through
 	maxMetadataBytes = 1 << 10   // size limit of a header that is stored with a value
@@ -159,8 +159,8 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.Stalled, defaultStalled)
 	setDefault(&l.AdmitTimeout, admitTimeout)
 	setDefault(&l.Refusals, defaultRefusals)
-	setDefault(&l.WrongTokenDelay, guessDelay)
-	setDefault(&l.WrongTokenWaiters, defaultGuesses)
+	setDefault(&l.WrongTokenDelay, wrongTokenDelay)
+	setDefault(&l.WrongTokenWaiters, defaultWrongTokens)
 	return l
 }
 
@@ -173,15 +173,15 @@ func setDefault[T comparable](field *T, value T) {
 
 // A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener and enforces the Limits.
 type Server struct {
-	config    Config             // constant after New
-	limits    Limits             // constant after New
-	router    *httprouter.Router // constant after New
-	buffers   sync.Pool          // holds *[chunkBytes]byte
-	requests  semaphore          // requests on keys
-	transfers semaphore          // transfers of long values
-	stalled   semaphore          // clients without progress
-	refusals  semaphore          // 429 responses being written
-	guesses   semaphore          // requests with a wrong token that are waiting out WrongTokenDelay
+	config      Config             // constant after New
+	limits      Limits             // constant after New
+	router      *httprouter.Router // constant after New
+	buffers     sync.Pool          // holds *[chunkBytes]byte
+	requests    semaphore          // requests on keys
+	transfers   semaphore          // transfers of long values
+	stalled     semaphore          // clients without progress
+	refusals    semaphore          // 429 responses being written
+	wrongTokens semaphore          // requests with a wrong token that are waiting out WrongTokenDelay
 	// connLimiter limits the number of open connections. At the limit, it evicts unauthenticated clients. If
 	// Config.Tokens is nil, a client counts as authenticated once it has completed any required TLS handshake.
 	connLimiter *security.ConnLimiter
@@ -204,7 +204,7 @@ func New(c Config) (*Server, error) {
 	s := &Server{config: c, limits: c.Limits.withDefaults()}
 	s.requests, s.transfers = make(semaphore, s.limits.InFlight), make(semaphore, s.limits.Transfers)
 	s.stalled, s.refusals = make(semaphore, s.limits.Stalled), make(semaphore, s.limits.Refusals)
-	s.guesses = make(semaphore, s.limits.WrongTokenWaiters)
+	s.wrongTokens = make(semaphore, s.limits.WrongTokenWaiters)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
 	s.connLimiter = security.NewConnLimiter(s.limits.Connections, evict)
 	s.router = s.newRouter()

@@ -44,12 +44,12 @@ func unauthorized(text string) *refusal {
 func (x *exchange) refuseWrongToken() error {
 	r := unauthorized("this token is not known here; it may have been revoked")
 	select {
-	case x.server.guesses <- struct{}{}:
+	case x.server.wrongTokens <- struct{}{}:
 	default:
 		r.header["Connection"] = "close"
 		return r
 	}
-	defer func() { <-x.server.guesses }()
+	defer func() { <-x.server.wrongTokens }()
 	began := time.Now()
 	select {
 	case <-time.After(x.server.limits.WrongTokenDelay):

@@ -144,8 +144,8 @@ func TestWrongTokensWaitButOnlyAFew(t *testing.T) {
 		began := time.Now()
 		for range 3 {
 			wg.Go(func() {
-				if r := callHandler(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "" || time.Since(began) != guessDelay {
-					t.Errorf("wrong token answered after %v with %d %v; want 401 after guessDelay, with the connection kept open", time.Since(began), r.Code, r.Header())
+				if r := callHandler(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "" || time.Since(began) != wrongTokenDelay {
+					t.Errorf("wrong token answered after %v with %d %v; want 401 after wrongTokenDelay, with the connection kept open", time.Since(began), r.Code, r.Header())
 				}
 			})
 		}

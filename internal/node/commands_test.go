@@ -111,7 +111,7 @@ func TestStoppingNodeWaitsOnlyForMovesThatCanComplete(t *testing.T) {
 		{"etcd holds an election", rebalance.Status{Moves: moves, Offline: 5 * time.Second}, drainMoveTimeout},
 		{"etcd stays down", rebalance.Status{Moves: moves, Offline: 2 * drainIdleTimeout}, drainIdleTimeout},
 	} {
-		if got := leaveTimeout(tc.status, 1); got != tc.want {
+		if got := handOffTimeout(tc.status, 1); got != tc.want {
 			t.Errorf("%s: the node waits for %v, want %v", tc.name, got, tc.want)
 		}
 	}

@@ -128,7 +128,7 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 		if held := n.countHeldPartitions(); held != remaining {
 			remaining, lastProgress = held, time.Now()
 		}
-		if status := n.parts.Load().rebalancer.Status(); time.Since(lastProgress) > leaveTimeout(status, n.identity.Node) {
+		if status := n.parts.Load().rebalancer.Status(); time.Since(lastProgress) > handOffTimeout(status, n.identity.Node) {
 			n.logger.Warn("the drain is making no progress, so this node stops and keeps its remaining partitions", "partitions", remaining, "why", status.WaitReason)
 			return
 		}
@@ -136,8 +136,8 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 	n.logger.Info("all partitions have moved to other nodes", "took", time.Since(began).Round(time.Millisecond).String())
 }
 
-// leaveTimeout returns how long a stopping node waits for the next of its partitions to finish moving away.
-func leaveTimeout(status rebalance.Status, self ring.NodeID) time.Duration {
+// handOffTimeout returns how long a stopping node waits for the next of its partitions to finish moving away.
+func handOffTimeout(status rebalance.Status, self ring.NodeID) time.Duration {
 	moving := slices.ContainsFunc(status.Moves, func(m rebalance.Move) bool { return m.Set.Leaves(self) })
 	switch {
 	case moving && status.Offline <= drainIdleTimeout: // completing a move needs etcd; a short outage is tolerated

@@ -79,7 +79,7 @@ type rollbackAnswer struct {
 // checkRollback may stop early and return the newer view. The caller then repeats the check with that view. Errors:
 // *datadir.Error; *cluster.RefusalError if this node was removed; ctx.Err().
 func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
-	members := n.witnesses(view)
+	members := n.membersToAsk(view)
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
 	probeCtx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -139,8 +139,8 @@ type viewResult struct {
 	err  error // non-nil if this node is no longer a member
 }
 
-// checkMembersChanged reads the members from etcd. It sends a result only if the current witnesses (see Node.witnesses)
-// differ from the members that were asked, or if the cluster refuses this node.
+// checkMembersChanged reads the members from etcd. It sends a result only if Node.membersToAsk now returns other
+// members than those that were asked, or if the cluster refuses this node.
 func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
@@ -149,7 +149,7 @@ func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, 
 	same := func(a, b cluster.Member) bool {
 		return a.Node == b.Node && a.Host == b.Host && a.PeerPort == b.PeerPort
 	}
-	if err != nil || !slices.EqualFunc(n.witnesses(&view), asked, same) {
+	if err != nil || !slices.EqualFunc(n.membersToAsk(&view), asked, same) {
 		select {
 		case results <- viewResult{&view, err}:
 		case <-ctx.Done():
@@ -186,10 +186,10 @@ func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*p
 	n.refusal.Store(&reason)
 }
 
-// witnesses returns the members that count in the rollback check, including this node. It leaves out peers that joined
+// membersToAsk returns the members that count in the rollback check, including this node. It leaves out peers that joined
 // after the cluster was formed and hold no partition. Such peers store no writes. They may also never start again, so
 // waiting for them could block this node forever.
-func (n *Node) witnesses(view *cluster.View) []cluster.Member {
+func (n *Node) membersToAsk(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
 		return m.Joined && m.Node != n.identity.Node && !view.Table.HasNode(m.Node)
 	})

@@ -54,7 +54,7 @@ func TestLostClusterFileIsReported(t *testing.T) {
 	}
 }
 
-// A starting node asks other members (its witnesses) whether its data directory is up to date. It must not wait for a
+// A starting node asks other members whether its data directory is up to date. It must not wait for a
 // member that joined later and has no partitions, because that member may be gone for good. A member that joined later
 // and has partitions has seen writes, so its answer counts.
 func TestStartDoesNotWaitForJoinedNodeWithoutPartitions(t *testing.T) {
@@ -63,7 +63,7 @@ func TestStartDoesNotWaitForJoinedNodeWithoutPartitions(t *testing.T) {
 		Members: []cluster.Member{{Node: 1, Name: "a"}, {Node: 2, Name: "b"}, {Node: 3, Name: "c", Joined: true}, {Node: 4, Name: "d", Joined: true}},
 		Table:   &ring.Table{Epoch: 1, Sets: []ring.Set{{Epoch: 1, Current: []ring.NodeID{1, 3}}}},
 	})
-	if got := memberNames(n.witnesses(n.view.Load())); got != "a, b, c" {
+	if got := memberNames(n.membersToAsk(n.view.Load())); got != "a, b, c" {
 		t.Errorf("the start waits for %s, want a, b, c", got)
 	}
 }

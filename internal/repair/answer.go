@@ -17,7 +17,7 @@ func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Dige
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
 	if len(i.Places) == 0 {
-		d.Moves, d.Obstacle = r.moves.list(), r.obstacle
+		d.Moves, d.Obstacle = r.moves.list(), r.moveError
 	}
 	return d
 }

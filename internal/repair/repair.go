@@ -133,7 +133,7 @@ type Repairer struct {
 	limiter      rateLimiter
 	governor     governor
 	moves        Verification
-	obstacle     string // error of the latest comparison of moving partitions; empty if there was none
+	moveError    string // error of the latest comparison of moving partitions; empty if there was none
 	purgeRetries PurgeRetries
 	blocked      map[Obstacle]int // damaged keys that the latest sweep could not repair, counted by cause
 }

@@ -128,7 +128,7 @@ func (r *Repairer) verifyLoop(ctx context.Context) {
 		r.mu.Lock()
 		node, parts := r.moves.Next(func(n ring.NodeID) bool { return up[n] })
 		if node == 0 {
-			r.obstacle = ""
+			r.moveError = ""
 		}
 		r.mu.Unlock()
 		if node == 0 {
@@ -141,9 +141,9 @@ func (r *Repairer) verifyLoop(ctx context.Context) {
 			r.recordComparison(ctx, node, t, c)
 		}
 		r.mu.Lock()
-		r.obstacle = ""
+		r.moveError = ""
 		if err != nil {
-			r.obstacle = err.Error()
+			r.moveError = err.Error()
 		}
 		r.mu.Unlock()
 	}

@@ -116,7 +116,7 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 	for _, it := range b.items {
 		s.invalidate(it)
 	}
-	s.m.state.doubts.now = now
+	s.m.state.trust.now = now
 	s.m.batchDone(length)
 	for _, it := range b.items {
 		if it.Kind == journal.Discard {

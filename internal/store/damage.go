@@ -39,7 +39,7 @@ func (s *Store) reportDamage(ctx context.Context, k key.Key, err error) error {
 	}
 	s.mu.Lock()
 	_, known := s.damagedFiles[d.Where]
-	_, marked := s.m.state.doubts.marks[k]
+	_, marked := s.m.state.trust.marks[k]
 	known = known || marked // the key may have been marked after this read began
 	if !known && len(s.damagedFiles) < maxDamagedFiles {
 		s.damagedFiles[d.Where] = &damagedFile{key: k, name: d.Where}
@@ -87,14 +87,14 @@ func (s *Store) recordDamage(ctx context.Context, k key.Key, write func(context.
 	hash, part := s.cfg.Locate(k)
 	gen := s.generations[part].Load()
 	checkNeeded := func() error {
-		if _, marked := s.m.state.doubts.marks[k]; marked || s.m.slots[k] != nil || s.m.gens[part] != gen {
+		if _, marked := s.m.state.trust.marks[k]; marked || s.m.slots[k] != nil || s.m.gens[part] != gen {
 			return errNothingToRecord
 		}
 		return nil
 	}
 	mark := &item{Entry: journal.Entry{Kind: journal.Mark, Key: k, Part: part, Damaged: true}, hash: hash, ctx: ctx}
 	mark.check = func() error {
-		if err := checkNeeded(); err != nil || len(s.m.state.doubts.marks) < maxMarks {
+		if err := checkNeeded(); err != nil || len(s.m.state.trust.marks) < maxMarks {
 			return err
 		}
 		return errTooManyMarks
@@ -186,8 +186,8 @@ func (s *Store) moveToQuarantine(job fileJob, kind register.Kind) error {
 // mark. At most maxMarks keys are marked; further damage makes whole leaves suspect.
 func (s *Store) Damaged(yield func(k key.Key) bool) {
 	s.mu.RLock()
-	keys := make([]key.Key, 0, len(s.m.state.doubts.marks))
-	for k := range s.m.state.doubts.marks {
+	keys := make([]key.Key, 0, len(s.m.state.trust.marks))
+	for k := range s.m.state.trust.marks {
 		keys = append(keys, k)
 	}
 	s.mu.RUnlock()
@@ -201,9 +201,9 @@ func (s *Store) Damaged(yield func(k key.Key) bool) {
 
 // countDamaged counts the copies that are marked as damaged or soon will be. The caller holds mu.
 func (s *Store) countDamaged() int {
-	n := len(s.m.state.doubts.marks)
+	n := len(s.m.state.trust.marks)
 	for _, f := range s.damagedFiles {
-		if _, marked := s.m.state.doubts.marks[f.key]; !marked {
+		if _, marked := s.m.state.trust.marks[f.key]; !marked {
 			n++
 		}
 	}

@@ -217,7 +217,7 @@ func TestDamageBeyondTheLimitOfMarksMakesItsLeafSuspect(t *testing.T) {
 	s, name := newOverwrittenStore(t, d)
 	clear(s.s.stripes[:])
 	for i := range maxMarks {
-		s.s.m.state.doubts.marks[key.Key(fmt.Sprint("other", i))] = mark{}
+		s.s.m.state.trust.marks[key.Key(fmt.Sprint("other", i))] = mark{}
 	}
 	if !d.Corrupt(name, -1) {
 		t.Fatal("there is no key file to damage")
@@ -232,7 +232,7 @@ func TestDamageBeyondTheLimitOfMarksMakesItsLeafSuspect(t *testing.T) {
 	for task.Step() {
 		runUntilIdle(s)
 	}
-	if marks, suspect := len(s.s.m.state.doubts.marks), s.s.IsSuspect(s.Leaf("k")); marks != maxMarks || !suspect {
+	if marks, suspect := len(s.s.m.state.trust.marks), s.s.IsSuspect(s.Leaf("k")); marks != maxMarks || !suspect {
 		t.Errorf("%d marks, suspect leaf: %v; want %d marks and a suspect leaf", marks, suspect, maxMarks)
 	}
 }
@@ -284,7 +284,7 @@ func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 	run()
 	check := func(when string, suspects ...inventory.Suspect) {
 		t.Helper()
-		if got := r.s.m.state.doubts.suspectLeaves(); !slices.Equal(got, suspects) {
+		if got := r.s.m.state.trust.suspectLeaves(); !slices.Equal(got, suspects) {
 			t.Errorf("%s: suspects %v, want %v", when, got, suspects)
 		}
 		if rec, err := r.Head("k"); rec.Ballot != next || err != nil {

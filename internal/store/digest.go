@@ -193,7 +193,7 @@ func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, 
 func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry {
 	hash, part := s.cfg.Locate(k)
 	s.mu.RLock()
-	untrusted := s.m.state.doubts.untrustedReason(part, hash, k) != ""
+	untrusted := s.m.state.trust.untrustedReason(part, hash, k) != ""
 	s.mu.RUnlock()
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
@@ -209,10 +209,10 @@ func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 		if it == nil || it.Part != a.part || it.Gen != a.gen || !a.wanted(leafOf(it.hash)) || it.Rec.Kind == register.None {
 			continue
 		}
-		untrusted := s.m.state.doubts.untrustedReason(a.part, it.hash, k) != ""
+		untrusted := s.m.state.trust.untrustedReason(a.part, it.hash, k) != ""
 		entries = append(entries, inventory.Entry{Key: k, Ballot: it.Rec.Ballot, Kind: it.Rec.Kind, Length: it.Rec.Value.Length, Damaged: untrusted})
 	}
-	for k, m := range s.m.state.doubts.marks {
+	for k, m := range s.m.state.trust.marks {
 		if m.part == a.part && a.wanted(m.leaf) {
 			entries = append(entries, inventory.Entry{Key: k, Ballot: m.prior.Ballot, Kind: m.prior.Kind, Length: m.prior.Length, Damaged: true})
 		}

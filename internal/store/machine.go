@@ -115,8 +115,8 @@ func (b *batch) entries() iter.Seq[*journal.Entry] {
 
 func newMachine(l limits, s snapshot) *machine {
 	m := &machine{limits: l, state: s, gens: make([]uint32, len(s.parts)), slots: make(map[key.Key]*slot)}
-	if m.state.doubts.marks == nil {
-		m.state.doubts = newDoubts()
+	if m.state.trust.marks == nil {
+		m.state.trust = newTrustState()
 	}
 	for i := range s.parts {
 		m.gens[i] = s.parts[i].gen
@@ -178,13 +178,13 @@ func (m *machine) apply(it *item) {
 		}
 	case journal.Recheck:
 		if it.Gen == m.state.parts[it.Part].gen {
-			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)
+			m.state.trust.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)
 		}
 	case journal.ClearSuspect:
 		if it.Gen == m.state.parts[it.Part].gen {
 			m.state.parts[it.Part].xorLeaf(it.Leaf, it.Delta)
 			m.state.parts[it.Part].Subtract(it.Surplus)
-			m.state.doubts.clearSuspect(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf})
+			m.state.trust.clearSuspect(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf})
 		}
 	default:
 		m.makeVisible(it)
@@ -196,13 +196,13 @@ func (m *machine) makeVisible(it *item) {
 	p := &m.state.parts[it.Part]
 	s := m.slots[it.Key]
 	s.unsynced--
-	if !m.state.doubts.knowsShare(it) { // the old copy's contribution to the digest is unknown
+	if !m.state.trust.knowsShare(it) { // the old copy's contribution to the digest is unknown
 		m.addSuspect(it.Part, leafOf(it.hash), it.segment)
 	}
 	if it.Kind == journal.Mark {
-		m.state.doubts.mark(it)
+		m.state.trust.mark(it)
 	} else {
-		m.state.doubts.trust(it)
+		m.state.trust.restore(it)
 		p.replace(it.hash, it.Prior, &it.Rec)
 	}
 	it.mayHaveOtherFile = it.recovered || it.Damaged || it.Prior.Kind != register.None && it.Prior.Kind != it.Rec.Kind
@@ -244,7 +244,7 @@ func (m *machine) discard(part int, gen uint32) {
 	}
 	m.sweeps = append(m.sweeps, sweepJob{folder: folderName(part, p.gen)})
 	*p = partition{gen: gen}
-	m.state.doubts.discard(part)
+	m.state.trust.discard(part)
 	var keys []key.Key
 	for k, s := range m.slots {
 		if old := s.durable; old != nil && old.Part == part && old.Gen < gen {
@@ -272,7 +272,7 @@ func (m *machine) releaseSlot(k key.Key, s *slot) {
 }
 
 func (m *machine) addSuspect(part, leaf int, segment uint64) {
-	m.state.doubts.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
+	m.state.trust.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
 // unwrittenShares finds the records in a leaf that are durable but not yet in their key files. It returns what each
@@ -287,11 +287,11 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records that are older than the suspicion u. If so, the suspect
+// mayReplay reports whether the journal may still hold records that are from before the leaf u became suspect. If so, the suspect
 // leaf's hash must not be recomputed from the key files yet. Suppose that the file of such a record was lost. The
 // recomputed hash would omit the record, but a replay after a crash would restore the record's file. The hash and the
 // files would then disagree again.
-func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
+func (m *machine) mayReplay(u *suspectLeaf) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its
 // item.Prior from memory instead of reading the file.

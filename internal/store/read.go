@@ -140,7 +140,7 @@ func (s *Store) view(k key.Key) (view, error) {
 	st := s.stripe(hash)
 	v := view{
 		key: k, hash: hash, gen: s.generations[part].Load(), seq: st.seq, unwritten: s.m.unwritten(k), folder: s.folders[part],
-		untrustedReason: s.m.state.doubts.untrustedReason(part, hash, k), lastWritten: s.recent.lookup(hash),
+		untrustedReason: s.m.state.trust.untrustedReason(part, hash, k), lastWritten: s.recent.lookup(hash),
 	}
 	if st.lastHead != nil && st.lastHead.key == k {
 		v.head = &st.lastHead.rec

@@ -189,7 +189,7 @@ func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
 
 // With very many partitions, a checkpoint omits the digest leaves of the empty partitions.
 func TestCheckpointOfLargeRingIsSmall(t *testing.T) {
-	s := snapshot{parts: make([]partition, 2*maxDensePartitions), doubts: newDoubts()}
+	s := snapshot{parts: make([]partition, 2*maxDensePartitions), trust: newTrustState()}
 	s.parts[5] = partition{gen: 3, Tally: journal.Tally{Keys: 1, Bytes: 9}}
 	s.parts[5].xorLeaf(7, 8)
 	b := s.encode()
@@ -205,12 +205,12 @@ func TestCheckpointOfLargeRingIsSmall(t *testing.T) {
 }
 
 func TestCheckpointRoundTripAndDamage(t *testing.T) {
-	s := snapshot{firstSegment: 9, salt: 3, ceiling: 12, parts: make([]partition, 4), doubts: newDoubts()}
+	s := snapshot{firstSegment: 9, salt: 3, ceiling: 12, parts: make([]partition, 4), trust: newTrustState()}
 	p := journal.Prior{Ballot: register.Stamp{Time: 5, Node: 2}, Kind: register.Tombstone}
-	s.doubts.marks["k"] = mark{part: 3, leaf: 31, prior: p, shareKnown: true}
-	s.doubts.marks["l"] = mark{part: 2, leaf: 255, prior: journal.Prior{Kind: register.Data, Length: 1 << 40}}
-	s.doubts.suspects[inventory.Suspect{Partition: 2, Leaf: 255}] = &suspicion{trusted: trustedShares{7: 8, 1 << 63: 0}}
-	s.doubts.suspects[inventory.Suspect{Partition: 0, Leaf: 0}], s.doubts.trustedKeys = &suspicion{trusted: trustedShares{}}, 2
+	s.trust.marks["k"] = mark{part: 3, leaf: 31, prior: p, shareKnown: true}
+	s.trust.marks["l"] = mark{part: 2, leaf: 255, prior: journal.Prior{Kind: register.Data, Length: 1 << 40}}
+	s.trust.suspects[inventory.Suspect{Partition: 2, Leaf: 255}] = &suspectLeaf{trusted: trustedShares{7: 8, 1 << 63: 0}}
+	s.trust.suspects[inventory.Suspect{Partition: 0, Leaf: 0}], s.trust.trustedKeys = &suspectLeaf{trusted: trustedShares{}}, 2
 	for i := range s.parts {
 		s.parts[i] = partition{gen: uint32(i + 1), Tally: journal.Tally{Keys: 5, Tombstones: 6, Bytes: 1 << 40}}
 		s.parts[i].xorLeaf(31, 1<<63)

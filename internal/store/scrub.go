@@ -206,7 +206,7 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s.mu.Lock()
 	diffs, valid := a.differences()
 	var changed []int // suspect leaves in which a repaired key has lost its latest write
-	for leafID := range s.m.state.doubts.suspects {
+	for leafID := range s.m.state.trust.suspects {
 		if valid && leafID.Partition == a.part && a.wanted(leafID.Leaf) && len(a.staleHashes(leafID.Leaf)) > 0 {
 			changed = append(changed, leafID.Leaf)
 		}
@@ -256,7 +256,7 @@ func (a *audit) newSuspectItem(ctx context.Context, leaf int) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, ctx: ctx}
 	it.check = func() error {
 		m := a.s.m
-		_, alreadySuspect := m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+		_, alreadySuspect := m.state.trust.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 		if alreadySuspect || a.discarded || a.inconclusive[leaf] || m.gens[a.part] != a.gen {
 			return errNothingToRecord
 		}

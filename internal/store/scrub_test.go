@@ -38,7 +38,7 @@ func (r *runningStore) scrubOnce() ScrubStatus {
 func (r *runningStore) suspects() []inventory.Suspect {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.m.state.doubts.suspectLeaves()
+	return r.m.state.trust.suspectLeaves()
 }
 
 // recomputeDigest computes a partition's digest from the files and the records in memory.
@@ -323,7 +323,7 @@ func TestScrubDoesNotCountPendingWrites(t *testing.T) {
 			deleteFile := func() { r.disk.DeleteFile(keyPath(folderName(part, 1), "k", register.Data)) }
 			if scenario == "the write finds nothing to replace" {
 				// Act as if the key had just been repaired.
-				r.s.m.state.doubts.addSuspect(inventory.Suspect{Partition: part, Leaf: leafOf(hash)}, trustedShares{hash: recordHash(hash, b)}, 0)
+				r.s.m.state.trust.addSuspect(inventory.Suspect{Partition: part, Leaf: leafOf(hash)}, trustedShares{hash: recordHash(hash, b)}, 0)
 				r.s.stripe(hash).lastHead = nil
 				deleteFile()
 			}

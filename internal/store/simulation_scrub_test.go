@@ -85,7 +85,7 @@ func (w *simWorld) saveOldFile(k key.Key) {
 // isTrusted reports whether a key was written since its leaf became suspect.
 func (w *simWorld) isTrusted(k key.Key) bool {
 	hash, part := w.locate(k)
-	u := w.s.m.state.doubts.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
+	u := w.s.m.state.trust.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
 	if u == nil {
 		return false
 	}
@@ -177,7 +177,7 @@ func (w *simWorld) mayReportDamage(k key.Key) bool {
 // is still unnoticed, or while the key's leaf is suspect.
 func (w *simWorld) digestMayDiffer(k key.Key) bool {
 	hash, part := w.locate(k)
-	_, suspect := w.s.m.state.doubts.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
+	_, suspect := w.s.m.state.trust.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
 	return suspect || w.model[k].undetected
 }
 
@@ -293,7 +293,7 @@ func (w *simWorld) clearSuspect(mayTamper bool) {
 		if errors.Is(err, errFilesChanged) {
 			w.counts.clearsRefused++
 		}
-		if err == nil && w.s.m.state.doubts.suspects[leafID] == nil { // a pending discard keeps the leaf suspect
+		if err == nil && w.s.m.state.trust.suspects[leafID] == nil { // a pending discard keeps the leaf suspect
 			w.counts.suspectsCleared++
 			for _, k := range undetected {
 				w.model[k].undetected = false // the store trusts this copy again, so reads must be correct
@@ -378,9 +378,9 @@ func (w *simWorld) repairAll(mayTamper bool) {
 			w.stepCheckpoint()
 		}
 		w.collectResults()
-		if !anyDamaged && len(w.s.m.state.doubts.suspects) == 0 {
+		if !anyDamaged && len(w.s.m.state.trust.suspects) == 0 {
 			return
 		}
 	}
-	w.failf("the repair did not finish; leaves still suspect: %v", w.s.m.state.doubts.suspectLeaves())
+	w.failf("the repair did not finish; leaves still suspect: %v", w.s.m.state.trust.suspectLeaves())
 }

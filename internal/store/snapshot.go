@@ -23,7 +23,7 @@ type snapshot struct {
 	salt         uint32        // seeds the journal's checksums; chosen once, then constant
 	ceiling      register.Time // upper bound on the time of all promised ballots; see Store.Ceiling
 	parts        []partition
-	doubts       doubts // the copies and leaves that are not trusted
+	trust        trustState // the copies and leaves that are not trusted
 }
 
 func (s *snapshot) clone() snapshot {
@@ -33,7 +33,7 @@ func (s *snapshot) clone() snapshot {
 			parts[i].digest = new(*d)
 		}
 	}
-	return snapshot{firstSegment: s.firstSegment, salt: s.salt, ceiling: s.ceiling, parts: parts, doubts: s.doubts.clone()}
+	return snapshot{firstSegment: s.firstSegment, salt: s.salt, ceiling: s.ceiling, parts: parts, trust: s.trust.clone()}
 }
 
 // saveCheckpoint durably replaces the checkpoint file, and then its backup copy. The copy is kept because the store
@@ -186,12 +186,12 @@ func (s *snapshot) encode() []byte {
 			b = le.AppendUint64(b, leaf)
 		}
 	}
-	b = s.doubts.append(b)
+	b = s.trust.append(b)
 	return le.AppendUint32(b, checksum(b))
 }
 
 // append encodes the lists of damaged copies and suspect leaves for the checkpoint, and appends them to b.
-func (d *doubts) append(b []byte) []byte {
+func (d *trustState) append(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(b, uint32(len(d.marks)))
 	for _, k := range slices.Sorted(maps.Keys(d.marks)) {
@@ -274,13 +274,13 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 		return snapshot{}, errCheckpointDamaged
 	}
 	var err error
-	s.doubts, err = decodeDoubts(rest[:len(rest)-4], count)
+	s.trust, err = decodeTrustState(rest[:len(rest)-4], count)
 	return s, err
 }
 
-// decodeDoubts decodes the output of doubts.append. The caller has already verified the checkpoint's checksum.
-func decodeDoubts(b []byte, parts int) (doubts, error) {
-	d := newDoubts()
+// decodeTrustState decodes the output of trustState.append. The caller has already verified the checkpoint's checksum.
+func decodeTrustState(b []byte, parts int) (trustState, error) {
+	d := newTrustState()
 	le := binary.LittleEndian
 	take := func(n int) []byte {
 		if len(b) < n {
@@ -315,7 +315,7 @@ func decodeDoubts(b []byte, parts int) (doubts, error) {
 			hash := le.Uint64(take(8))
 			t[hash] = le.Uint64(take(8))
 		}
-		d.suspects[leafID] = &suspicion{trusted: t}
+		d.suspects[leafID] = &suspectLeaf{trusted: t}
 		d.trustedKeys += n
 	}
 	if len(b) > 0 {

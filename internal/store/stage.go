@@ -56,7 +56,7 @@ func readPrefix(body io.Reader, size int64) (prefix []byte, eof bool, err error)
 	}
 	prefix = make([]byte, bufSize)
 	for n := 0; ; {
-		m, eof, err := readBlock(body, prefix[n:])
+		m, eof, err := fillFromBody(body, prefix[n:])
 		n += m
 		if err != nil || eof {
 			if size < 0 {
@@ -76,8 +76,8 @@ func readPrefix(body io.Reader, size int64) (prefix []byte, eof bool, err error)
 // initialBufferSize is the size of the first buffer for a value of unknown length, in bytes.
 const initialBufferSize = 4 << 10
 
-// readBlock calls valueio.Fill and adds context to its error.
-func readBlock(r io.Reader, b []byte) (n int, last bool, err error) {
+// fillFromBody calls valueio.Fill and adds context to its error.
+func fillFromBody(r io.Reader, b []byte) (n int, last bool, err error) {
 	if n, last, err = valueio.Fill(r, b); err != nil {
 		err = fmt.Errorf("read the body: %w", err)
 	}
@@ -118,7 +118,7 @@ func (s *Store) writeBlocks(ctx context.Context, f vfs.File, body io.Reader) (*s
 		}
 		var n int
 		var err error
-		if n, last, err = readBlock(body, buf[:]); err != nil {
+		if n, last, err = fillFromBody(body, buf[:]); err != nil {
 			return nil, err
 		}
 		if n == 0 {

@@ -370,12 +370,12 @@ func (sd *Stepped) Suspects() []inventory.Suspect { return sd.s.Suspects() }
 func (sd *Stepped) IsSuspect(leafID inventory.Suspect) bool { return sd.s.IsSuspect(leafID) }
 
 // AllSuspects returns all suspect leaves, including those that Suspects omits because they are not ready for repair.
-func (sd *Stepped) AllSuspects() []inventory.Suspect { return sd.s.m.state.doubts.suspectLeaves() }
+func (sd *Stepped) AllSuspects() []inventory.Suspect { return sd.s.m.state.trust.suspectLeaves() }
 
 // IsUntrusted reports whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.
 func (sd *Stepped) IsUntrusted(k key.Key) bool {
 	hash, part := sd.s.cfg.Locate(k)
-	return sd.s.m.state.doubts.untrustedReason(part, hash, k) != ""
+	return sd.s.m.state.trust.untrustedReason(part, hash, k) != ""
 }
 
 // Leaf returns the digest leaf that covers a key. Despite the result's type, the leaf need not be suspect.

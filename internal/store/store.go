@@ -32,7 +32,7 @@
 // and removals reach the disk.
 //
 // To follow a write, read write.go, machine.go, commit.go, writeback.go, keyfile_write.go and checkpoint.go in this
-// order. After a crash, recover.go takes over. doubts.go tracks damaged and lost files, and scrub.go finds them.
+// order. After a crash, recover.go takes over. trust.go tracks damaged and lost files, and scrub.go finds them.
 package store
 
 import (
@@ -126,7 +126,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
-	s.m.state.doubts.startRepairDelay(cfg.Clock())
+	s.m.state.trust.startRepairDelay(cfg.Clock())
 	s.durableGens = make([]uint32, cfg.Partitions)
 	s.folders = make([]string, cfg.Partitions)
 	s.generations = make([]atomic.Uint32, cfg.Partitions)
@@ -242,7 +242,7 @@ func (s *Store) Status() Status {
 	st.JournalBytes, st.JournalEntries, st.JournalQueue = s.m.liveBytes, s.m.entries, len(s.m.queue)
 	st.Segments, st.Pending = len(s.m.segments), len(s.m.slots)
 	st.Staged, st.Damaged = len(s.staged), s.countDamaged()
-	st.Suspects, st.Scrub = len(s.m.state.doubts.suspects), s.scrubStatus
+	st.Suspects, st.Scrub = len(s.m.state.trust.suspects), s.scrubStatus
 	for _, v := range s.staged {
 		st.StagedBytes += v.length
 	}

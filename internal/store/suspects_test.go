@@ -316,7 +316,7 @@ func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
 			if rec, err := r.Head("k"); !isDamage(err) {
 				t.Errorf("%s: Head of a vanished copy returned %v, %v; want a DamageError", detectBy, rec.Ballot, err)
 			}
-			if got := r.s.m.state.doubts.suspectLeaves(); !slices.Equal(got, []inventory.Suspect{leafID}) {
+			if got := r.s.m.state.trust.suspectLeaves(); !slices.Equal(got, []inventory.Suspect{leafID}) {
 				t.Errorf("%s: the suspect leaves are %v, want only the key's leaf", detectBy, got)
 			}
 			r.killAndReopen()

@@ -161,7 +161,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 			return nil, err
 		}
 	}
-	if it.HasKey() && it.Damaged && s.m.state.doubts.trustedKeys >= maxTrustedKeys {
+	if it.HasKey() && it.Damaged && s.m.state.trust.trustedKeys >= maxTrustedKeys {
 		return nil, fmt.Errorf("%w: this node cannot overwrite more damaged copies until background repair catches up", register.ErrOverload)
 	}
 	if s.cfg.Events.Durable != nil {
@@ -191,7 +191,7 @@ func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error)
 		return seq, nil
 	}
 	s.mu.RLock()
-	it.Damaged = s.m.state.doubts.untrustedReason(it.Part, it.hash, it.Key) != ""
+	it.Damaged = s.m.state.trust.untrustedReason(it.Part, it.hash, it.Key) != ""
 	if len(s.damagedFiles) > 0 { // a read may have found the value damaged although the metadata is intact
 		_, found := s.damagedFiles[s.keyPath(s.folders[it.Part], it.Key, rec.Kind)]
 		it.Damaged = it.Damaged || found

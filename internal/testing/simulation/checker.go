@@ -233,9 +233,9 @@ func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.St
 	return version
 }
 
-// newestTombstone returns r.Version if r is a value or a tombstone. If r means 'no record', the replica may have purged
+// effectiveVersion returns r.Version if r is a value or a tombstone. If r means 'no record', the replica may have purged
 // a tombstone. The result is then the version of the newest proven tombstone, or zero if there is none.
-func (c *checker) newestTombstone(r *register.Record) register.Stamp {
+func (c *checker) effectiveVersion(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version
 	}
@@ -337,7 +337,7 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 // isConsistentWith reports whether rec, a record from a node's store, has the given version or descends from it. It
 // also returns true if a blind write has replaced that version, even if the blind write is not chosen yet.
 func (c *checker) isConsistentWith(version, ballot register.Stamp, rec *register.Record) bool {
-	newest := c.newestTombstone(rec)
+	newest := c.effectiveVersion(rec)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)
 }
 

@@ -51,7 +51,7 @@ func (w *world) convergeStep() {
 				if !n.scrubbed && !n.scrubbing {
 					w.scrub(n)
 				}
-				w.mendLeaves(n)
+				w.repairLeaves(n)
 			})
 		}
 	}

@@ -23,19 +23,19 @@ const (
 // monotonicNow is the store's clock. It keeps running while a node stalls, and does not depend on the wall clock.
 func (w *world) monotonicNow() time.Time { return time.Unix(startUnixTime, 0).Add(w.now) }
 
-// mendLeaves repairs the copies that a node knows to be damaged, and then the suspect leaves that are ready for repair.
-func (w *world) mendLeaves(n *node) {
+// repairLeaves repairs the copies that a node knows to be damaged, and then the suspect leaves that are ready for repair.
+func (w *world) repairLeaves(n *node) {
 	for k := range n.store.Damaged {
 		w.mend(n, w.checkerOf(string(k)), func(bool) {})
 	}
 	for _, suspect := range n.store.Suspects() {
 		if !register.HasSingleReplica(w.tableOf(n).Sets[suspect.Partition]) && !n.mending[suspect] {
-			w.mendLeaf(n, suspect)
+			w.repairLeaf(n, suspect)
 		}
 	}
 }
 
-func (w *world) mendLeaf(n *node, suspect inventory.Suspect) {
+func (w *world) repairLeaf(n *node, suspect inventory.Suspect) {
 	set := w.tableOf(n).Sets[suspect.Partition]
 	n.mending[suspect] = true
 	w.forgetLostCopies(n, suspect)

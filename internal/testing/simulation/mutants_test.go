@@ -44,7 +44,7 @@ const (
 	surveyFile     = "register/survey.go"
 	proofFile      = "register/proof.go"
 	mendFile       = "register/mend.go"
-	suspectsFile   = "store/doubts.go"
+	suspectsFile   = "store/trust.go"
 	keyUnionFile   = "repair/key_union.go"
 	leafFile       = "repair/leaf.go"
 	copyFile       = "repair/copy.go"
@@ -166,7 +166,7 @@ var mutants = []mutant{
 	{name: "clearedAtOnce", desc: "leaf repair lists the keys as soon as the leaf is suspect, without waiting for writes in flight", changes: oneChange(suspectsFile, "const suspectRepairDelay = 6 * time.Second", "const suspectRepairDelay = 0 * time.Second"), profile: "first writes", seeds: 2000},
 	{name: "clearedByOne", desc: "a leaf is cleared although only one other replica has listed its keys", changes: oneChange(keyUnionFile, "votes: others.Votes()", "votes: ring.Set{Current: others.Current[:min(1, len(others.Current))]}.Votes()"), profile: "scrub", seeds: 2000},
 	{name: "clearedUnmended", desc: "leaf repair skips keys that are missing from the local key listing", changes: oneChange(keyUnionFile, "	for _, entry := range e.List {", "	for _, entry := range e.List {\n		if from != u.self {\n			continue\n		}"), profile: "scrub", seeds: 400},
-	{name: "clearedByDoubted", desc: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: oneChange(keyUnionFile, "	case !e.Suspect:", "	default:"), profile: "scrub", seeds: 4000},
+	{name: "clearedBySuspect", desc: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: oneChange(keyUnionFile, "	case !e.Suspect:", "	default:"), profile: "scrub", seeds: 4000},
 	{name: "clearedNotAll", desc: "a leaf is cleared although some of its keys could not be repaired", changes: oneChange(leafFile, "if failed > 0 {", "if false {"), profile: "scrub", seeds: 4000},
 	{name: "clearedHalf", desc: "when a long key listing is split, only the keys in the first half are repaired", changes: oneChange(leafFile, "l.pushPieces(halves[:]...)", "l.pushPieces(halves[0])"), profile: "scrub", seeds: 4000},
 	{name: "clearedNoFloor", desc: "a leaf is cleared although other replicas purged keys above this node's floor", changes: oneChange(leafFile, "l.floor = max(l.floor, l.union.Floor())", "l.floor = 0"), pkg: "repair", test: "TestLeafRepairRaisesFloorToThatOfOtherReplicas"},
@@ -174,10 +174,10 @@ var mutants = []mutant{
 	{name: "clearedInReplay", desc: "a leaf is cleared while a journal replay could still restore the leaf's lost records", changes: oneChange("store/machine.go", "return u.segment >= m.segments[0].id", "return false"), pkg: "store", test: "TestReplayDoesNotRestoreRecordsOfClearedLeaf"},
 	{name: "clearedByEarlier", desc: "a leaf is cleared using a key listing from before the leaf became suspect", changes: oneChange(suspectsFile, "case listedAt.Sub(susp.since) < suspectRepairDelay:", "case false:"), profile: "scrub", seeds: 4000},
 	{name: "suspectNone", desc: "a replica answers 'no record' for a key that is missing from a suspect leaf", changes: oneChange(suspectsFile, "if _, ok := susp.trusted[hash]; !ok {", "if _, ok := susp.trusted[hash]; !ok && false {"), profile: "scrub", seeds: 400},
-	{name: "trustKept", desc: "a repaired copy stays trusted after its file vanishes again", changes: oneChange("store/machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)\n", ""), profile: "scrub", seeds: 400},
+	{name: "trustKept", desc: "a repaired copy stays trusted after its file vanishes again", changes: oneChange("store/machine.go", "			m.state.trust.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)\n", ""), profile: "scrub", seeds: 400},
 	{name: "staleBelieved", desc: "a leaf is cleared although one of its files vanished after being repaired", changes: oneChange(suspectsFile, "	case len(a.staleHashes(leafID.Leaf)) > 0:", "	case false:"), profile: "scrub", seeds: 2000},
 	{name: "strangeBelieved", desc: "a leaf is cleared although a file was never repaired", changes: oneChange(suspectsFile, "case a.inconclusive[leafID.Leaf] || a.hasUnrepairedFile(leafID.Leaf):", "case a.inconclusive[leafID.Leaf]:"), pkg: "store", test: "TestClearSuspectRefusesUnrepairedFile"},
-	{name: "suspectForgotten", desc: "suspect leaves are forgotten at a restart", changes: oneChange("store/snapshot.go", "		d.suspects[leafID] = &suspicion{trusted: t}\n		d.trustedKeys += n\n", ""), profile: "scrub", seeds: 400},
+	{name: "suspectForgotten", desc: "suspect leaves are forgotten at a restart", changes: oneChange("store/snapshot.go", "		d.suspects[leafID] = &suspectLeaf{trusted: t}\n		d.trustedKeys += n\n", ""), profile: "scrub", seeds: 400},
 	{name: "vanishedUnnoticed", desc: "the scrub does not compare files with the digest", changes: oneChange("store/scrub.go", "		if diffs[leaf] == 0 {", "		if true {"), profile: "scrub", seeds: 400},
 	{name: "bytesOfAnother", desc: "a settled record is stored with the value of a different version", changes: oneChange("store/stage.go", "cur.Version != it.Rec.Version", "false"), profile: "slow disks", seeds: 50},
 	{name: "answersAcrossMoves", desc: "a request that waited is answered although the key's replicas have changed meanwhile", changes: oneChange(simReplicaFile, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if false {"), profile: "moves on slow disks", seeds: 2000},
@@ -199,7 +199,7 @@ var mutants = []mutant{
 	{name: "purgeWhileMoving", desc: "tombstones are purged while their partition moves", changes: oneChange(surveyFile, "len(s.set.Next) > 0 || ", ""), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
 	{name: "releaseAtJoint", desc: "a node that leaves discards its copies before the next set takes over", changes: oneChange(simMovesFile, "if !s.Holds(n.id) && n.store", "if (!s.Holds(n.id) || len(s.Next) > 0 && !slices.Contains(s.Next, n.id)) && n.store"), profile: "moves", seeds: 2000},
 	{name: "publishBlind", desc: "a table is published although its predecessor is no longer the newest table", changes: oneChange(simMovesFile, "next == current || w.newestTable() != current {", "next == current {\n			_ = current"), profile: "moves", seeds: 2000},
-	{name: "doubtfulComplete", desc: "a node considers itself caught up although the repair of some keys has failed", changes: oneChange("repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
+	{name: "failedComplete", desc: "a node considers itself caught up although the repair of some keys has failed", changes: oneChange("repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
 }
 
 var caughtRE = regexp.MustCompile(`after (\d+) seeds seed (\d+) fails`)

@@ -69,7 +69,7 @@ func (w *world) schedulePeriodicJobs() {
 		every(w.profile.mendInterval, func() {
 			for _, n := range w.nodes {
 				if n.up {
-					w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.mendLeaves(n) }})
+					w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.repairLeaves(n) }})
 				}
 			}
 		})

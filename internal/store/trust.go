@@ -14,20 +14,20 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// doubts lists the copies that are not trusted: damaged ones, and those that may be older than the last acknowledged
-// write. Reads of such a copy fail until its key is written again.
+// A trustState lists the copies that are not trusted: damaged ones, and those that may be older than the last
+// acknowledged write. Reads of such a copy fail until its key is written again.
 //
-// There are two kinds of doubt. A mark records that one key's copy is damaged. A suspicion records that a digest leaf
-// does not match its key files, and applies to all keys in that leaf. Each record contributes a hash to its leaf,
-// called the record's share. The leaf's hash is the XOR of these shares.
+// A copy loses trust in two ways. A mark records that one key's copy is damaged. A suspect leaf is a digest leaf that
+// does not match its key files; none of its keys is trusted. Each record contributes a hash to its leaf, called the
+// record's share. The leaf's hash is the XOR of these shares.
 //
-// Doubts must survive a restart, so they are part of the state that a checkpoint saves (see snapshot). Each doubt
-// begins and ends with a journal entry. A replay applies these entries in their original order, and the checkpoint
-// saves the result. A damaged file is moved to quarantine only after the entry that begins its doubt is durable. A
-// power cut may undo the move, but the doubt survives, so the file is still not trusted.
-type doubts struct {
+// Marks and suspect leaves must survive a restart, so a checkpoint saves them (see snapshot). Each begins and ends with
+// a journal entry. A replay applies these entries in their original order, and the checkpoint saves the result. A
+// damaged file is moved to quarantine only after its mark is durable. A power cut may undo the move, but the mark
+// survives, so the file is still not trusted.
+type trustState struct {
 	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
-	suspects    map[inventory.Suspect]*suspicion
+	suspects    map[inventory.Suspect]*suspectLeaf
 	trustedKeys int       // number of trusted keys in all suspect leaves
 	now         time.Time // time at which the current batch became durable; set by Store.finishBatch
 }
@@ -50,11 +50,11 @@ type mark struct {
 	shareKnown bool
 }
 
-// A suspicion holds the state of one suspect leaf.
-type suspicion struct {
+// A suspectLeaf holds the state of one suspect leaf.
+type suspectLeaf struct {
 	trusted trustedShares
 	since   time.Time // when the leaf became suspect; each Recheck entry and each restart resets this time
-	segment uint64    // journal segment of the entry that last set suspicion.since; 0 if loaded from the checkpoint
+	segment uint64    // journal segment of the entry that last set suspectLeaf.since; 0 if loaded from the checkpoint
 }
 
 // trustedShares holds the keys that have been written since their leaf became suspect. It maps the hash of each key
@@ -62,20 +62,20 @@ type suspicion struct {
 // share, the file was changed outside the store.
 type trustedShares map[uint64]uint64
 
-func newDoubts() doubts {
-	return doubts{marks: make(map[key.Key]mark), suspects: make(map[inventory.Suspect]*suspicion)}
+func newTrustState() trustState {
+	return trustState{marks: make(map[key.Key]mark), suspects: make(map[inventory.Suspect]*suspectLeaf)}
 }
 
-func (d *doubts) clone() doubts {
-	c := doubts{marks: maps.Clone(d.marks), suspects: make(map[inventory.Suspect]*suspicion, len(d.suspects)), trustedKeys: d.trustedKeys}
+func (d *trustState) clone() trustState {
+	c := trustState{marks: maps.Clone(d.marks), suspects: make(map[inventory.Suspect]*suspectLeaf, len(d.suspects)), trustedKeys: d.trustedKeys}
 	for leafID, susp := range d.suspects {
-		c.suspects[leafID] = &suspicion{maps.Clone(susp.trusted), susp.since, susp.segment}
+		c.suspects[leafID] = &suspectLeaf{maps.Clone(susp.trusted), susp.since, susp.segment}
 	}
 	return c
 }
 
 // untrustedReason returns the reason why a key's copy is not trusted. It returns "" for a trusted copy.
-func (d *doubts) untrustedReason(part int, hash uint64, k key.Key) string {
+func (d *trustState) untrustedReason(part int, hash uint64, k key.Key) string {
 	if len(d.marks) == 0 && len(d.suspects) == 0 {
 		return ""
 	}
@@ -92,7 +92,7 @@ func (d *doubts) untrustedReason(part int, hash uint64, k key.Key) string {
 
 // knowsShare reports whether the store knows what the key's old copy contributes to the digest. The old copy is the one
 // that the item replaces.
-func (d *doubts) knowsShare(it *item) bool {
+func (d *trustState) knowsShare(it *item) bool {
 	m, marked := d.marks[it.Key]
 	if marked {
 		return m.shareKnown
@@ -101,16 +101,16 @@ func (d *doubts) knowsShare(it *item) bool {
 }
 
 // mark records that a copy is damaged.
-func (d *doubts) mark(it *item) {
+func (d *trustState) mark(it *item) {
 	d.marks[it.Key] = mark{part: it.Part, leaf: leafOf(it.hash), prior: it.Prior, shareKnown: !it.Prior.Ballot.IsZero()}
 	if susp := d.suspects[inventory.Suspect{Partition: it.Part, Leaf: leafOf(it.hash)}]; susp != nil {
 		d.revokeTrust(susp, it.hash)
 	}
 }
 
-// trust makes a key trusted again, because the item replaces or removes the key's record. If the copy was marked, trust
-// sets item.Prior to the record that the digest still includes for the key.
-func (d *doubts) trust(it *item) {
+// restore makes a key trusted again, because the item replaces or removes the key's record. If the copy was marked,
+// restore sets item.Prior to the record that the digest still includes for the key.
+func (d *trustState) restore(it *item) {
 	if m, marked := d.marks[it.Key]; marked {
 		it.Prior, it.Damaged = m.prior, true
 		delete(d.marks, it.Key)
@@ -124,16 +124,16 @@ func (d *doubts) trust(it *item) {
 
 // addSuspect makes a leaf suspect. inMemory holds the leaf's records whose key files are not written yet. Their keys
 // stay trusted, because these records are newer than any file.
-func (d *doubts) addSuspect(leafID inventory.Suspect, inMemory trustedShares, segment uint64) {
+func (d *trustState) addSuspect(leafID inventory.Suspect, inMemory trustedShares, segment uint64) {
 	if d.suspects[leafID] == nil {
-		d.suspects[leafID] = &suspicion{inMemory, d.now, segment}
+		d.suspects[leafID] = &suspectLeaf{inMemory, d.now, segment}
 		d.trustedKeys += len(inMemory)
 	}
 }
 
 // recheck applies a Recheck entry. The entry names a suspect leaf, and lists the hashes of the keys whose files changed
 // after repair. These keys become untrusted again, unless their records are in memory.
-func (d *doubts) recheck(leafID inventory.Suspect, hashes []uint64, inMemory trustedShares, segment uint64) {
+func (d *trustState) recheck(leafID inventory.Suspect, hashes []uint64, inMemory trustedShares, segment uint64) {
 	susp := d.suspects[leafID]
 	if susp == nil {
 		return
@@ -146,7 +146,7 @@ func (d *doubts) recheck(leafID inventory.Suspect, hashes []uint64, inMemory tru
 	}
 }
 
-func (d *doubts) revokeTrust(susp *suspicion, hash uint64) {
+func (d *trustState) revokeTrust(susp *suspectLeaf, hash uint64) {
 	d.trustedKeys -= len(susp.trusted)
 	delete(susp.trusted, hash)
 	d.trustedKeys += len(susp.trusted)
@@ -155,7 +155,7 @@ func (d *doubts) revokeTrust(susp *suspicion, hash uint64) {
 // clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. Only copies
 // with an unreadable ballot had an unknown share. The leaf's hash has just been recomputed from the files, and such
 // copies were left out. So their shares are now known to be 0.
-func (d *doubts) clearSuspect(leafID inventory.Suspect) {
+func (d *trustState) clearSuspect(leafID inventory.Suspect) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
 	}
@@ -169,7 +169,7 @@ func (d *doubts) clearSuspect(leafID inventory.Suspect) {
 }
 
 // discard forgets everything about a partition.
-func (d *doubts) discard(part int) {
+func (d *trustState) discard(part int) {
 	maps.DeleteFunc(d.marks, func(_ key.Key, m mark) bool { return m.part == part })
 	for leafID, susp := range d.suspects {
 		if leafID.Partition == part {
@@ -181,14 +181,14 @@ func (d *doubts) discard(part int) {
 
 // startRepairDelay starts the waiting period before repair (see suspectRepairDelay) for all suspect leaves that were
 // restored at startup.
-func (d *doubts) startRepairDelay(now time.Time) {
+func (d *trustState) startRepairDelay(now time.Time) {
 	for _, susp := range d.suspects {
 		susp.since = now
 	}
 }
 
 // suspectLeaves returns the suspect leaves, sorted.
-func (d *doubts) suspectLeaves() []inventory.Suspect {
+func (d *trustState) suspectLeaves() []inventory.Suspect {
 	return slices.SortedFunc(maps.Keys(d.suspects), func(a, b inventory.Suspect) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Leaf, b.Leaf))
 	})
@@ -203,7 +203,7 @@ func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d := &s.m.state.doubts
+	d := &s.m.state.trust
 	return slices.DeleteFunc(d.suspectLeaves(), func(leafID inventory.Suspect) bool {
 		susp := d.suspects[leafID]
 		if s.m.mayReplay(susp) {
@@ -219,7 +219,7 @@ func (s *Store) Suspects() []inventory.Suspect {
 func (s *Store) IsSuspect(leafID inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.m.state.doubts.suspects[leafID] != nil
+	return s.m.state.trust.suspects[leafID] != nil
 }
 
 // suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A Recheck
@@ -298,7 +298,7 @@ func (s *Store) clearSuspect(ctx context.Context, leafID inventory.Suspect, list
 // the counts corrected. The caller holds mu.
 func (s *Store) corrections(a *audit, leafID inventory.Suspect, lastSuspect bool, listedAt time.Time) (delta uint64, surplus journal.Tally, err error) {
 	diffs, valid := a.differences()
-	susp := s.m.state.doubts.suspects[leafID]
+	susp := s.m.state.trust.suspects[leafID]
 	switch {
 	case !valid || susp == nil:
 		err = errDiscarded
@@ -314,7 +314,7 @@ func (s *Store) corrections(a *audit, leafID inventory.Suspect, lastSuspect bool
 		// The records cannot be counted while a damaged file is unmarked, so the caller should retry later. But if the
 		// limit of maxMarks is reached, the file cannot be marked. In that case, leave the record counts uncorrected.
 		var counted bool
-		if surplus, counted = a.surplus(); !counted && len(s.m.state.doubts.marks) < maxMarks {
+		if surplus, counted = a.surplus(); !counted && len(s.m.state.trust.marks) < maxMarks {
 			err = errCannotCount
 		}
 	}
@@ -325,7 +325,7 @@ func (s *Store) corrections(a *audit, leafID inventory.Suspect, lastSuspect bool
 func (s *Store) isLastSuspect(leafID inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	for other := range s.m.state.doubts.suspects {
+	for other := range s.m.state.trust.suspects {
 		if other.Partition == leafID.Partition && other != leafID {
 			return false
 		}
