@@ -136,6 +136,30 @@ func (s *testNode) digest() string {
 	return digest
 }
 
+// A rescue from epoch 1 must not replace the table of a node that knows epoch 3. That node may hold the only copies of
+// recent writes, and its table is the only proof that the rescue was run on the wrong node.
+func TestRescuedTableIsNotTakenFromAPeer(t *testing.T) {
+	_, nodes := startThreeNodes(t)
+	rescued, survivor := nodes[0], nodes[1]
+	survivor.waitForDiscovery(nodes...)
+	setEpoch := func(n *testNode, epoch uint64) {
+		t.Helper()
+		err := n.updateView(func(prev *cluster.View) *cluster.View {
+			v := *prev
+			v.Table = &ring.Table{Epoch: epoch, Sets: prev.Table.Sets}
+			return &v
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	setEpoch(survivor, 3)
+	setEpoch(rescued, 1+cluster.RescueGap)
+	if err := survivor.fetchTable(1 + cluster.RescueGap); err == nil || survivor.table().Epoch != 3 {
+		t.Errorf("the survivor uses epoch %d (error %v); want it to keep epoch 3", survivor.table().Epoch, err)
+	}
+}
+
 func TestNodeWithoutItsDirectoryIsRefused(t *testing.T) {
 	configs, nodes := startThreeNodes(t)
 	if err := nodes[1].stop(); err != nil {

@@ -195,9 +195,10 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		// 'estorajed rescue' advances the epoch by RescueGap. A table that far ahead is accepted only from etcd,
-		// because package cluster must first check that the rescue did not start from an older table than this node's.
-		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap {
+		// A rescued table is accepted only from etcd, because package cluster must first check that the rescue did not
+		// start from an older table than this node's. A rescue advances the epoch by RescueGap. If it did start from an
+		// older table, the result is less than RescueGap ahead of this node. So the limit here is lower.
+		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap/2 {
 			continue
 		}
 		return n.updateView(func(prev *cluster.View) *cluster.View {
