@@ -2,6 +2,7 @@ package api
 
 import (
 	"bufio"
+	"bytes"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -44,7 +45,7 @@ func (x *exchange) openForm() (*form, error) {
 	}
 	f := &form{raw: &x.body, limit: x.server.config.MaxValueSize, remaining: x.server.config.MaxValueSize}
 	f.overhead = limitedReader{f.raw, maxFormOverhead}
-	f.parts = multipart.NewReader(&f.overhead, parameters["boundary"])
+	f.parts = multipart.NewReader(&closingChecker{Reader: &f.overhead, closing: []byte("--" + parameters["boundary"] + "--")}, parameters["boundary"])
 	if err := f.nextFile(); err != nil {
 		return nil, err
 	}
@@ -150,6 +151,26 @@ func (f *form) rootCause(err error) error {
 		return badForm("there are more than %d bytes of boundaries and headers around its file", maxFormOverhead)
 	}
 	return badForm("%v", err)
+}
+
+// A closingChecker turns io.EOF into io.ErrUnexpectedEOF, unless the closing boundary came just before it. Without this
+// check, package multipart takes a form that is cut off in a part's headers for complete. If a line break follows the
+// closing boundary, package multipart stops there and never reports the error.
+type closingChecker struct {
+	io.Reader
+	closing []byte
+	tail    []byte // the last bytes read
+}
+
+func (c *closingChecker) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	keep := len(c.closing) + 64 // blanks may follow the boundary
+	c.tail = append(c.tail, p[max(0, n-keep):n]...)
+	c.tail = append(c.tail[:0], c.tail[max(0, len(c.tail)-keep):]...)
+	if err == io.EOF && !bytes.HasSuffix(bytes.TrimRight(c.tail, " \t"), c.closing) {
+		err = io.ErrUnexpectedEOF
+	}
+	return n, err
 }
 
 // limitedReader is a reader that returns errOverLimit once its byte budget is used up.

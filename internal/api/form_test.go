@@ -101,6 +101,7 @@ func TestUnusualAndBrokenForms(t *testing.T) {
 		{"an unknown encoding", "POST", "multipart/form-data; boundary=b", head + "Content-Transfer-Encoding: rot13\r\n\r\nx\r\n--b--", "", 400, "rot13"},
 		{"a right digest of the form", "POST", "Multipart/Form-Data;boundary=b", head + "\r\nhello\r\n--b--\r\nafter", sha256Of(head + "\r\nhello\r\n--b--\r\nafter"), 201, "hello"},
 		{"a wrong digest", "POST", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b--\r\n", sha256Of("hello"), 400, "does not match"},
+		{"line feeds without carriage returns", "POST", "multipart/form-data; boundary=b", strings.ReplaceAll(head, "\r", "") + "\nhello\n--b-- ", "", 201, "hello"},
 		{"no closing boundary", "POST", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b", "", 400, "cannot be stored"},
 		{"no boundary", "POST", "multipart/form-data", head + "\r\nhello\r\n--b--", "", 400, "no boundary"},
 		{"another boundary", "POST", "multipart/form-data; boundary=c", head + "\r\nhello\r\n--b--", "", 400, "cannot be stored"},
@@ -125,6 +126,18 @@ func TestUnusualAndBrokenForms(t *testing.T) {
 				expectErrorBody(t, r, tc.want)
 			}
 		})
+	}
+}
+
+func TestTruncatedFormStoresNothing(t *testing.T) {
+	keys := &memKeys{}
+	s := newTestServer(t, testConfig(keys, nil))
+	contentType, body := buildForm(t, formPart{"a", "text/x", "one"}, formPart{"b", "text/x", "two"})
+	for n := range len(body) {
+		r := callHandler(s, "POST", "/k", headers("Content-Type", contentType), strings.NewReader(body[:n]))
+		if _, stored := keys.get("k"); stored || r.Code != http.StatusBadRequest {
+			t.Fatalf("POST of %q = %d, stored %v; want 400", body[:n], r.Code, stored)
+		}
 	}
 }
 
