@@ -157,6 +157,9 @@ func (s *spread) awaitWindow(ctx context.Context) error {
 		}
 		select {
 		case <-s.progress:
+			if timeout == majorityStallTimeout {
+				s.dropLagging() // enough replicas may have caught up to do without the others
+			}
 		case <-stall.C:
 			if !s.dropLagging() {
 				if timeout == majorityStallTimeout {

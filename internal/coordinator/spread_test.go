@@ -166,6 +166,9 @@ func TestUploadSucceedsIfMajorityStages(t *testing.T) {
 		{"one replica is known to be down", nil, func(c *cluster) { c.nodes[2].knownDown.Store(true) }, long, 0},
 		{"one replica refuses", nil, func(c *cluster) { c.nodes[2].down.Store(true) }, long, 0},
 		{"one replica stalls while the body is read", withStageHook(2, stall(time.Minute)), nil, long, 2 * time.Second},
+		{"one replica stalls, and another starts late", func(n int, c *coordinator.Config, s *replicatest.Store) {
+			withStageHook(0, stall([]time.Duration{0, 3 * time.Second, time.Minute, 0}[n]))(n, c, s)
+		}, nil, long, 3 * time.Second},
 		{"one replica stalls at the end of the body", withStageHook(2, stall(time.Minute)), nil, long[:3*register.InlineMax], 250 * time.Millisecond},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
