@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
@@ -318,8 +319,9 @@ func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept
 //   - "damage" and "suspect" end in "mended" or "blocked";
 //   - "hint" and "round" end in "sound", "taught" or "settled".
 func foldRepairResult(labels []int) {
-	damageCause := labels[0] >= RepairDamage
-	if damageResult := labels[1] == RepairMended || labels[1] == RepairBlocked; damageResult != damageCause {
-		labels[1] = RepairError
+	cause, result := repair.Cause(RepairCauses.Values[labels[0]]), repair.Result(RepairResults.Values[labels[1]])
+	damageCause := cause == repair.CauseDamage || cause == repair.CauseSuspect
+	if damageResult := result == repair.Mended || result == repair.Blocked; damageResult != damageCause {
+		labels[1] = RepairResults.Index(string(repair.Failed))
 	}
 }

@@ -1,11 +1,14 @@
 package observe
 
 import (
+	"slices"
+
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
+	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
@@ -98,13 +101,6 @@ const (
 	Failed
 )
 
-// Values of the "detected_by" label.
-const (
-	ByRead = iota
-	ByRecovery
-	ByScrub
-)
-
 // Values of the "reason" label of forwarded operations.
 const (
 	ForwardNoCopy = iota
@@ -156,14 +152,6 @@ const (
 	RequestStage
 )
 
-// Values of the "cause" and "result" labels of repaired keys. Only the values that the code refers to are listed.
-const (
-	RepairDamage  = 2 // index in RepairCauses; this cause ("damage") and the next ("suspect") concern damaged copies
-	RepairMended  = 3 // this and the constants below are indexes in RepairResults
-	RepairBlocked = 4
-	RepairError   = 5
-)
-
 // Values of the "cause" label of keys that cannot be repaired.
 const (
 	BlockedDamaged = iota
@@ -208,7 +196,8 @@ func messageKinds() (names []string) {
 }
 
 // The labels of the metrics catalogue. Where possible, a label takes its values from the package being measured, such
-// as api.RouteKey.
+// as api.RouteKey. The values "patience" and "recovery" are never counted; they remain because released versions export
+// them.
 var (
 	Routes = label("route", []string{
 		RouteKey: api.RouteKey, RouteMetrics: api.RouteMetrics, RouteHealth: api.RouteHealth, RouteReady: api.RouteReady,
@@ -245,22 +234,21 @@ var (
 		StorePurge: "purge", StoreClear: "clear",
 	})
 	DoneFailed  = label("result", []string{Done: "ok", Failed: "error"})
-	DetectedBy  = label("detected_by", []string{ByRead: "read", ByRecovery: "recovery", ByScrub: "scrub"})
+	DetectedBy  = label("detected_by", []string{store.FoundByRead, "recovery", store.FoundByScrub})
 	Roles       = label("role", []string{RolePrimary: "primary", RoleReplica: "replica"})
 	MoveResults = label("result", []string{MoveCompleted: "completed", MoveRolledBack: "taken_back"})
 	Impairments = label("state", []string{ImpairedDegraded: "degraded", ImpairedUnavailable: "unavailable"})
 	Nodes       = label("peer", nil)
 	Directions  = label("direction", []string{DirectionIn: "in", DirectionOut: "out"})
 	Messages    = label("kind", messageKinds())
-	Requests    = label("kind", []string{
-		RequestLook: "look", RequestPrepare: "prepare", RequestAccept: "accept", RequestLearn: "learn", RequestPurge: "purge",
-		RequestRead: "read", RequestExecute: "carry", RequestGet: "get", RequestStage: "stage",
-	})
+	Requests    = label("kind", slices.Concat(Phases.Values, []string{
+		peer.KindRead.String(), peer.KindExecute.String(), peer.KindGet.String(), peer.KindStage.String(),
+	}))
 	RepairCauses     = label("cause", toStrings(repair.CauseHint, repair.CauseRound, repair.CauseDamage, repair.CauseSuspect))
 	RepairResults    = label("result", toStrings(repair.Sound, repair.Taught, repair.Settled, repair.Mended, repair.Blocked, repair.Failed))
 	RepairObstacles  = label("cause", toStrings(repair.ObstacleDamaged, repair.ObstacleSilent))
 	RepairRounds     = label("result", []string{RepairEqual: "equal", RepairDivergent: "divergent", RepairFailed: "error"})
-	RepairPartitions = label("result", []string{RepairEqual: "equal", RepairDivergent: "divergent"})
+	RepairPartitions = label("result", RepairRounds.Values[:RepairFailed])
 	Refusals         = label("reason", []string{
 		peer.ReasonGarbage, peer.ReasonMalformed, peer.ReasonOversized, peer.ReasonVersion, peer.ReasonCluster,
 		peer.ReasonNode, peer.ReasonAddressee, peer.ReasonLife, peer.ReasonStale, "other",

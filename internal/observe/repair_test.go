@@ -124,27 +124,21 @@ func TestRepairStatusIsScraped(t *testing.T) {
 	}
 }
 
-func TestRepairCausesAndResultsHaveLabels(t *testing.T) {
+func TestIndexesMatchLabelValues(t *testing.T) {
 	for _, tc := range []struct {
 		label telemetry.Label
 		name  string
 		index int
 	}{
-		{observe.RepairCauses, string(repair.CauseHint), 0},
-		{observe.RepairCauses, string(repair.CauseRound), 1},
-		{observe.RepairCauses, string(repair.CauseDamage), observe.RepairDamage},
-		{observe.RepairCauses, string(repair.CauseSuspect), observe.RepairDamage + 1},
-		{observe.RepairResults, string(repair.Sound), 0},
-		{observe.RepairResults, string(repair.Taught), 1},
-		{observe.RepairResults, string(repair.Settled), 2},
-		{observe.RepairResults, string(repair.Mended), observe.RepairMended},
-		{observe.RepairResults, string(repair.Blocked), observe.RepairBlocked},
 		{observe.RepairObstacles, string(repair.ObstacleDamaged), observe.BlockedDamaged},
 		{observe.RepairObstacles, string(repair.ObstacleSilent), observe.BlockedSilent},
-		{observe.RepairResults, string(repair.Failed), observe.RepairError},
+		{observe.Requests, "read", observe.RequestRead},
+		{observe.Requests, "carry", observe.RequestExecute},
+		{observe.Requests, "get", observe.RequestGet},
+		{observe.Requests, "stage", observe.RequestStage},
 	} {
 		if got := tc.label.Values[tc.index]; got != tc.name {
-			t.Errorf("label %s has %q, want %q as in package repair", tc.label.Name, got, tc.name)
+			t.Errorf("label %s has %q, want %q", tc.label.Name, got, tc.name)
 		}
 	}
 }

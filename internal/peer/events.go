@@ -15,7 +15,7 @@ type Kind uint8
 const (
 	KindAsk Kind = iota
 	KindRead
-	KindCarry
+	KindExecute
 	KindGet
 	KindUnstage
 	KindTable

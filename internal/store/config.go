@@ -114,7 +114,7 @@ type Events struct {
 	Recovered func(Recovered)
 	// StagedExpired: staged values were removed, because they expired before any record referred to them.
 	StagedExpired func(files int, bytes int64)
-	// Damaged: a key file was found to be damaged; foundBy is "read" or "scrub".
+	// Damaged: a key file was found to be damaged; foundBy is FoundByRead or FoundByScrub.
 	Damaged func(ctx context.Context, file, what, foundBy string)
 	// Suspected: a scrub found that a leaf (one hash in a partition's digest) does not match its key files. Files
 	// have vanished or were replaced by older versions.

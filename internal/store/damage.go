@@ -20,6 +20,12 @@ import (
 // After the mark is durable, the file moves to the quarantine folder. The move uses the same queue as writes of the
 // key's file, so it never overlaps with them. A newer journal entry for the key supersedes the queued move.
 
+// What found a damaged copy; see Events.Damaged.
+const (
+	FoundByRead  = "read"
+	FoundByScrub = "scrub"
+)
+
 // maxDamagedFiles is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a
 // later read will find their damage again.
 const maxDamagedFiles = 1024
@@ -47,7 +53,7 @@ func (s *Store) reportDamage(ctx context.Context, k key.Key, err error) error {
 	}
 	s.mu.Unlock()
 	if f := s.cfg.Events.Damaged; f != nil && !known {
-		f(ctx, d.Where, d.What, "read")
+		f(ctx, d.Where, d.What, FoundByRead)
 	}
 	notify(s.markWork)
 	return err

@@ -287,10 +287,10 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records that are from before the leaf u became suspect. If so, the suspect
-// leaf's hash must not be recomputed from the key files yet. Suppose that the file of such a record was lost. The
-// recomputed hash would omit the record, but a replay after a crash would restore the record's file. The hash and the
-// files would then disagree again.
+// mayReplay reports whether the journal may still hold records from before a leaf became suspect. If so, the leaf's
+// hash must not be recomputed from the key files yet. Suppose that the file of such a record was lost. The recomputed
+// hash would omit the record, but a replay after a crash would restore the record's file. The hash and the files would
+// then disagree again.
 func (m *machine) mayReplay(u *suspectLeaf) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its

@@ -194,7 +194,7 @@ func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found 
 	_, reported := s.damagedFiles[report.path]
 	s.mu.Unlock()
 	if f := s.cfg.Events.Damaged; f != nil && !reported {
-		f(ctx, damage.Where, damage.What, "scrub")
+		f(ctx, damage.Where, damage.What, FoundByScrub)
 	}
 	return true, nil
 }
