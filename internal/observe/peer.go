@@ -42,7 +42,7 @@ func (o *Observer) PeerEvents() peer.Events {
 			messages[k][direction] = m.PeerMessages.At(Messages.Index(peer.Kind(k).String()), direction)
 		}
 	}
-	var logLimiter perSecondLimiter
+	logLimiter := newLogLimiter(maxLogLinesPerSecond, time.Second)
 	lastErrors := lastPeerErrors{byNode: map[ring.NodeID]string{}}
 	return peer.Events{
 		Message: func(k peer.Kind, out bool) { messages[k][directionIndex(out)].Inc() },
@@ -52,7 +52,7 @@ func (o *Observer) PeerEvents() peer.Events {
 		},
 		Refused: func(reason, from, text string) {
 			m.PeerRefusals.At(Refusals.Index(reason)).Inc()
-			if logLimiter.allow(time.Now()) {
+			if logLimiter.Allow() {
 				o.logger.Warn("a peer was refused", "from", from, "reason", reason, "why", text)
 			}
 		},

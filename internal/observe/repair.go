@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -19,7 +21,7 @@ func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
 	stored, dropped, listed, repairedBytes := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
 	var overflow failureStreak
-	var logLimiter perSecondLimiter
+	logLimiter := newLogLimiter(maxLogLinesPerSecond, time.Second)
 	logBlocked := o.blockedLogger()
 	return repair.Events{
 		Hinted: func(node ring.NodeID, kept bool) {
@@ -54,7 +56,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			switch {
 			case result == repair.Blocked:
 				logBlocked(ctx, k, err)
-			case err != nil && logLimiter.allow(time.Now()):
+			case err != nil && logLimiter.Allow():
 				o.logger.Warn("a key could not be repaired; it will be tried again", logFields(ctx, "key_hash", o.hashKey(k), "cause", string(cause), "error", err)...)
 			}
 		},
@@ -70,7 +72,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			m.LeavesCleared.At(doneOrFailed(err)).Inc()
 			if err == nil {
 				o.logger.Info("repaired a part of a partition that had lost files", "partition", s.Partition, "leaf", s.Leaf, "keys", keys)
-			} else if logLimiter.allow(time.Now()) {
+			} else if logLimiter.Allow() {
 				o.logger.Warn("could not repair a part of a partition that has lost files; will retry", "partition", s.Partition, "leaf", s.Leaf, "error", err)
 			}
 		},
@@ -89,10 +91,13 @@ func (o *Observer) blockedLogger() func(ctx context.Context, k key.Key, err erro
 			"until it is overwritten or deleted unconditionally; ?consistency=eventual may still read an intact copy; see dashboards/RUNBOOK.md",
 		repair.ObstacleSilent: "start the nodes that do not answer, or check their logs; the key is repaired as soon as enough of them answer",
 	}
-	limiters := map[repair.Obstacle]*intervalLimiter{repair.ObstacleDamaged: {interval: blockedLogInterval}, repair.ObstacleSilent: {interval: blockedLogInterval}}
+	limiters := map[repair.Obstacle]*rate.Limiter{}
+	for obstacle := range hints {
+		limiters[obstacle] = newLogLimiter(1, blockedLogInterval)
+	}
 	return func(ctx context.Context, k key.Key, err error) {
 		obstacle := repair.ObstacleOf(err)
-		if logLimiter := limiters[obstacle]; logLimiter != nil && logLimiter.allow(time.Now()) {
+		if logLimiter := limiters[obstacle]; logLimiter != nil && logLimiter.Allow() {
 			o.logger.Error("a damaged copy cannot be repaired", logFields(ctx, "key_hash", o.hashKey(k), "cause", string(obstacle), "error", err, "hint", hints[obstacle])...)
 		}
 	}

@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"go.opentelemetry.io/otel/attribute"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
+	"golang.org/x/time/rate"
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/key"
@@ -36,7 +36,7 @@ const maxLogLinesPerSecond = 100
 // given a trace id. A sampled request also gets a server span. A request is logged at debug level, or at a higher level
 // if the request failed or was slow.
 func (o *Observer) Requests() api.Events {
-	ro := &requestObserver{Observer: o, handshakeLogLimiter: intervalLimiter{interval: handshakeLogInterval}}
+	ro := &requestObserver{Observer: o, logLimiter: newLogLimiter(maxLogLinesPerSecond, time.Second), handshakeLogLimiter: newLogLimiter(1, handshakeLogInterval)}
 	for status := range ro.codeIndex {
 		ro.codeIndex[status] = uint8(Codes.Index(strconv.Itoa(status)))
 	}
@@ -57,8 +57,8 @@ type requestObserver struct {
 	*Observer
 	codeIndex           [600]uint8                // maps a status code to its index in Codes
 	spanNames           [][MethodOther + 1]string // span names, by route and method
-	logLimiter          perSecondLimiter
-	handshakeLogLimiter intervalLimiter
+	logLimiter          *rate.Limiter
+	handshakeLogLimiter *rate.Limiter
 }
 
 // handshakeLogInterval is the minimum time between two log lines about failed TLS handshakes. Without a limit, anybody
@@ -181,7 +181,7 @@ func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api
 	case s.Route == api.RouteReady || s.Route == api.RouteHealth: // for a probe, 503 is a normal answer
 	case s.Status == http.StatusInternalServerError:
 		level = hclog.Error
-	case (s.Status > http.StatusInternalServerError || s.Status == http.StatusTooManyRequests || slow || state.cause != nil) && ro.logLimiter.allow(time.Now()):
+	case (s.Status > http.StatusInternalServerError || s.Status == http.StatusTooManyRequests || slow || state.cause != nil) && ro.logLimiter.Allow():
 		level = hclog.Warn
 	}
 	if level == hclog.Debug && !ro.logger.IsDebug() {
@@ -304,7 +304,7 @@ func (ro *requestObserver) failed(ctx context.Context, err error) {
 }
 
 func (ro *requestObserver) refused(client net.Addr, err error) {
-	if ro.handshakeLogLimiter.allow(time.Now()) {
+	if ro.handshakeLogLimiter.Allow() {
 		ro.logger.Warn("a client's TLS handshake failed", "address", client.String(), "error", err)
 	}
 }
@@ -314,29 +314,7 @@ func (ro *requestObserver) panicked(ctx context.Context, cause any, stack []byte
 	ro.logger.Error("panic in a request", logFields(ctx, "cause", cause, "stack", string(stack))...)
 }
 
-// perSecondLimiter limits one kind of log message to maxLogLinesPerSecond lines per second.
-type perSecondLimiter struct {
-	second atomic.Int64
-	count  atomic.Int64
-}
-
-// allow reports whether another line may be logged in the current second. A race at the start of a second may let an
-// extra line through.
-func (l *perSecondLimiter) allow(now time.Time) bool {
-	if second := now.Unix(); l.second.Swap(second) != second {
-		l.count.Store(0)
-	}
-	return l.count.Add(1) <= maxLogLinesPerSecond
-}
-
-// intervalLimiter is a rate limiter that enforces a minimum interval between log lines.
-type intervalLimiter struct {
-	interval time.Duration
-	next     atomic.Int64 // earliest time for the next line, in Unix nanoseconds
-}
-
-// allow reports whether a line may be logged now. If so, it starts a new interval.
-func (l *intervalLimiter) allow(now time.Time) bool {
-	next := l.next.Load()
-	return now.UnixNano() >= next && l.next.CompareAndSwap(next, now.Add(l.interval).UnixNano())
+// newLogLimiter limits one kind of log message to the given number of lines per interval.
+func newLogLimiter(lines int, interval time.Duration) *rate.Limiter {
+	return rate.NewLimiter(rate.Every(interval/time.Duration(lines)), lines)
 }
