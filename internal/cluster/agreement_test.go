@@ -3,6 +3,7 @@ package cluster
 import (
 	"encoding/json"
 	"errors"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -122,6 +123,23 @@ func TestWeightsKeepTheirRatio(t *testing.T) {
 		if !slices.Equal(got, tc.want) {
 			t.Errorf("toRingMembers(%v) has the weights %v, want %v", tc.weights, got, tc.want)
 		}
+	}
+}
+
+// The stored form of a view must not change, because other releases read it too.
+func TestStoredViewHasAStableFormat(t *testing.T) {
+	v := View{
+		Settings: Settings{Cluster: "a"}, Members: []Member{{Name: "n1"}}, TableRevision: 9, Former: []string{"n2"}, Expelled: []ring.NodeID{4},
+		Table: &ring.Table{Epoch: 5, Sets: []ring.Set{{Epoch: 5, Current: []ring.NodeID{1, 2, 3}}, {Epoch: 4, Current: []ring.NodeID{3, 2, 1}}}},
+	}
+	want := `{"settings":` + mustMarshal(v.Settings) + `,"members":` + mustMarshal(v.Members) +
+		`,"table":"AQUBAwEBAQMAAAECAwECAQDfYXae","table_revision":9,"former":["n2"],"expelled":[4]}`
+	if got := mustMarshal(&v); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	var decoded View
+	if err := json.Unmarshal([]byte(want), &decoded); err != nil || !reflect.DeepEqual(decoded, v) {
+		t.Errorf("decoded %+v, %v; want %+v", decoded, err, v)
 	}
 }
 

@@ -120,16 +120,6 @@ func (m Member) clientURL() string {
 	return "http://" + net.JoinHostPort(m.Host, strconv.Itoa(m.EtcdClientPort))
 }
 
-// A View is a snapshot of the cluster state that the nodes have agreed on.
-type View struct {
-	Settings      Settings
-	Members       []Member // sorted by node number
-	Table         *ring.Table
-	TableRevision int64         // etcd revision at which Table was written
-	Former        []string      // names of the nodes that were removed; -initialCluster may still list them
-	Expelled      []ring.NodeID // numbers of the nodes that were removed or replaced
-}
-
 // A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates the Cluster.
 // Form makes this node a member on its first start. Run follows the cluster's changes. Stop closes the connections and
 // stops etcd.

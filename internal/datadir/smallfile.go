@@ -28,7 +28,7 @@ const (
 
 // The small files other than the identity file.
 const (
-	ViewFile         = "cluster" // holds a View
+	ViewFile         = "cluster" // holds a cluster.View
 	PeerProgressFile = "heard"   // records how up to date the other nodes' data was; optional
 )
 

@@ -11,12 +11,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A view is a View with simple type arguments. Real nodes use the types of package cluster instead.
-type view = View[map[string]string, string]
+// A view stands in for cluster.View.
+type view struct{ Members []string }
 
 // newJoinedDir creates and closes the data directory of a node that has joined a cluster. It returns the path and the
 // saved view.
@@ -24,10 +22,7 @@ func newJoinedDir(t *testing.T) (dir string, _ view) {
 	t.Helper()
 	d := openWithStarts(t, t.TempDir(), 1)
 	defer d.Close()
-	v := view{
-		Settings: map[string]string{"cluster": "a"}, Members: []string{"n1"}, TableRevision: 9,
-		Table: &ring.Table{Epoch: 5, Sets: []ring.Set{{Epoch: 5, Current: []ring.NodeID{1, 2, 3}}, {Epoch: 4, Current: []ring.NodeID{3, 2, 1}}}},
-	}
+	v := view{Members: []string{"n1"}}
 	if err := errors.Join(d.Join("a", 1, 1), d.MarkLaidOut(), d.Save(ViewFile, &v)); err != nil {
 		t.Fatal(err)
 	}
@@ -81,28 +76,6 @@ func TestFailedRestoreIsReportedAsWriteError(t *testing.T) {
 	}
 	if _, _, err := reopen(dir); err == nil || !strings.Contains(err.Error(), "cannot be written") {
 		t.Errorf("the error is %v, want it to say that the directory cannot be written", err)
-	}
-}
-
-// The format of the view file must not change, because other releases read the file too.
-func TestViewFileFormatIsStable(t *testing.T) {
-	dir, _ := newJoinedDir(t)
-	got, err := os.ReadFile(filepath.Join(dir, ViewFile))
-	if err != nil {
-		t.Fatal(err)
-	}
-	const want = `{
-  "settings": {
-    "cluster": "a"
-  },
-  "members": [
-    "n1"
-  ],
-  "table": "AQUBAwEBAQMAAAECAwECAQDfYXae",
-  "table_revision": 9
-}`
-	if text := strings.TrimRight(string(got), " \t\n"); text != want {
-		t.Errorf("got %s\nwant %s", text, want)
 	}
 }
 

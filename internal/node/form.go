@@ -11,16 +11,13 @@ import (
 	"github.com/estorajed/estorajed/internal/datadir"
 )
 
-// A storedView is the on-disk form of a cluster.View.
-type storedView = datadir.View[cluster.Settings, cluster.Member]
-
 // loadStoredView loads the stored view. It returns nil if this node has never been in a cluster.
 func (n *Node) loadStoredView() (*cluster.View, error) {
 	if n.identity.Node == 0 {
 		return nil, nil
 	}
 	view := &cluster.View{}
-	if found, err := datadir.Load(n.config.Directory, datadir.ViewFile, (*storedView)(view)); !found {
+	if found, err := datadir.Load(n.config.Directory, datadir.ViewFile, view); !found {
 		return nil, err
 	}
 	if view.Settings.Cluster != n.identity.Cluster {
@@ -125,7 +122,7 @@ func (n *Node) form(ctx context.Context) error {
 	if err := n.config.Directory.Join(view.Settings.Cluster, view.Settings.HashSeed, self.Node); err != nil {
 		return err
 	}
-	if err := n.config.Directory.Save(datadir.ViewFile, (*storedView)(&view)); err != nil {
+	if err := n.config.Directory.Save(datadir.ViewFile, &view); err != nil {
 		return err
 	}
 	return n.build(&view)

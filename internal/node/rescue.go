@@ -24,7 +24,7 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 		return ring.Loss{}, c.Directory.Errorf("has never been in a cluster: nothing was changed")
 	}
 	view := &cluster.View{}
-	if found, err := datadir.Load(c.Directory, datadir.ViewFile, (*storedView)(view)); !found {
+	if found, err := datadir.Load(c.Directory, datadir.ViewFile, view); !found {
 		return ring.Loss{}, errors.Join(err, c.Directory.Errorf("does not know its cluster: nothing was changed"))
 	}
 	for _, name := range lost {
@@ -51,7 +51,7 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 	if err := cluster.Refound(ctx, n.clusterConfig(nil), after); err != nil {
 		return loss, err
 	}
-	return loss, c.Directory.Save(datadir.ViewFile, (*storedView)(after))
+	return loss, c.Directory.Save(datadir.ViewFile, after)
 }
 
 // peerPortOpen reports whether a node's peer port accepts connections.

@@ -77,7 +77,7 @@ func (n *Node) updateView(change func(*cluster.View) *cluster.View) error {
 	}
 	err := n.discardStale(t.latest.Table)
 	if err == nil {
-		err = n.config.Directory.Save(datadir.ViewFile, (*storedView)(t.latest))
+		err = n.config.Directory.Save(datadir.ViewFile, t.latest)
 	}
 	if err != nil {
 		if t.saveErr.Swap(&err) == nil {

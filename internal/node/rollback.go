@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,8 +95,11 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 	defer reminder.Stop()
 	var grace <-chan time.Time
 	var majorityAt time.Time // when a majority had answered
-	for pending := others; len(pending) > 0; {
-		if grace == nil && len(others)-len(pending) >= len(members)/2 {
+	pending := others
+	hasMajority := func() bool { return len(members)-len(pending) > len(members)/2 } // this node counts as having answered
+	mayBeStarting := func(m cluster.Member) bool { return probes[m.Node].portOpen.Load() }
+	for len(pending) > 0 {
+		if grace == nil && hasMajority() {
 			grace, majorityAt = time.After(majorityGracePeriod), time.Now()
 		}
 		select {
@@ -107,20 +109,20 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 			}
 			pending = slices.DeleteFunc(pending, func(m cluster.Member) bool { return m.Node == a.member.Node })
 			if n.refusal.Load() != nil {
-				n.setWaitReason(pending, probes, len(others)-len(pending) >= len(members)/2)
+				n.setWaitReason(pending, probes, hasMajority())
 			}
 		case <-grace:
-			if time.Since(majorityAt) >= startingPeerTimeout || !slices.ContainsFunc(pending, func(m cluster.Member) bool { return probes[m.Node].portOpen.Load() }) {
+			if time.Since(majorityAt) >= startingPeerTimeout || !slices.ContainsFunc(pending, mayBeStarting) {
 				n.refusal.Store(nil)
 				return nil, nil
 			}
 			grace = time.After(probeRetryDelay)
 		case <-reminder.C:
-			n.setWaitReason(pending, probes, grace != nil)
+			n.setWaitReason(pending, probes, hasMajority())
 			n.endStartupWait()
-			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", describePending(pending, probes), "majority", grace != nil)
+			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", describePending(pending, probes), "majority", hasMajority())
 			reminder.Reset(waitLogInterval)
-			if grace == nil {
+			if !hasMajority() {
 				wg.Go(func() { n.checkMembersChanged(probeCtx, members, viewChanges) })
 			}
 		case result := <-viewChanges:
@@ -320,43 +322,6 @@ func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
 		n.logger.Error("this node stops immediately: its directory is an older copy", "known_by", n.nameOf(reporter), "why", cause)
 	}
 	n.halt(err)
-}
-
-const foreignClaimTimeout = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
-
-// awaitForeignClaim delays the first start of a single-node cluster. This node may in fact be part of an existing
-// cluster, and look new only because it lost its disk. The delay gives that cluster's nodes time to connect and reveal
-// the mistake (see Node.onForeignClaim). A node on a loopback address without -initialCluster does not wait.
-func (n *Node) awaitForeignClaim(ctx context.Context) {
-	host, err := netip.ParseAddr(n.config.Host)
-	localOnly := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
-	if n.identity.Start > 1 || localOnly || len(n.view.Load().Members) > 1 {
-		return
-	}
-	select {
-	case <-ctx.Done():
-	case <-n.haltCtx.Done():
-	case <-time.After(foreignClaimTimeout):
-	}
-}
-
-// onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is alone
-// in its own cluster and holds no keys or tombstones. Most likely the node lost its disk and was restarted with its
-// usual flags. If it kept running, it would serve an empty store.
-func (n *Node) onForeignClaim(reporter string) {
-	view, parts := n.view.Load(), n.parts.Load()
-	if view == nil || parts == nil || len(view.Members) > 1 {
-		return
-	}
-	if status := parts.store.Status(); status.Keys+status.Tombstones > 0 {
-		return
-	}
-	msg := fmt.Sprintf(
-		"this node (%s) is an empty single-node cluster, but node %.64q of another cluster considers it a member: if this node has lost its disk, start it with -add, an empty directory, and %.64q in -initialCluster; "+
-			"if this node should start a new cluster, remove it from the other cluster first", n.identity.Name, reporter, reporter,
-	)
-	n.refusal.Store(&msg)
-	n.halt(&cluster.RefusalError{Reason: msg})
 }
 
 // persistPeerProgress stores the peers' known progress periodically, and once more when ctx ends.
