@@ -301,11 +301,9 @@ func foldOperation(labels []int) {
 	}
 }
 
-// foldStore counts three results as ResultError, so that they need no series. The store never returns "precondition" or
-// "unknown". It does return "overload", for example when the process runs out of file descriptors.
+// foldStore maps "precondition" and "unknown" to "error". The store reports neither, so they need no series.
 func foldStore(labels []int) {
-	switch labels[1] {
-	case ResultPrecondition, ResultUnknown, ResultOverload:
+	if labels[1] == ResultPrecondition || labels[1] == ResultUnknown {
 		labels[1] = ResultError
 	}
 }

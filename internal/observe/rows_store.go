@@ -11,7 +11,7 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_ops_total", Unit: "operations", Labels: []telemetry.Label{StoreOps, Results}, Fold: foldStore, Target: &f.StoreOps,
 			Help: "Calls to the store, by result.",
-			Use:  "The results 'full', 'damaged' and 'error' reveal problems before clients notice them.",
+			Use:  "The results 'full', 'damaged', 'overload' and 'error' reveal problems before clients notice them.",
 		},
 		{
 			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.StoreDuration,
@@ -211,7 +211,7 @@ func (f *families) cache() []telemetry.Metric {
 		{
 			Name: "cache_hits_total", Unit: "reads", Target: &f.CacheHits,
 			Help: "Reads that were answered from memory.",
-			Use:  "The hit ratio shows whether a larger cache could help.",
+			Use:  "Use it with cache_misses_total to compute the hit ratio.",
 		},
 		{
 			Name: "cache_misses_total", Unit: "reads", Target: &f.CacheMisses,
