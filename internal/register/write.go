@@ -84,7 +84,7 @@ func (o *Operation) settleRead(newest *Record, floor Stamp) {
 	o.settle(newest, result{})
 }
 
-var errHistoryTooShort = errors.New("cannot tell whether the write was applied: the key was written again, and its history is too short")
+var errHistoryTooShort = errors.New("cannot tell whether the write was applied: the key's history does not reach back far enough")
 
 // finishUndecidable ends a write whose outcome can no longer be determined.
 func (o *Operation) finishUndecidable(reason error) {
