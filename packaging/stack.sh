@@ -129,7 +129,7 @@ samples() {
 	url=$(store)
 	written=$(
 		awk -v n="$1" -v url="$url" -v token="${ESTORAJED_TOKEN:-}" -v seed="$(od -An -N4 -tu4 /dev/urandom)" 'BEGIN {
-			srand(seed)
+			srand(seed % 2147483647) # mawk treats all larger seeds alike
 			for (i = 0; i < n; i++) {
 				printf "%surl = \"%s/sample/%08x%08x\"\ndata = \"sample %d\"\n", i ? "next\n" : "", url, rand() * 2^32, rand() * 2^32, i + 1
 				if (token) print "header = \"Authorization: Bearer " token "\""
