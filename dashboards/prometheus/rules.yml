@@ -7,14 +7,14 @@
 # excludes cases that another alert reports for the same node. Alertmanager suppresses the remaining duplicates, using
 # the inhibit_rules in the runbook.
 #
-# These rules expect the scrape jobs 'estorajed' for the nodes and 'caddy' for the balancer. The label 'instance' must
-# be the node's name.
+# These rules expect scrape jobs whose names begin with 'estorajed' for the nodes, and with 'caddy' for the balancer.
+# The label 'instance' must be the node's name.
 groups:
   # Availability: over 30 days, 99.9 % of the requests on keys get no 5xx. Status 501 does not count as an error,
   # because it answers a request that no server could serve.
-  # Latency: within 250 ms, 99 % of the reads return their first byte, and 99 % of the writes are on disk at a majority.
-  # That leaves room for two round trips and the sync of a slow disk. Time spent waiting for slow clients is not
-  # counted.
+  # Latency: 99 % of the operations take at most 250 ms. A read is timed to its first byte. A write is timed in its
+  # accept phase, which ends when a majority has it on disk. A write also counts as slow if it waits longer than 250 ms
+  # behind other writes of its key. A write's whole duration is not used, because it includes the client's upload.
   - name: estorajed-service-level
     rules:
       - record: estorajed:slo_requests:rate5m
@@ -30,6 +30,8 @@ groups:
           estorajed:slo_operations:rate5m
             - sum by (job) (rate(estorajed_coordinator_op_duration_seconds_bucket{op="get",le="0.25"}[5m]))
             - sum by (job) (rate(estorajed_coordinator_quorum_duration_seconds_bucket{phase="accept",le="0.25"}[5m]))
+            + sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
+            - sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_bucket{le="0.25"}[5m]))
 
       - record: estorajed:slo_errors:increase1h
         expr: sum by (job) (increase(estorajed_http_requests_total{route="/{key}",code=~"5..",code!="501"}[1h]))
@@ -188,7 +190,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value }} nodes are ready, so the balancer has none to send requests to.'
+          summary: 'The balancer has no node to send requests to. Nodes that are ready: {{ $value }}.'
           description: 'The nodes run, but /_ready answers 503 at each of them.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednonodeready
           dashboard: /d/estorajed-cluster?viewPanel=10
@@ -208,7 +210,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} is down: {{ $value }} of the other nodes reach it.'
+          summary: '{{ $labels.instance }} is down. Nodes that reach it: {{ $value }}.'
           description: 'Keys are served from the other copies. One more node down may make keys unavailable.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodedown
           dashboard: /d/estorajed-cluster?viewPanel=11
@@ -603,7 +605,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value }} balancers answer: clients get no connection.'
+          summary: 'Clients get no connection. Balancers that answer: {{ $value }}.'
           description: 'The nodes may be healthy.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancerdown
           dashboard: /d/estorajed-caddy?viewPanel=1
@@ -634,15 +636,15 @@ groups:
           dashboard: /d/estorajed-caddy?viewPanel=12
 
       # The service level is measured at the nodes. If a node hangs, drops a connection or is unreachable, only the
-      # balancer sees the failure.
+      # balancer sees the failure. The nodes' own errors are subtracted, because EstorajedErrorsHigh reports those.
       - alert: EstorajedBalancerErrors
         expr: |
           (
             sum by (job) (rate(caddy_http_request_duration_seconds_count{handler=~"subroute|reverse_proxy",code=~"5..",code!="501"}[5m]))
               / (sum by (job) (rate(caddy_http_request_duration_seconds_count{handler=~"subroute|reverse_proxy"}[5m])) > 0)
+              - on () group_left () (max(estorajed:slo_errors:ratio_rate5m) or vector(0))
           ) > 0.0144
             and sum by (job) (increase(caddy_http_request_duration_seconds_count{handler=~"subroute|reverse_proxy",code=~"5..",code!="501"}[5m])) > 10
-            unless on () max(estorajed:slo_errors:ratio_rate5m) > 0.0144 / 2
         for: 5m
         labels: {severity: page}
         annotations:
@@ -652,7 +654,7 @@ groups:
           dashboard: /d/estorajed-caddy?viewPanel=10
 
       - alert: EstorajedBalancerLeavesOutNodes
-        expr: sum(estorajed_ready{job="estorajed"}) - count(max by (upstream) (caddy_reverse_proxy_upstreams_healthy) == 1) > 0
+        expr: sum(estorajed_ready{job=~"estorajed.*"}) - count(max by (upstream) (caddy_reverse_proxy_upstreams_healthy) == 1) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:

@@ -164,6 +164,8 @@ tests:
       - {series: 'estorajed_coordinator_op_duration_seconds_bucket{job="estorajed",instance="node_1",op="get",consistency="linearizable",le="0.25"}', values: '0+600x150'}
       - {series: 'estorajed_coordinator_quorum_duration_seconds_count{job="estorajed",instance="node_1",phase="accept"}', values: '0+600x150'}
       - {series: 'estorajed_coordinator_quorum_duration_seconds_bucket{job="estorajed",instance="node_1",phase="accept",le="0.25"}', values: '0+597x60 36120+300x90'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_count{job="estorajed",instance="node_1"}', values: '0+100x150'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_bucket{job="estorajed",instance="node_1",le="0.25"}', values: '0+100x150'}
       - {series: 'up{job="estorajed",instance="node_1"}', values: '1x2000'}
     alert_rule_test:
       - {eval_time: 60m, alertname: EstorajedLatencyHigh}
@@ -182,6 +184,8 @@ tests:
       - {series: 'estorajed_coordinator_op_duration_seconds_bucket{job="estorajed",instance="node_1",op="get",consistency="linearizable",le="0.25"}', values: '0+5760x300'}
       - {series: 'estorajed_coordinator_quorum_duration_seconds_count{job="estorajed",instance="node_1",phase="accept"}', values: '0x2000'}
       - {series: 'estorajed_coordinator_quorum_duration_seconds_bucket{job="estorajed",instance="node_1",phase="accept",le="0.25"}', values: '0x2000'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_count{job="estorajed",instance="node_1"}', values: '0x300'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_bucket{job="estorajed",instance="node_1",le="0.25"}', values: '0x300'}
       - {series: 'up{job="estorajed",instance="node_1"}', values: '1x2000'}
     alert_rule_test:
       - {eval_time: 4h, alertname: EstorajedLatencyHigh}
@@ -190,6 +194,22 @@ tests:
         eval_time: 4h
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedLatencyAboveTarget",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "Latency: writes of one key queue for long, although each accept is fast."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_coordinator_op_duration_seconds_count{job="estorajed",instance="node_1",op="get",consistency="linearizable"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_op_duration_seconds_bucket{job="estorajed",instance="node_1",op="get",consistency="linearizable",le="0.25"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_count{job="estorajed",instance="node_1",phase="accept"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_quorum_duration_seconds_bucket{job="estorajed",instance="node_1",phase="accept",le="0.25"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_count{job="estorajed",instance="node_1"}', values: '0+600x30'}
+      - {series: 'estorajed_coordinator_turn_wait_seconds_bucket{job="estorajed",instance="node_1",le="0.25"}', values: '0+100x30'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x30'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 12m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedLatencyHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
 
   - name: "Requests are turned away for some minutes, and later for longer."
     interval: 1m
@@ -945,6 +965,22 @@ tests:
           - {labels: 'ALERTS{alertname="EstorajedBalancerErrors",alertstate="firing",job="caddy",severity="page"}', value: 1}
           # The nodes have stopped failing, but their earlier errors still count in this alert's long windows.
           - {labels: 'ALERTS{alertname="EstorajedErrorsAboveTarget",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "Half of the requests fail at the balancer, while 1 % fail at the nodes."
+    interval: 1m
+    input_series:
+      - {series: 'caddy_http_request_duration_seconds_count{job="caddy",instance="balancer",handler="subroute",code="200",method="GET",server="srv0"}', values: '0+1000x20'}
+      - {series: 'caddy_http_request_duration_seconds_count{job="caddy",instance="balancer",handler="subroute",code="502",method="GET",server="srv0"}', values: '0+1000x20'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_1",route="/{key}",method="GET",code="200"}', values: '0+1000x20'}
+      - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_1",route="/{key}",method="GET",code="503"}', values: '0+10x20'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x20'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedBalancerErrors",alertstate="firing",job="caddy",severity="page"}', value: 1}
+          # This Prometheus has only ten minutes of data, so the alert's long windows hold nothing but these errors.
+          - {labels: 'ALERTS{alertname="EstorajedErrorsHigh",alertstate="firing",job="estorajed",severity="page"}', value: 1}
 
   - name: "The balancer leaves a node out while that one starts, and later for good."
     interval: 1m
