@@ -98,6 +98,10 @@ func TestAlertsLinkToTheRunbook(t *testing.T) {
 		if section := "\n### " + a.Name + "\n\n*" + severity + ".* "; !strings.Contains(string(text), section) {
 			t.Errorf("%s has no section in the runbook that begins with%s", a.Name, section)
 		}
+		_, section, _ := strings.Cut(string(text), "\n### "+a.Name+"\n")
+		if section, _, _ = strings.Cut(section, "\n##"); !strings.Contains(section, "\n\n    ") {
+			t.Errorf("%s has no command to paste in its section of the runbook", a.Name)
+		}
 		link := a.Annotations["dashboard"]
 		if !slices.ContainsFunc(Panels(), func(p Panel) bool { return p.ID > 0 && link == fmt.Sprintf("/d/%s?viewPanel=%d", p.Dashboard, p.ID) }) {
 			t.Errorf("%s: there is no panel %s", a.Name, link)
