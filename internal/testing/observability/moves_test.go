@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"os/exec"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -65,4 +66,25 @@ func TestAlertFiresWhileMovesAreHeld(t *testing.T) {
 		}
 		return err
 	})
+	r.checkRingAnnotation(t)
+}
+
+// checkRingAnnotation expects the dashboards to mark the changes of the ring.
+func (r *rig) checkRingAnnotation(t *testing.T) {
+	dashboards, err := LoadDashboards("../../../dashboards/grafana")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, d := range dashboards {
+		queries := d.Queries()
+		i := slices.IndexFunc(queries, func(q Query) bool { return q.Title == "Ring changes" })
+		if i < 0 {
+			t.Fatalf("%s has no annotation for changes of the ring", d.UID)
+		}
+		expr, err := Interpolate(queries[i].Expr, map[string]string{"job": "estorajed"}, time.Since(r.began))
+		if err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, dataTimeout, func(ctx context.Context) error { return r.checkRangeData(ctx, expr) })
+	}
 }

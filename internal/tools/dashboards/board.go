@@ -151,6 +151,11 @@ func stringArray(values ...string) dashboard.StringOrArrayOfString {
 	return dashboard.StringOrArrayOfString{ArrayOfString: values}
 }
 
+// newVersion selects the nodes whose version has appeared within the last minute. The second line leaves out nodes that
+// were merely down: they were seen earlier in the day, and only with this version.
+const newVersion = `estorajed_build_info{$cluster} unless estorajed_build_info{$cluster} offset 1m unless ` +
+	`(last_over_time(estorajed_build_info{$cluster}[1d] offset 1m) and on (instance) count by (instance) (last_over_time(estorajed_build_info{$cluster}[1d])) == 1)`
+
 // annotations returns the markers for events such as alerts and restarts. Every graph shows them.
 func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 	annotation := func(name, colour, title, expr string) cog.Builder[dashboard.AnnotationQuery] {
@@ -159,8 +164,8 @@ func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 	}
 	return []cog.Builder[dashboard.AnnotationQuery]{
 		annotation("Alerts", "red", "{{alertname}} {{instance}}", firingAlerts),
-		annotation("Restarts", "orange", "{{instance}} was started", `changes(estorajed_start_timestamp_seconds{$cluster}[1m]) > 0`),
+		annotation("Restarts", "orange", "{{instance}} was started", `time() - estorajed_start_timestamp_seconds{$cluster} < 60`),
 		annotation("Ring changes", "blue", "the ring changed", `max(changes(estorajed_ring_epoch{$cluster}[1m])) > 0`),
-		annotation("Versions", "purple", "{{instance}} runs {{version}}", `estorajed_build_info{$cluster} unless estorajed_build_info{$cluster} offset 1m`),
+		annotation("Versions", "purple", "{{instance}} runs {{version}}", newVersion),
 	}
 }
