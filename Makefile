@@ -133,7 +133,9 @@ released: ## bin/released/COMMIT, the daemon of each released version
 test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start
 	RELEASED='$(addprefix $(CURDIR)/bin/released/,$(RELEASED))' go test -tags system -count=1 -timeout 15m -v -run '^TestUpgrade' ./internal/testing/acceptance
 
-test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for all images (needs Docker, docker-compose, busybox-static)
+test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for missing images (needs Docker, docker-compose, busybox-static)
+	@# An interrupted test must not leave its stand-ins under the official names, where 'make start' would use them.
+	trap 'docker image ls -f label=estorajed.stand-in -f dangling=false --format "{{.Repository}}:{{.Tag}}" | xargs -r docker image rm -f' EXIT; trap 'exit 1' INT TERM; \
 	go test -tags system -count=1 -timeout 15m -v ./internal/testing/compose
 
 debian-tree: ## the Debian root file system that make test-package boots; TREE=folder says where to create or reuse it (needs root, debootstrap and Debian's mirror)
@@ -190,7 +192,7 @@ profile: ## record cmd/estorajed/default.pgo, for profile-guided optimisation, f
 	go run ./internal/tools/bench -profile cmd/estorajed/default.pgo
 
 lint: ## format, vet, modern idioms, staticcheck, dead code, go.mod
-	@test -z "$$($(TOOL) gofumpt -l . | tee -a /dev/stderr)" || { echo 'gofumpt would change these: $(TOOL) gofumpt -w .'; exit 1; }
+	@test -z "$$($(TOOL) gofumpt -l cmd internal | tee -a /dev/stderr)" || { echo 'gofumpt would change these: $(TOOL) gofumpt -w cmd internal'; exit 1; }
 	go vet -tags system,mutants,profile ./...
 	go vet -tags unobserved ./internal/node
 	@test -z "$$(go fix -tags system,mutants,profile -diff ./... | tee -a /dev/stderr)" || { echo 'there are newer idioms: go fix ./...'; exit 1; }

@@ -19,8 +19,24 @@ const busybox = "/bin/busybox" // Debian's busybox-static
 // project returns the name of this run's containers, volumes and images.
 func project() string { return fmt.Sprintf("estorajed-test-%d", os.Getpid()) }
 
-// imageOf returns the name of a stand-in's image.
-func imageOf(service string) string { return project() + "/" + service }
+// privateImage returns an image name that only this run uses.
+func privateImage(service string) string { return project() + "/" + service }
+
+// standInLabel marks the stand-ins. The Makefile uses it to remove those that an interrupted test left behind.
+const standInLabel = "estorajed.stand-in"
+
+// hasRealImage reports whether Docker has an image of that name which is not a stand-in.
+func hasRealImage(t *testing.T, name string) bool {
+	t.Helper()
+	list := func(args ...string) string {
+		out, err := exec.CommandContext(t.Context(), "docker", append([]string{"image", "ls", "-q", name}, args...)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("list %s: %v\n%s", name, err, out)
+		}
+		return string(out)
+	}
+	return list() != "" && list("--filter", "label="+standInLabel) == ""
+}
 
 // A standIn replaces an official image. It has only what docker-compose.yml needs.
 type standIn struct {
@@ -66,14 +82,13 @@ func standIns() []standIn {
 	}
 }
 
-// build creates the image, which is removed after the test.
-func (s standIn) build(t *testing.T) {
+// build creates the image under the given name. The image is removed after the test.
+func (s standIn) build(t *testing.T, name string) {
 	t.Helper()
-	args := []string{"import"}
+	args := []string{"import", "-c", "LABEL " + standInLabel + "=true"}
 	for _, line := range s.instructions {
 		args = append(args, "-c", line)
 	}
-	name := imageOf(s.service)
 	command := exec.CommandContext(t.Context(), "docker", append(args, "-", name)...)
 	reader, writer := io.Pipe()
 	command.Stdin = reader

@@ -43,24 +43,28 @@ func newStack(t *testing.T) *stack {
 	urlOf := func(i int) string { return fmt.Sprintf("http://127.0.0.1:%d", ports[i]) }
 	s := &stack{t: t, storeURL: urlOf(0), prometheusURL: urlOf(1), jaegerURL: urlOf(2)}
 
-	images := strings.Builder{}
-	images.WriteString("services:\n")
 	for _, image := range standIns() {
-		image.build(t)
-		fmt.Fprintf(&images, "  %s: {image: %s}\n", image.service, imageOf(image.service))
+		switch official := services(t)[image.service].Image; {
+		case image.service == "grafana":
+			image.build(t, privateImage("grafana"))
+		case hasRealImage(t, official):
+			t.Logf("%s is installed, so it needs no stand-in", official)
+		default:
+			image.build(t, official)
+		}
 	}
-	override := filepath.Join(t.TempDir(), "images.yml")
-	if err := os.WriteFile(override, []byte(images.String()), 0o600); err != nil {
+	override := filepath.Join(t.TempDir(), "grafana.yml")
+	if err := os.WriteFile(override, fmt.Appendf(nil, "services: {grafana: {image: %s}}\n", privateImage("grafana")), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.environment = append(os.Environ(),
-		"COMPOSE_FILE=docker-compose.yml:"+override, "COMPOSE_PROJECT_NAME="+project(), "IMAGE="+imageOf("node"),
+		"COMPOSE_FILE=docker-compose.yml:"+override, "COMPOSE_PROJECT_NAME="+project(), "IMAGE="+privateImage("node"),
 		fmt.Sprintf("STORE_PORT=%d", ports[0]), fmt.Sprintf("PROMETHEUS_PORT=%d", ports[1]),
 		fmt.Sprintf("JAEGER_PORT=%d", ports[2]), fmt.Sprintf("GRAFANA_PORT=%d", ports[3]),
 	)
 	s.run("make", "-s", "image")
-	removeAfterTest(t, imageOf("node"))
-	size := strings.TrimSpace(s.run("docker", "image", "inspect", "--format={{.Size}}", imageOf("node")))
+	removeAfterTest(t, privateImage("node"))
+	size := strings.TrimSpace(s.run("docker", "image", "inspect", "--format={{.Size}}", privateImage("node")))
 	if n, err := strconv.Atoi(size); err != nil || n >= imageBytesMax {
 		t.Errorf("the image has %s bytes, want under %d", size, imageBytesMax)
 	}
