@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -80,6 +81,10 @@ func (c testCluster) checkRefusesDataDir(t *testing.T, i int, dataPath string, w
 		t.Errorf("exit code %d, want 2", d.State.ExitCode())
 	}
 }
+
+// refusedAsOlder matches the refusal of node_3's snapshot. At first only node_1 knows node_3's later progress. But
+// node_2 may learn that progress from node_1, and refuse node_3 before node_1 does.
+var refusedAsOlder = regexp.MustCompile(`according to node_[12], `)
 
 func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
@@ -180,8 +185,8 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			})
 		}
 		c.signal(0, syscall.SIGCONT)
-		if code := c.node(2).awaitExit(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
-			t.Errorf("after node_1 resumed, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
+		if code := c.node(2).awaitExit(); code != 2 || !refusedAsOlder.MatchString(c.Nodes[2].LogTail()) {
+			t.Errorf("after node_1 resumed, node_3 exited with code %d; want 2 and a message that cites the node that refused it\n%s", code, c.Nodes[2].LogTail())
 		}
 		c.Nodes[2].DataPath = original
 		restartAndVerify(t)
@@ -201,8 +206,8 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.launch(0)
-		if code := c.node(2).awaitExit(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
-			t.Errorf("after node_1 restarted, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
+		if code := c.node(2).awaitExit(); code != 2 || !refusedAsOlder.MatchString(c.Nodes[2].LogTail()) {
+			t.Errorf("after node_1 restarted, node_3 exited with code %d; want 2 and a message that cites the node that refused it\n%s", code, c.Nodes[2].LogTail())
 		}
 		if err := c.Nodes[0].Ready(t.Context()); err != nil {
 			t.Fatal(err)
