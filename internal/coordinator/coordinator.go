@@ -202,8 +202,8 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
-// for the key's turn. The operation id (o.Assignment.Operation) is zero if no other node can take the write over. In that
-// case c.propose generates the id after the turn is acquired.
+// for the key's turn. The operation id (o.Assignment.Operation) is zero if no other node can take the write over. In
+// that case c.propose generates the id after the turn is acquired.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
 	urgent := o.Assignment.SentBefore // the write may be applied already, so refusing it would leave its outcome unknown
 	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {

@@ -23,9 +23,9 @@ func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) 
 	return report
 }
 
-// errExpired says that a delegated write (a register.Order) arrived after its deadline, Assignment.MaxBallot, or too close
-// to it. The order was in transit for too long, or the two nodes' clocks are far apart. Execute returns this node's
-// time in Report.Clock, so that the entry node can set Assignment.MaxBallot high enough in its next order.
+// errExpired says that a delegated write (a register.Order) arrived after its deadline, Assignment.MaxBallot, or too
+// close to it. The order was in transit for too long, or the two nodes' clocks are far apart. Execute returns this
+// node's time in Report.Clock, so that the entry node can set Assignment.MaxBallot high enough in its next order.
 var errExpired = errors.New("the forwarded write arrived after its deadline or too close to it")
 
 func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) register.Report {

@@ -64,9 +64,9 @@ type Order struct {
 //		or call d.GiveUp
 //	}
 //
-// The first assignment may be an optimistic round (Assignment.Optimistic): the entry node tries a single round itself, to
-// avoid forwarding the write. Even if that round fails, its proposal may have reached a replica. A later round may then
-// complete the proposal.
+// The first assignment may be an optimistic round (Assignment.Optimistic): the entry node tries a single round itself,
+// to avoid forwarding the write. Even if that round fails, its proposal may have reached a replica. A later round may
+// then complete the proposal.
 //
 // Two coordinators may work at the same time, since an earlier one may merely be slow. Each remote coordinator gets a
 // ballot limit (lastBallot). This limit keeps coordinators from undoing each other's work. The earlier coordinator

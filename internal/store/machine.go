@@ -79,7 +79,8 @@ type item struct {
 	epoch     uint64 // epoch of the replica set that accepted the record
 
 	// check returns an error to cancel the write. It runs under the store's lock, just before the item is queued, and
-	// may be nil. It may fill in fields of the entry that depend on the latest state, but never changes the entry's kind.
+	// may be nil. It may fill in fields of the entry that depend on the latest state, but never changes the entry's
+	// kind.
 	check func() error
 
 	ctx      context.Context

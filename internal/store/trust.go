@@ -292,8 +292,8 @@ func (s *Store) clearSuspect(ctx context.Context, leafID inventory.Suspect, list
 	return err
 }
 
-// corrections evaluates an audit, which has compared a suspect leaf with its files. It returns an error if the leaf must
-// stay suspect. Otherwise it returns the corrections for the leaf's hash and for the partition's record counts. If
+// corrections evaluates an audit, which has compared a suspect leaf with its files. It returns an error if the leaf
+// must stay suspect. Otherwise it returns the corrections for the leaf's hash and for the partition's record counts. If
 // lastSuspect is set, the partition has no other suspect leaf, and the audit covers the whole partition. Only then are
 // the counts corrected. The caller holds mu.
 func (s *Store) corrections(a *audit, leafID inventory.Suspect, lastSuspect bool, listedAt time.Time) (delta uint64, surplus journal.Tally, err error) {

@@ -1717,8 +1717,8 @@ type Order struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Start uint64                 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"` // start number that the receiver must have, so that a restarted receiver refuses the write
 	Clock uint64                 `protobuf:"fixed64,2,opt,name=clock,proto3" json:"clock,omitempty"` // the sender's time; the receiver's ballots must lie above it
-	// The two "last" fields form the highest ballot that the receiver may use (register.Assignment.MaxBallot). Higher ballots are
-	// reserved for a coordinator that takes over later.
+	// The two "last" fields form the highest ballot that the receiver may use (register.Assignment.MaxBallot). Higher
+	// ballots are reserved for a coordinator that takes over later.
 	LastTime uint64 `protobuf:"fixed64,3,opt,name=last_time,json=lastTime,proto3" json:"last_time,omitempty"`
 	LastNode uint32 `protobuf:"varint,4,opt,name=last_node,json=lastNode,proto3" json:"last_node,omitempty"`
 	// The receiver takes over from an earlier coordinator, which may already have sent an Accept for this write

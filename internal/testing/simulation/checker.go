@@ -233,8 +233,8 @@ func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.St
 	return version
 }
 
-// effectiveVersion returns r.Version if r is a value or a tombstone. If r means 'no record', the replica may have purged
-// a tombstone. The result is then the version of the newest proven tombstone, or zero if there is none.
+// effectiveVersion returns r.Version if r is a value or a tombstone. If r means 'no record', the replica may have
+// purged a tombstone. The result is then the version of the newest proven tombstone, or zero if there is none.
 func (c *checker) effectiveVersion(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version

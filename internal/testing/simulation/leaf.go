@@ -23,7 +23,8 @@ const (
 // monotonicNow is the store's clock. It keeps running while a node stalls, and does not depend on the wall clock.
 func (w *world) monotonicNow() time.Time { return time.Unix(startUnixTime, 0).Add(w.now) }
 
-// repairLeaves repairs the copies that a node knows to be damaged, and then the suspect leaves that are ready for repair.
+// repairLeaves repairs the copies that a node knows to be damaged, and then the suspect leaves that are ready for
+// repair.
 func (w *world) repairLeaves(n *node) {
 	for k := range n.store.Damaged {
 		w.mend(n, w.checkerOf(string(k)), func(bool) {})
