@@ -13,8 +13,9 @@ groups:
   # Availability: over 30 days, 99.9 % of the requests on keys get no 5xx. Status 501 does not count as an error,
   # because it answers a request that no server could serve.
   # Latency: 99 % of the operations take at most 250 ms. A read is timed to its first byte. A write is timed in its
-  # accept phase, which ends when a majority has it on disk. A write also counts as slow if it waits longer than 250 ms
-  # behind other writes of its key. A write's whole duration is not used, because it includes the client's upload.
+  # accept phase, which ends when a majority has it on disk. A write's whole duration is not used, because it includes
+  # the client's upload. A wait of more than 250 ms behind other writes of the same key counts as one more slow
+  # operation, even if the wait ends in 429.
   - name: estorajed-service-level
     rules:
       - record: estorajed:slo_requests:rate5m
@@ -25,13 +26,13 @@ groups:
         expr: |
           sum by (job) (rate(estorajed_coordinator_op_duration_seconds_count{op="get"}[5m]))
             + sum by (job) (rate(estorajed_coordinator_quorum_duration_seconds_count{phase="accept"}[5m]))
+            + sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
+            - sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_bucket{le="0.25"}[5m]))
       - record: estorajed:slo_slow:rate5m
         expr: |
           estorajed:slo_operations:rate5m
             - sum by (job) (rate(estorajed_coordinator_op_duration_seconds_bucket{op="get",le="0.25"}[5m]))
             - sum by (job) (rate(estorajed_coordinator_quorum_duration_seconds_bucket{phase="accept",le="0.25"}[5m]))
-            + sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_count[5m]))
-            - sum by (job) (rate(estorajed_coordinator_turn_wait_seconds_bucket{le="0.25"}[5m]))
 
       - record: estorajed:slo_errors:increase1h
         expr: sum by (job) (increase(estorajed_http_requests_total{route="/{key}",code=~"5..",code!="501"}[1h]))

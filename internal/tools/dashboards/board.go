@@ -151,6 +151,10 @@ func stringArray(values ...string) dashboard.StringOrArrayOfString {
 	return dashboard.StringOrArrayOfString{ArrayOfString: values}
 }
 
+// restarted selects the nodes that started within the last minute. The first part does not depend on the node's clock.
+// The second part catches a node that was down for so long that the window holds no earlier sample.
+const restarted = `changes(estorajed_start_timestamp_seconds{$cluster}[1m]) > 0 or time() - estorajed_start_timestamp_seconds{$cluster} < 60`
+
 // newVersion selects the nodes whose version has appeared within the last minute. The second line leaves out nodes that
 // were merely down: they were seen earlier in the day, and only with this version.
 const newVersion = `estorajed_build_info{$cluster} unless estorajed_build_info{$cluster} offset 1m unless ` +
@@ -164,7 +168,7 @@ func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 	}
 	return []cog.Builder[dashboard.AnnotationQuery]{
 		annotation("Alerts", "red", "{{alertname}} {{instance}}", firingAlerts),
-		annotation("Restarts", "orange", "{{instance}} was started", `time() - estorajed_start_timestamp_seconds{$cluster} < 60`),
+		annotation("Restarts", "orange", "{{instance}} was started", restarted),
 		annotation("Ring changes", "blue", "the ring changed", `max(changes(estorajed_ring_epoch{$cluster}[1m])) > 0`),
 		annotation("Versions", "purple", "{{instance}} runs {{version}}", newVersion),
 	}
