@@ -29,9 +29,9 @@ const standInLabel = "estorajed.stand-in"
 func hasRealImage(t *testing.T, name string) bool {
 	t.Helper()
 	list := func(args ...string) string {
-		out, err := exec.CommandContext(t.Context(), "docker", append([]string{"image", "ls", "-q", name}, args...)...).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), "docker", append([]string{"image", "ls", "-q", name}, args...)...).Output()
 		if err != nil {
-			t.Fatalf("list %s: %v\n%s", name, err, out)
+			t.Fatalf("list %s: %v", name, err)
 		}
 		return string(out)
 	}
