@@ -154,8 +154,8 @@ func (f *form) rootCause(err error) error {
 }
 
 // A closingChecker turns io.EOF into io.ErrUnexpectedEOF, unless the closing boundary came just before it. Without this
-// check, package multipart takes a form that is cut off in a part's headers for complete. If a line break follows the
-// closing boundary, package multipart stops there and never reports the error.
+// check, package multipart takes a form that is cut off in a part's headers for complete. A complete form that ends in
+// a line break is not affected, because package multipart stops reading at the closing boundary.
 type closingChecker struct {
 	io.Reader
 	closing []byte

@@ -128,8 +128,8 @@ func (b *bootstrap) close() {
 }
 
 // checkAnswer checks another voter's answer against this node's configuration. waitReason tells the operator what does
-// not match. waitReason is empty if both voters may start in the same cluster. checkAnswer returns a *RefusalError if
-// the answer shows that this node's etcd has already run with another data directory.
+// not match; it continues the words "waiting for". waitReason is empty if both voters may start in the same cluster.
+// checkAnswer returns a *RefusalError if this node's etcd has already run with another data directory.
 func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (waitReason string, err error) {
 	if n := a.intro; n != nil {
 		switch {

@@ -195,9 +195,9 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		// A rescued table is accepted only from etcd, because package cluster must first check that the rescue did not
-		// start from an older table than this node's. A rescue advances the epoch by RescueGap. If it did start from an
-		// older table, the result is less than RescueGap ahead of this node. So the limit here is lower.
+		// A rescued table must come from etcd, so that package cluster can refuse a rescue that started from an older
+		// table than this node's. A rescue adds RescueGap to the epoch that it started from. So a table that is half of
+		// RescueGap ahead counts as rescued. This recognizes a rescue by a node that lagged by up to the other half.
 		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap/2 {
 			continue
 		}

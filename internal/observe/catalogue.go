@@ -288,8 +288,8 @@ func foldDuration(labels []int) {
 	}
 }
 
-// hideUnusedDuration reports whether a series of request durations is hidden until its first observation. All series
-// are, except those for a GET, POST, PUT or DELETE of a key with status 2xx. These four are exported from the start.
+// hideUnusedDuration reports whether a series of request durations is hidden until its first observation. Only four
+// series exist from the start: those for a GET, POST, PUT or DELETE of a key with status 2xx.
 func hideUnusedDuration(labels []int) bool {
 	return labels[0] != RouteKey || labels[1] == MethodHead || labels[1] == MethodOther || labels[2] != Class2xx
 }

@@ -51,7 +51,7 @@ type progressTracker struct {
 	remaining  int       // partitions that are not where they should be
 	peak       int       // highest value of progressTracker.remaining since it was last 0
 	began      time.Time // when progressTracker.remaining reached that highest value
-	lastChange time.Time // the latest time at which the table changed or nothing was left to move
+	lastChange time.Time // when the table last changed; kept at the current time while nothing is left to move
 	completed  uint64    // number of completed moves
 	rolledBack uint64
 	lastUpdate time.Time

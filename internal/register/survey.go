@@ -13,11 +13,11 @@ import (
 // The result of an old survey must not bring back a deleted value. To prevent this, each request carries the survey's
 // start time, and the replica advances its clock to that time before it reads its copy.
 //
-// Suppose that a replica shows a state older than some tombstone. If that replica stores the tombstone later, its clock
-// is already past the survey's start. A proof of the tombstone (see Proof) needs that replica to confirm that it holds
-// the tombstone. Each confirmation carries its sender's clock, and the proof's time is no earlier than any of these
-// clocks. So the proof's time is also past the survey's start. No replica purges the tombstone until its own floor
-// (Acceptor.Floor) has passed the proof's time. So a replica that has purged the tombstone has a floor above the
+// Suppose that a replica shows a value, and that the key is then deleted. When the replica stores the tombstone, its
+// clock is already past the survey's start. A proof of the tombstone (see Proof) needs that replica to confirm that it
+// holds the tombstone. Each confirmation carries its sender's clock, and the proof's time is no earlier than any of
+// these clocks. So the proof's time is also past the survey's start. No replica purges the tombstone until its own
+// floor (Acceptor.Floor) has passed the proof's time. So a replica that has purged the tombstone has a floor above the
 // survey's start, and refuses the survey's result. The older state cannot come back.
 type Survey struct {
 	set       ring.Set

@@ -30,8 +30,8 @@ type peerSchedule struct {
 	differing   int           // partitions that differed in the latest round
 	settled     bool          // the latest round ran Paxos for some keys, but copied none
 	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. Either
-	// the other node has yet to fetch its missing keys, or this node holds newer states that were never chosen. The
-	// next round examines the keys that are newer here.
+	// the other node has yet to fetch its missing keys, or this node holds newer states that were never chosen. To tell
+	// which, the next round also examines the keys that are newer on this node (Comparison.bothWays).
 	nothingToPull map[int]bool
 }
 

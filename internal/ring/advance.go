@@ -163,7 +163,7 @@ func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 
 // canFinishMove reports whether Next can take over. Three conditions must hold:
 //   - Every joining node has reported that it uses the joint set, and has thus discarded its earlier copies.
-//   - All joining nodes have complete copies. This is required only if a leaving node is not gone (see Progress.Gone).
+//   - All joining nodes have complete copies. This is waived if every leaving node is gone (see Progress.Gone).
 //   - Each record is on a majority of Next.
 func (p *Progress) canFinishMove(part int, s Set) bool {
 	joining, allComplete := Without(s.Next, s.Current), true

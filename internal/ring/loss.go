@@ -11,24 +11,24 @@ import (
 // its quorum needs both nodes, so every chosen record is on both. Losing one node then loses no data. Such a set
 // shrinks directly to the survivor, without the usual move through a joint set.
 
-// survivors returns the nodes of Current that are not gone. In this file, a node is gone if its copies are permanently
-// lost. That corresponds to Progress.Lost, not to Progress.Gone.
-func (s Set) survivors(gone func(NodeID) bool) []NodeID {
-	return slices.DeleteFunc(slices.Clone(s.Current), gone)
+// survivors returns the nodes of Current that are not lost. A node is lost if its copies are permanently unavailable
+// (see Progress.Lost).
+func (s Set) survivors(lost func(NodeID) bool) []NodeID {
+	return slices.DeleteFunc(slices.Clone(s.Current), lost)
 }
 
 // Survives reports whether the partition can continue without losing a chosen record. It can if a majority of Current
 // survives, or if one of two nodes survives.
-func (s Set) Survives(gone func(NodeID) bool) bool {
-	survivors := len(s.survivors(gone))
+func (s Set) Survives(lost func(NodeID) bool) bool {
+	survivors := len(s.survivors(lost))
 	return survivors > len(s.Current)/2 || survivors == 1 && len(s.Current) == 2
 }
 
 // shrinkToSurvivors reduces a set that has lost its quorum to its surviving nodes. It returns false if the set still
 // has a quorum, or if records could be lost.
-func (s Set) shrinkToSurvivors(gone func(NodeID) bool) (Set, bool) {
-	survivors := s.survivors(gone)
-	if len(survivors) > len(s.Current)/2 || !s.Survives(gone) {
+func (s Set) shrinkToSurvivors(lost func(NodeID) bool) (Set, bool) {
+	survivors := s.survivors(lost)
+	if len(survivors) > len(s.Current)/2 || !s.Survives(lost) {
 		return s, false
 	}
 	return Set{Current: survivors}, true
@@ -71,19 +71,19 @@ func formatNumbers(numbers []int) string {
 // AcceptLoss gives up on the nodes that are gone, and returns the table that follows t. Each partition that has
 // lost its majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are
 // assigned to the fallback node, and start out empty.
-func AcceptLoss(t *Table, gone func(NodeID) bool, fallback NodeID) (*Table, Loss) {
+func AcceptLoss(t *Table, lost func(NodeID) bool, fallback NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false
 	next := &Table{Epoch: t.Epoch + 1, Sets: slices.Clone(t.Sets)}
 	for part, s := range t.Sets {
-		survivors := s.survivors(gone)
+		survivors := s.survivors(lost)
 		switch {
 		case len(survivors) > len(s.Current)/2:
 			continue
 		case len(survivors) == 0:
 			survivors = []NodeID{fallback}
 			loss.Gone = append(loss.Gone, part)
-		case !s.Survives(gone):
+		case !s.Survives(lost):
 			loss.Behind = append(loss.Behind, part)
 		}
 		next.Sets[part], changed = Set{Epoch: next.Epoch, Current: survivors}, true

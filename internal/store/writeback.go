@@ -179,7 +179,8 @@ func (m *machine) fileDone(job fileJob, ok bool) {
 		m.sweeps = append(m.sweeps, sweepJob{file: stagePath(job.item.Rec.Value.Stage)})
 	}
 	if job.item.Gen < m.state.parts[job.item.Part].gen {
-		m.sweeps = append(m.sweeps, sweepJob{folder: job.folder}) // the job may have created the folder again
+		// The partition was discarded while the job ran. The job may have recreated the discarded folder.
+		m.sweeps = append(m.sweeps, sweepJob{folder: job.folder})
 	}
 	m.releaseSlot(job.key, s)
 }

@@ -34,14 +34,14 @@ type node struct {
 	slowUntil    time.Duration               // its messages and syncs are slow until then
 	diskTable    int                         // the epoch of the ring table on its disk
 	purged       map[*checker]register.Stamp // tombstones that it purged; kept across restarts
-	removing     map[*checker]register.Stamp // ballots of tombstones and damaged copies that it may have removed
+	removing     map[*checker]register.Stamp // by key: the ballot of the last copy that it began to purge or clear
 	readFailed   map[string]bool             // files whose read has failed once
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
 	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
 	clearing     map[inventory.Suspect]bool  // by leaf: a ClearSuspect call is pending, and may already have taken effect
 	away         bool                        // it reaches no node, and no node reaches it
-	clockStopped bool                        // its wall clock does not jump with the others during an absence
+	clockStopped bool                        // while it is away, its wall clock stands still; see absence.go
 	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards
 	cutTo        [nodesMax + 1]bool
 	slowTo       [nodesMax + 1]bool // by destination: messages are lost (cutTo) or delayed (slowTo)
@@ -225,8 +225,8 @@ func (w *world) diskError(n *node, op, name string) error {
 	return nil
 }
 
-// readError makes the read of a key file fail once. If the read is part of a write, the copy is then treated as
-// damaged. A key needs a majority of intact copies, so readError affects at most a minority of a key's copies.
+// readError makes the read of a key file fail once. The store may then take the copy for damaged, so the checker counts
+// the copy as damaged too. A key needs a majority of intact copies, so readError affects only a minority of them.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tamperRate > 0 || n.readFailed[name] {
