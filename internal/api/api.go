@@ -136,15 +136,9 @@ const (
 	wrongTokenDelay    = time.Second
 	defaultWrongTokens = 64 // far below the connection limit, so that token guessers cannot exhaust it
 
-	chunkBytes       = 64 << 10  // size of the buffer that a value streams through
-	maxMetadataBytes = 1 << 10   // size limit of a header that is stored with a value
-	maxUnsentBytes   = 256 << 10 // limit on unsent response bytes in the kernel's socket buffer
+	chunkBytes = 64 << 10 // size of the buffer that a value streams through
 
-	stalledAfter     = 10 * time.Second // time without progress after which a client counts as stalled
-	bodyDrainTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
-
-	lingerTimeout = 500 * time.Millisecond // delay before closing, so that a refused client can read the error
-	lingerBytes   = 256 << 10              // maximum input to read and discard during that delay
+	stalledAfter = 10 * time.Second // time without progress after which a client counts as stalled
 )
 
 func (l Limits) withDefaults() Limits {

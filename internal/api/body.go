@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+const bodyDrainTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
+
 // body wraps a request body that is streamed to the store. Its Read method returns the final bytes only after verifying
 // the client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops
 // after Content-Length bytes, without reading to io.EOF.

@@ -13,6 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+const (
+	maxUnsentBytes = 256 << 10              // limit on unsent response bytes in the kernel's socket buffer
+	lingerTimeout  = 500 * time.Millisecond // delay before closing, so that a refused client can read the error
+	lingerBytes    = 256 << 10              // maximum input to read and discard during that delay
+)
+
 // A listener limits the number of open connections and wraps each in a conn. netutil.LimitListener is not used, because
 // its connections lack CloseWrite. net/http needs CloseWrite to deliver an error response while the client is still
 // sending.

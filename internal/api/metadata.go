@@ -11,6 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+const maxMetadataBytes = 1 << 10 // size limit of a header that is stored with a value
+
 // metadataOf returns the headers that are stored with a value and sent back with it. It ignores the type
 // application/x-www-form-urlencoded, because `curl -d` sends that type by default, regardless of the content.
 func metadataOf(h http.Header) ([]register.Field, error) {

@@ -70,19 +70,7 @@ import (
 const (
 	OperationsMax  = 16 << 10        // default limit of concurrent operations
 	DefaultTimeout = 5 * time.Second // default time limit of an operation, once its body is staged
-	phaseTimeout   = 1 * time.Second // time limit of one phase; then a new round begins
 	retryAfter     = 2 * time.Second // retry delay suggested to clients when there is no quorum
-	fetchesMax     = 4               // attempts per read; a read restarts if the value changes before the fetch
-
-	contentionWindow  = 50 * time.Millisecond // a key counts as contended for this long after a write
-	assignmentTimeout = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
-	coordinatorsMax   = 4                     // maximum number of coordinators that may try one write
-	// writeTimeReserve is the time that a remote coordinator reserves for the write itself. The coordinator stops
-	// waiting for the key's turn when only this much time is left.
-	writeTimeReserve  = 250 * time.Millisecond
-	remoteReadTimeout = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
-
-	slowPenalty = 1 * time.Second // after a late answer, a replica is asked last for this long
 )
 
 // Config has the dependencies and limits of a Coordinator.

@@ -10,6 +10,11 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
+const (
+	phaseTimeout = 1 * time.Second // time limit of one phase; then a new round begins
+	slowPenalty  = 1 * time.Second // after a late answer, a replica is asked last for this long
+)
+
 // gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.
 //
 // The phase's timer has one meaning at a time. While messages are held back (fanout.hedges), it says when to send them.

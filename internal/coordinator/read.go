@@ -12,6 +12,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	fetchesMax        = 4               // attempts per read; a read restarts if the value changes before the fetch
+	remoteReadTimeout = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
+)
+
 // Read returns the key's state and, if it is Present, a reader positioned at the start of its value. The caller closes
 // the reader, and must not cancel ctx until then. If eventual is set, Read returns a single replica's copy, which may
 // be outdated. Errors: *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.

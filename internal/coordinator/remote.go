@@ -11,6 +11,10 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+// writeTimeReserve is the time that a remote coordinator reserves for the write itself. The coordinator stops
+// waiting for the key's turn when only this much time is left.
+const writeTimeReserve = 250 * time.Millisecond
+
 // Execute coordinates a write that another node delegated by Peer.Execute. The sender (the entry node) sets the highest
 // ballot that the write may use, o.Assignment.MaxBallot. Ballots are timestamps, so MaxBallot acts as a deadline. That
 // deadline limits how long the write waits behind other writes of the key. Once Execute has sent an accept, it

@@ -14,6 +14,12 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
+const (
+	contentionWindow  = 50 * time.Millisecond // a key counts as contended for this long after a write
+	assignmentTimeout = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
+	coordinatorsMax   = 4                     // maximum number of coordinators that may try one write
+)
+
 // Write applies the change to k. It returns when the change is durable at a majority of the key's replicas, when the
 // change is refused, or when the coordinator gives up. The value is read from body; size is its length in bytes, or -1
 // if unknown. For a tombstone, body is nil.

@@ -59,9 +59,6 @@ type Config struct {
 	ScrubPeriod time.Duration // period in which the store should verify all its files; 0 means no scrubbing
 }
 
-// DefaultSlow is the default of Config.Slow.
-const DefaultSlow = time.Second
-
 // DefaultQuick is the default of Config.Quick: ten times the duration of an in-memory lookup.
 const DefaultQuick = 100 * time.Microsecond
 

@@ -22,6 +22,9 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
+// DefaultSlow is the default of Config.Slow: a request that takes longer is logged as slow.
+const DefaultSlow = time.Second
+
 // minTransferRate raises the slow-request threshold for large requests. A request counts as slow only if it takes
 // longer than Config.Slow plus the time to transfer its bytes at this rate. Time spent waiting for the client is
 // excluded, because a slow connection is not the node's fault.

@@ -7,6 +7,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	replanInterval = 10 * time.Second // minimum time before replanning, unless the members change
+	replanFactor   = 20               // if planning took time d, the next plan waits at least replanFactor*d
+)
+
 // A plan is the target placement of the partitions. It is recomputed when the members change. It is also recomputed
 // periodically during moves, since another node may have started moves from a different plan. Replanning is safe,
 // because each new plan builds on the moves that were already started. Planning a large ring takes seconds, so periodic

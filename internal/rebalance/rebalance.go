@@ -30,11 +30,9 @@ const (
 	goneAfter          = 30 * time.Second // moves stop waiting for a node that has been down this long
 	// After each failoverInterval without a new table, the live node with the next higher number starts deciding too.
 	failoverInterval = 30 * time.Second
-	replanInterval   = 10 * time.Second // minimum time before replanning, unless the members change
 	// A ring with more than largeRingSize partitions has large tables. They are published less often to save space,
 	// because etcd keeps every table for an hour.
 	largeRingSize = 8192
-	replanFactor  = 20 // if planning took time d, the next plan waits at least replanFactor*d
 )
 
 // A View is the cluster as this node knows it.

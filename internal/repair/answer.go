@@ -9,6 +9,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	entriesMax    = 4 << 10 // entries in one listing
+	entryBytesMax = 1 << 20 // total size of the keys in one listing
+)
+
 // Digests answers another node's Inquiry about this node's copies.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
 	d := r.localDigests(i)

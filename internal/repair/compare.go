@@ -14,6 +14,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	recheckDelay       = 1 * time.Second // delay before rechecking a difference, so that writes in flight can finish
+	entriesPerKeyToken = 16              // for the rate limit, this many entries in a listing count as one key
+)
+
 // compareLoop compares this node's copies with those of the other nodes, one node after the other, and pulls
 // what this node lacks.
 func (r *Repairer) compareLoop(ctx context.Context) {

@@ -9,6 +9,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	surveysMax = 4 // maximum surveys of one key; a survey is repeated if it gets too old
+	// surveyAgeMax is the maximum age of a survey whose result may still be sent. Receivers refuse results that are
+	// older than register.PromiseWindow.
+	surveyAgeMax = 2 * time.Second
+)
+
 var (
 	errStaleEpoch     = errors.New("the ring is changing")
 	errTooFewReplicas = errors.New("too few replicas answered")

@@ -10,6 +10,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	hintsMax     = 64 << 10 // hints for one peer
+	hintBytesMax = 4 << 20  // total size of the keys in one peer's hints
+	hintTriesMax = 4        // attempts to deliver a hint that the replica keeps refusing
+)
+
 // The type hints holds one queue of hints per peer. A hint is a note that a replica missed a write to a key. The type
 // is not safe for concurrent use.
 type hints struct {

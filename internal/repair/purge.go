@@ -11,6 +11,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	purgeInterval     = 30 * time.Second // interval between purge passes over a partition
+	purgeRetryTimeout = 2 * time.Second  // time limit for one pass over the purge retries
+)
+
 // purgeLoop purges the tombstones that every replica holds. For each partition, only the first node of the replica set
 // starts purges.
 func (r *Repairer) purgeLoop(ctx context.Context) {

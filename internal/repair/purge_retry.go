@@ -10,6 +10,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	purgeBackoffMin = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
+	purgeBackoffMax = 30 * time.Second       // longest delay between purge retries
+	maxPurgeRetries = 10                     // retries before a purge is dropped
+)
+
 // A PurgeRetry is a purge message that has not reached its replica yet. The message certifies that all replicas held
 // the same tombstone. The message stays valid as long as the replica set's epoch is unchanged. A replica that still
 // holds exactly that tombstone may remove it.

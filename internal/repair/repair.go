@@ -49,50 +49,15 @@ import (
 
 // Limits of a repairer.
 const (
-	hintsMax        = 64 << 10 // hints for one peer
-	hintBytesMax    = 4 << 20  // total size of the keys in one peer's hints
-	keyConcurrency  = 16       // keys processed concurrently in each hint replay, round or purge pass
-	entriesMax      = 4 << 10  // entries in one listing
-	entryBytesMax   = 1 << 20  // total size of the keys in one listing
-	digestBatchSize = 256      // partitions, or groups of leaves, in one request for digests
-	keyBatchSize    = 64       // keys that a round collects before it examines them
-	listConcurrency = 2        // concurrent listings served to other nodes
-	slicesMax       = 1 << 16  // pieces into which the listing of one leaf may be split
+	keyConcurrency  = 16      // keys processed concurrently in each hint replay, round or purge pass
+	listConcurrency = 2       // concurrent listings served to other nodes
+	slicesMax       = 1 << 16 // pieces into which the listing of one leaf may be split
 
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
-	recheckDelay   = 1 * time.Second        // delay before rechecking a difference, so that writes in flight can finish
 	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
 
-	lookGrace  = 1 * time.Second // time left for the remaining replicas once enough have answered
-	surveysMax = 4               // maximum surveys of one key; a survey is repeated if it gets too old
-	// surveyAgeMax is the maximum age of a survey whose result may still be sent. Receivers refuse results that are
-	// older than register.PromiseWindow.
-	surveyAgeMax = 2 * time.Second
-	hintTriesMax = 4 // attempts to deliver a hint that the replica keeps refusing
-
-	roundInterval         = 1 * time.Minute  // interval between rounds while the copies agree
-	roundDelayAfterRepair = 3 * time.Second  // delay after a round that repaired something
-	roundBackoffMin       = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundInterval
-	firstRoundJitter      = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
-	firstRoundDelay       = 15 * time.Second // delay before the first round with a peer, if this node has caught up
-	postponeDelay         = 1 * time.Second  // delay before a postponed round is considered again
-	maxPostponement       = 2 * time.Minute  // longest time for which a round is postponed
-
-	sweepIntervalMin = 1 * time.Second // interval between sweeps for damaged copies; doubles while all repairs fail
-	sweepIntervalMax = 1 * time.Minute
-	sweepKeysMax     = 4 << 10 // keys in one sweep
-	sweepConcurrency = 4       // copies that are repaired concurrently
-
-	purgeInterval = 30 * time.Second // interval between purge passes over a partition
-	purgeMax      = 1 << 10          // tombstones in one pass; also the limit for queued purge retries
-
-	purgeBackoffMin   = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
-	purgeBackoffMax   = 30 * time.Second       // longest delay between purge retries
-	maxPurgeRetries   = 10                     // retries before a purge is dropped
-	purgeRetryTimeout = 2 * time.Second        // time limit for one pass over the purge retries
-
-	entriesPerKeyToken = 16 // for the rate limit, this many entries in a listing count as one key
+	purgeMax = 1 << 10 // tombstones in one pass; also the limit for queued purge retries
 )
 
 // TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its

@@ -8,6 +8,11 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+const (
+	digestBatchSize = 256 // partitions, or groups of leaves, in one request for digests
+	keyBatchSize    = 64  // keys that a round collects before it examines them
+)
+
 // A Comparison compares this node's copies with another node's, from the digests down to the entries. It reads no clock
 // and sends nothing. The caller asks Step what to do next, does that, and reports the result. The comment on each
 // ComparisonStep names the method that takes the result.

@@ -6,6 +6,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	roundInterval         = 1 * time.Minute  // interval between rounds while the copies agree
+	roundDelayAfterRepair = 3 * time.Second  // delay after a round that repaired something
+	roundBackoffMin       = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundInterval
+	firstRoundJitter      = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
+	firstRoundDelay       = 15 * time.Second // delay before the first round with a peer, if this node has caught up
+	postponeDelay         = 1 * time.Second  // delay before a postponed round is considered again
+	maxPostponement       = 2 * time.Minute  // longest time for which a round is postponed
+)
+
 // A schedule decides which peer to compare copies with next. One such comparison is called a round. A schedule reads no
 // clock, and is not safe for concurrent use.
 type schedule struct {

@@ -13,6 +13,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const (
+	sweepIntervalMin = 1 * time.Second // interval between sweeps for damaged copies; doubles while all repairs fail
+	sweepIntervalMax = 1 * time.Minute
+	sweepKeysMax     = 4 << 10 // keys in one sweep
+	sweepConcurrency = 4       // copies that are repaired concurrently
+)
+
 // A sweep is one attempt to repair everything that is damaged on this node.
 type sweep struct {
 	tried, failed int              // repairs attempted and failed; one per damaged key or suspect leaf

@@ -12,6 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+const lookGrace = 1 * time.Second // time left for the remaining replicas once enough have answered
+
 var errOverwritten = errors.New("the key was overwritten during the repair, so the version to be copied is no longer available")
 
 // repairCopy brings a node's copy up to date. It returns the outcome and the number of bytes transferred. askLast is

@@ -9,6 +9,13 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+const (
+	ceilingLead         = 6 * time.Second  // how far ahead of the clock a new ceiling is set
+	minCeilingLead      = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
+	tickInterval        = 1 * time.Second  // interval between ticks of Run
+	raiseCeilingTimeout = 10 * time.Second // timeout when Run raises the ceiling
+)
+
 // Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock; the ceiling is the
 // durable upper bound on this node's ballots. Run also raises the floor (see Floor), and removes the tombstones that
 // are ready to be purged.

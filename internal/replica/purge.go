@@ -10,6 +10,11 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+const (
+	purgesMax    = 1 << 10 // tombstones removed per tick of Run
+	purgeWorkers = 64      // tombstones removed at the same time; they share syncs
+)
+
 // purge removes the tombstones that are ready to be purged (see register.Acceptor.DueUnlinks).
 func (r *Replica) purge(ctx context.Context) {
 	defer r.purging.Store(false)

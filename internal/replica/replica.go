@@ -33,16 +33,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Limits of a replica.
-const (
-	waitingMax          = 16 << 10         // requests that wait for their key's turn
-	purgesMax           = 1 << 10          // tombstones removed per tick of Run
-	purgeWorkers        = 64               // tombstones removed at the same time; they share syncs
-	ceilingLead         = 6 * time.Second  // how far ahead of the clock a new ceiling is set
-	minCeilingLead      = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
-	tickInterval        = 1 * time.Second  // interval between ticks of Run
-	raiseCeilingTimeout = 10 * time.Second // timeout when Run raises the ceiling
-)
+const waitingMax = 16 << 10 // requests that may wait for their key's turn
 
 // Config configures a Replica.
 type Config struct {

@@ -9,6 +9,11 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
+const (
+	maxRetainedBuffer = 2 * defaultBatchBytes // size in bytes of the largest batch buffer kept for reuse
+	maxSyncedMembers  = 128                   // maximum number of callers listed in a Synced event
+)
+
 // newBatchWriter returns a function that writes one batch of queued entries to the journal and syncs it. The function
 // first calls Gosched, so that runnable goroutines can queue their entries. Otherwise the first entry would get a sync
 // of its own, and all others would wait for the next sync. Gosched costs nothing if no goroutine is runnable.

@@ -13,11 +13,8 @@ import (
 // Timing and limits of the store's background goroutines.
 const (
 	retryPause           = 500 * time.Millisecond // pause before a retryable operation is tried again
-	writebackIdleDelay   = 100 * time.Millisecond // key files are written once the journal is idle this long
 	housekeepingInterval = time.Second            // interval between rounds of housekeeping
 	drainTimeout         = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
-	maxRetainedBuffer    = 2 * defaultBatchBytes  // size in bytes of the largest batch buffer kept for reuse
-	maxSyncedMembers     = 128                    // maximum number of callers listed in a Synced event
 )
 
 // Run serves writes until ctx ends. It then refuses new ones, brings all key files up to date, drops the journal with a

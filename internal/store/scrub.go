@@ -28,14 +28,9 @@ const (
 	sliceFiles = 4096    // files in one slice, roughly
 	sliceBytes = 1 << 30 // bytes in one slice, roughly
 
-	scrubRateMin        = 64 << 10         // minimum rate in bytes per second, so a small store finishes its pass early
-	scrubPeriodFraction = 0.8              // planned duration of a pass, as a fraction of the period
-	scrubPlanInterval   = time.Minute      // interval between updates of the planned rate
-	scrubSaveInterval   = 30 * time.Second // interval between saves of the progress
-	scrubRetryPause     = 10 * time.Second // pause after an error that interrupts a pass
-	progressName        = "scrub"
-	progressTemp        = stagingDir + "/scrub"
-	progressMagic       = "estorajed scrub 1"
+	progressName  = "scrub"
+	progressTemp  = stagingDir + "/scrub"
+	progressMagic = "estorajed scrub 1"
 )
 
 // DefaultScrubRate is the default limit on a scrub's read rate, in bytes per second.

@@ -10,6 +10,14 @@ import (
 // This file runs the scrub: it sets the pace, starts one pass after the other, and saves the progress so that it
 // survives a restart.
 
+const (
+	scrubRateMin        = 64 << 10         // minimum rate in bytes per second, so a small store finishes its pass early
+	scrubPeriodFraction = 0.8              // planned duration of a pass, as a fraction of the period
+	scrubPlanInterval   = time.Minute      // interval between updates of the planned rate
+	scrubSaveInterval   = 30 * time.Second // interval between saves of the progress
+	scrubRetryPause     = 10 * time.Second // pause after an error that interrupts a pass
+)
+
 // Scrub reads all key files repeatedly, at the given pace, until ctx ends. After a restart, it resumes from the saved
 // progress.
 func (s *Store) Scrub(ctx context.Context, pace Pace) error {

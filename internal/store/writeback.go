@@ -12,6 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
+const writebackIdleDelay = 100 * time.Millisecond // key files are written once the journal is idle this long
+
 // A fileJob writes the key file of a durable record. The Store reports the result to fileDone.
 type fileJob struct {
 	key    key.Key
