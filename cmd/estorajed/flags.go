@@ -180,7 +180,7 @@ func flagGroups() []flagGroup {
 			},
 			{
 				"admin-port", "PORT", "8999", "",
-				"port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it",
+				"port for commands like drain, on 127.0.0.1 (or on -host if that is a loopback address); if the port is taken, the node still serves keys",
 				fieldSetter(parsePort, func(c *Config) *int { return &c.AdminPort }),
 			},
 			{

@@ -43,9 +43,9 @@ type Local interface {
 // which explains why the node does not answer.
 type Peer interface {
 	Replica
-	// Execute delegates a write to that node and returns the node's report. If the report's Err is
-	// register.ErrUnreachable and Sent is false, the write was certainly not started there. An error from Execute
-	// itself means that no report came: the write may have been started.
+	// Execute delegates a write to that node and returns the node's report. If the write could not be sent, Execute
+	// returns a report of its own, with register.ErrUnreachable and Sent == false: the write was certainly not started.
+	// An error from Execute itself means that no report came, so the write may have been started.
 	Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error)
 	// Get asks that node to coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body,
 	// and must not cancel ctx until then.

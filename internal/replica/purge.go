@@ -61,8 +61,8 @@ func reportStored(q *register.Request, err error) error {
 
 var errMendOutdated = errors.New("the copy was overwritten and damaged again during the repair, so the repair's result is outdated")
 
-// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas. This
-// replica's next answer about k is based on that result. Mend does nothing if the copy is not damaged. It returns an
+// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas. When
+// Mend returns nil, the result is stored. Mend does nothing if the copy is not damaged. It returns an
 // error if the round or the store fails.
 func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error {
 	r.markActive()

@@ -74,8 +74,8 @@ func (a *assignment) solve() [][]int {
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
 // its replica count and the limit per zone. Then each node gives up the partitions beyond its share, leaving an empty
 // place in each of them. The node first gives up the partitions that have the most nodes, so that the empty places are
-// spread over many partitions. Two empty places in one partition would need two different nodes, but perhaps only one
-// node has spare capacity.
+// spread over many partitions. This order avoids two empty places in one partition. They would need two different
+// nodes, and could not be filled if only one node has spare capacity.
 func (a *assignment) keepExisting() {
 	for i, list := range a.old {
 		for _, n := range list {
@@ -185,8 +185,9 @@ func (a *assignment) neediest(i int, target, shortfall []int) int {
 	return best
 }
 
-// compareNeed returns a positive number if node m needs a replica of partition i more than node n does. A zone's need
-// is its shortfall, divided by the number of replicas that it can take from one partition.
+// compareNeed returns a positive number if node m needs a replica of partition i more than node n does. It compares
+// the needs of their zones first, and then the nodes' own shortfalls. A zone's need is its shortfall, divided by the
+// number of replicas that it can take from one partition. The code cross-multiplies to avoid that division.
 func (a *assignment) compareNeed(m, n, i int, target, shortfall []int) int {
 	zm, zn := a.zone[m], a.zone[n]
 	return cmp.Or(

@@ -46,7 +46,7 @@ flags=(
 	'(-initialCluster --initialCluster)'{-,--}initialCluster'=[name=http\://host\:2380,... as in etcd; https\:// enables TLS between nodes and needs -certs (default\: this node alone)]:LIST: '
 	'(-add --add)'{-,--}add'=-[join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards (default\: false)]::VALUE:(true false)'
 	'(-peer-port --peer-port)'{-,--}peer-port'=[port that other nodes connect to (default\: 9000)]:PORT: '
-	'(-admin-port --admin-port)'{-,--}admin-port'=[port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it (default\: 8999)]:PORT: '
+	'(-admin-port --admin-port)'{-,--}admin-port'=[port for commands like drain, on 127.0.0.1 (or on -host if that is a loopback address); if the port is taken, the node still serves keys (default\: 8999)]:PORT: '
 	'(-etcd-client-port --etcd-client-port)'{-,--}etcd-client-port'=[port of the embedded etcd for its clients (default\: 2379)]:PORT: '
 	'(-etcd-peer-port --etcd-peer-port)'{-,--}etcd-peer-port'=[port of the embedded etcd for its peers (default\: 2380)]:PORT: '
 	'(-replicas --replicas)'{-,--}replicas'=[copies of each key; fewer while there are fewer nodes; fixed when the cluster is created (default\: 3)]:N: '

@@ -88,7 +88,7 @@ dataPath: /var/lib/estorajed
 # port that other nodes connect to (default: 9000)
 #peer-port: 9000
 
-# port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it (default: 8999)
+# port for commands like drain, on 127.0.0.1 (or on -host if that is a loopback address); if the port is taken, the node still serves keys (default: 8999)
 #admin-port: 8999
 
 # port of the embedded etcd for its clients (default: 2379)

@@ -24,7 +24,7 @@ type node struct {
 	up           bool
 	life         int           // start number: grows with each start
 	clockOffset  time.Duration // how far its wall clock is off
-	skipped      time.Duration // how far its wall clock has jumped during absences; see absence.go
+	skipped      time.Duration // time added to its wall clock to simulate the months in which some node was away
 	skewed       bool          // its clock jumped so far ahead that other nodes reject its timestamps
 	disk         *disktest.Disk
 	image        diskImage                   // an earlier state of its disk
@@ -39,10 +39,10 @@ type node struct {
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
 	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
-	clearing     map[inventory.Suspect]bool  // by leaf: a ClearSuspect call is pending, and may already have taken effect
+	clearing     map[inventory.Suspect]bool  // leaves for which Store.ClearSuspect was called and has not returned yet
 	away         bool                        // it reaches no node, and no node reaches it
 	clockStopped bool                        // while it is away, its wall clock stands still; see absence.go
-	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards
+	generation   [partCount]uint64           // by partition: the epoch in which its store last discarded the partition's copies
 	cutTo        [nodesMax + 1]bool
 	slowTo       [nodesMax + 1]bool // by destination: messages are lost (cutTo) or delayed (slowTo)
 
