@@ -173,7 +173,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // a piece this small always fits in one answer, so one node reported TooLarge wrongly
+			c.result.Failed++ // after this many splits a listing always fits in one answer, so TooLarge is wrong
 			return
 		}
 		halves := l.Halves()

@@ -177,9 +177,9 @@ func notify(c chan struct{}) {
 // older copy. A peer that has seen a higher LSN from this node can therefore detect the rollback.
 //
 // The LSN rises because entries are only appended, and each new segment has a higher number than all earlier ones.
-// Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart with an
-// empty journal does not lower the LSN either. After such a restart, the LSN is the start of the oldest remaining
-// segment. Checkpoints have dropped only entries before that position.
+// Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart does not
+// lower it either, even if the journal's segments hold no entries. The LSN is then the start of the oldest segment,
+// which lies after every entry that a checkpoint has dropped.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.

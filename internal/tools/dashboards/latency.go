@@ -33,7 +33,7 @@ func latencyBoard() board {
 			}},
 			{title: "Request latency by stage, p99", panels: panels{
 				barGauge(10, "Write latency by stage", units.Seconds,
-					"A stage is either a part of the stage above it, or the next step. Normal: the disk sync takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it. See EstorajedLatencyHigh in the runbook.",
+					"Each bar is a stage of a request. A stage with a dash is part of the stage that it is indented under. Normal: the disk sync takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it. See EstorajedLatencyHigh in the runbook.",
 					instantQuery("request, including waits for the client", recentP99("estorajed_http_request_duration_seconds", keyRequests+`,method=~"POST|PUT",code_class="2xx"`)),
 					instantQuery("operation", recentP99(opDuration, `$nodes,op="put"`)),
 					instantQuery("- waits for the key's lock", recentP99("estorajed_coordinator_turn_wait_seconds", "$nodes")),
@@ -46,7 +46,7 @@ func latencyBoard() board {
 					instantQuery("    - disk sync", recentP99("estorajed_journal_sync_duration_seconds", "$nodes"))).
 					Span(half).Height(11),
 				barGauge(11, "Read latency by stage", units.Seconds,
-					"A stage is either a part of the stage above it, or the next step. Normal: asking a majority of replicas for the key's version takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it. See EstorajedLatencyHigh in the runbook.",
+					"Each bar is a stage of a request. A stage with a dash is part of the stage that it is indented under. Normal: asking a majority of replicas for the key's version takes most of the time. To find the bottleneck, look for the first stage that takes much longer than all stages below it. See EstorajedLatencyHigh in the runbook.",
 					instantQuery("request, including waits for the client", recentP99("estorajed_http_request_duration_seconds", keyRequests+`,method="GET",code_class="2xx"`)),
 					instantQuery("operation", recentP99(opDuration, `$nodes,op="get"`)),
 					instantQuery("- forwarded to another node", recentP99("estorajed_peer_request_duration_seconds", `$nodes,kind="get"`)),

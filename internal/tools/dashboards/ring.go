@@ -85,7 +85,7 @@ func ringBoard() board {
 					query("to move", `max(estorajed_ring_misplaced_partitions{$cluster})`),
 					query("moving now", `max(estorajed_ring_moving_partitions{$cluster})`)),
 				graph(37, "Moves by result, 5m", units.Short,
-					"Normal: only completed moves. The result 'taken_back' means that a receiving node went down, or that somebody changed the plan. If nobody did, start that node, and look in its log for why it stopped.",
+					"Normal: only completed moves. The result 'taken_back' means that a receiving node went down, or that somebody changed the plan. If a receiving node is down, start it, and look in its log for why it stopped.",
 					query("{{result}}", `max by (result) (increase(estorajed_ring_moves_total{$cluster}[5m]))`)),
 				withLimitLine(graph(38, "Age of the oldest move", units.Seconds,
 					"Normal: seconds to minutes, the time to copy a partition. An alert fires if the age is above the dashed line, no moves are completing, and little data is being copied. 'estorajed status' says what the move is waiting for.",
