@@ -227,12 +227,16 @@ func (w *writer) write(ctx context.Context, op int, ledger *harness.KeyLedger, s
 }
 
 func (w *writer) delete(ctx context.Context, ledger *harness.KeyLedger) error {
+	op := harness.OpDelete
+	if ledger.MayBeAbsent() {
+		op = harness.OpNoChange // deleting an absent key succeeds without a write, even at a store that has failed
+	}
 	ledger.BeginWrite(false)
 	got, err := w.client.Delete(ctx, ledger.Key)
 	if err != nil {
 		return err
 	}
-	return w.recordResponse(harness.OpDelete, ledger, got, http.StatusNoContent)
+	return w.recordResponse(op, ledger, got, http.StatusNoContent)
 }
 
 // recordResponse checks the response to a write and records it in the key's ledger.
@@ -247,9 +251,6 @@ func (w *writer) recordResponse(op int, ledger *harness.KeyLedger, got harness.R
 		ledger.RejectWrite()
 		op = harness.OpNoChange
 	case expected:
-		if op == harness.OpDelete && !ledger.Acked.Present {
-			op = harness.OpNoChange
-		}
 		ledger.AckWrite(got.ETag())
 	case got.NothingChanged():
 		ledger.RejectWrite()

@@ -127,6 +127,11 @@ func (l *KeyLedger) describeViolation(seen state) string {
 // IsCertain reports whether there are no open writes, so that a read must show the acknowledged state.
 func (l *KeyLedger) IsCertain() bool { return len(l.openWrites) == 0 }
 
+// MayBeAbsent reports whether a read may show no value: the key has none, or an open write is a delete.
+func (l *KeyLedger) MayBeAbsent() bool {
+	return !l.Acked.Present || slices.ContainsFunc(l.openWrites, func(s state) bool { return !s.Present })
+}
+
 // BeginWrite records the start of a put, or of a delete if present is false. The write is open until AckWrite or
 // RejectWrite is called.
 func (l *KeyLedger) BeginWrite(present bool) state {
