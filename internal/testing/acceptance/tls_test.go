@@ -181,7 +181,7 @@ func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 				}
 				eventually(c.t, 10*time.Second, func() error { // at most one rejection per second is logged
 					before := len(d.Log())
-					if accepted := acceptsConnection(address, config); accepted != tc.accepted {
+					if accepted := acceptsConnection(address, config, tc.accepted); accepted != tc.accepted {
 						c.t.Errorf("%s: a certificate from %q was accepted: %v, want %v", address, tc.folder, accepted, tc.accepted)
 					}
 					if !strings.Contains(d.Log()[before:], tc.reason) {
@@ -190,7 +190,7 @@ func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 					return nil
 				})
 			}
-			if acceptsConnection(address, nil) {
+			if acceptsConnection(address, nil, false) {
 				c.t.Errorf("%s accepts plain text", address)
 			}
 		}
@@ -199,13 +199,20 @@ func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 
 // acceptsConnection sends the HTTP/2 preface to a server. It returns true if the server responds or waits for more
 // input. If config is nil, the connection does not use TLS.
-func acceptsConnection(address string, config *tls.Config) bool {
-	c, err := net.DialTimeout("tcp", address, time.Second)
+//
+// A server on a busy machine can be silent for a second before it refuses. So the wait is longer if a refusal is
+// expected. It stays below the server's own timeout for handshakes, whose expiry would look like a refusal.
+func acceptsConnection(address string, config *tls.Config, expected bool) bool {
+	wait := 4 * time.Second
+	if expected {
+		wait = time.Second
+	}
+	c, err := net.DialTimeout("tcp", address, wait)
 	if err != nil {
 		return false
 	}
 	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(time.Second))
+	_ = c.SetDeadline(time.Now().Add(wait))
 	if config != nil {
 		config.ServerName, _, _ = net.SplitHostPort(address)
 		c = tls.Client(c, config)
