@@ -29,7 +29,7 @@ const (
 	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
 	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after a rescue; see refound.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
-	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: start number
+	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: incarnation number
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease
 )
 

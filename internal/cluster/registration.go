@@ -62,7 +62,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	return true, err
 }
 
-// renewRegistration updates this node's registration: its address, its version and its start number.
+// renewRegistration updates this node's registration: its address, its version and its incarnation number.
 func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, a agreement, old Member) (changed bool, err error) {
 	self, err := old.renewed(c.config.Self)
 	self.Joined, self.VoterID = old.Joined || a.joinedLater(self.Name), c.voterID(old.VoterID)

@@ -30,8 +30,8 @@ const (
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start, if set, makes the drain end when the node restarts. The field holds the node's start number (Member.Start)
-	// at the time of the request. If Start is 0, the drain persists across restarts.
+	// Start, if set, makes the drain end when the node restarts. The field holds the node's incarnation number
+	// (Member.Start) at the time of the request. If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag

@@ -124,7 +124,7 @@ func TestIdentityRecordsTheLastStartThatServed(t *testing.T) {
 	path := t.TempDir()
 	d := openWithStarts(t, path, 2)
 	second := d.Identity.Served
-	if second.Start != 2 || second.Life != d.Identity.Life || len(second.Life) != 32 {
+	if second.Start != 2 || second.IncarnationID != d.Identity.IncarnationID || len(second.IncarnationID) != 32 {
 		t.Errorf("after two starts the identity is %+v, want start 2 recorded as served", d.Identity)
 	}
 	for range 3 { // these starts never reach MarkServed, as if the cluster had refused the node
@@ -133,7 +133,7 @@ func TestIdentityRecordsTheLastStartThatServed(t *testing.T) {
 		}
 	}
 	d.Close()
-	if id := mustOpen(t, path).Identity; id.Start != 5 || id.Served != second || id.Life == second.Life {
+	if id := mustOpen(t, path).Identity; id.Start != 5 || id.Served != second || id.IncarnationID == second.IncarnationID {
 		t.Errorf("after three refused starts the identity is %+v, want start 5, with start 2 as the last that served", id)
 	}
 }

@@ -28,15 +28,15 @@ const identityFormat = 1
 
 // An Identity records which node and cluster own a data directory. It is stored as JSON and always replaced as a whole.
 type Identity struct {
-	Format    int         `json:"format"`
-	Directory string      `json:"directory"` // the directory's random ID: 32 hexadecimal digits
-	Cluster   string      `json:"cluster"`   // the cluster's random ID; provisional while Node == 0
-	Name      string      `json:"name"`
-	Node      ring.NodeID `json:"node"`     // 0 until the cluster has assigned a number
-	Start     uint64      `json:"start"`    // how many times the node was started with this directory
-	Life      string      `json:"life"`     // the latest start's random ID: 32 hexadecimal digits
-	Served    Served      `json:"served"`   // the last run in which the node took part in the cluster
-	LaidOut   bool        `json:"laid_out"` // the store was initialized, so missing files mean data loss
+	Format        int         `json:"format"`
+	Directory     string      `json:"directory"` // the directory's random ID: 32 hexadecimal digits
+	Cluster       string      `json:"cluster"`   // the cluster's random ID; provisional while Node == 0
+	Name          string      `json:"name"`
+	Node          ring.NodeID `json:"node"`     // 0 until the cluster has assigned a number
+	Start         uint64      `json:"start"`    // incarnation number: how many times the node was started
+	IncarnationID string      `json:"life"`     // the latest incarnation's random ID: 32 hexadecimal digits
+	Served        Served      `json:"served"`   // the last incarnation that took part in the cluster
+	LaidOut       bool        `json:"laid_out"` // the store was initialized, so missing files mean data loss
 	// HashSeed is the cluster-wide seed for hashing keys. It is random, so that outsiders cannot craft keys that all
 	// fall into one partition.
 	HashSeed   uint64 `json:"hash_seed"`
@@ -45,10 +45,10 @@ type Identity struct {
 	MaxVoters  int    `json:"max_voters"`
 }
 
-// The Served type identifies a run of the node that got far enough to take part in the cluster.
+// The Served type identifies an incarnation of the node that got far enough to take part in the cluster.
 type Served struct {
-	Start uint64 `json:"start"` // 0 if the node has never served
-	Life  string `json:"life"`
+	Start         uint64 `json:"start"` // 0 if the node has never served
+	IncarnationID string `json:"life"`
 }
 
 func (d *Dir) readIdentity() (*Identity, error) {
@@ -75,7 +75,8 @@ type Settings struct {
 	MaxVoters  int
 }
 
-// RecordStart checks that the directory belongs to this node, and durably increments the start count. Errors: *Error.
+// RecordStart checks that the directory belongs to this node, and durably increments the incarnation number. Errors:
+// *Error.
 func (d *Dir) RecordStart(s Settings) error {
 	if d.Identity == nil {
 		d.Identity = newIdentity(s)
@@ -106,11 +107,11 @@ func (d *Dir) RecordStart(s Settings) error {
 	if id.Directory == "" { // the file comes from a release without cluster support
 		id.Directory = randomID()
 	}
-	if id.Life == "" { // the file comes from a release without the Life field
+	if id.IncarnationID == "" { // the file comes from a release without the IncarnationID field
 		id.Served = Served{Start: id.Start}
 	}
 	id.Start++
-	id.Life = randomID()
+	id.IncarnationID = randomID()
 	return d.writeIdentity()
 }
 
@@ -157,9 +158,9 @@ func (d *Dir) MarkLaidOut() error {
 	return d.writeIdentity()
 }
 
-// MarkServed durably records that the current run of the node takes part in the cluster from now on. Errors: *Error.
+// MarkServed durably records that the current incarnation takes part in the cluster from now on. Errors: *Error.
 func (d *Dir) MarkServed() error {
-	d.Identity.Served = Served{d.Identity.Start, d.Identity.Life}
+	d.Identity.Served = Served{d.Identity.Start, d.Identity.IncarnationID}
 	return d.writeIdentity()
 }
 

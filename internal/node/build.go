@@ -112,8 +112,8 @@ func (n *Node) build(view *cluster.View) (err error) {
 	p.progressAtStart = n.storedProgress(p.store.LSN(), view.Table.Epoch)
 	p.peers = peer.New(peer.Config{
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
-		Life: n.identity.Life, InitialProgress: p.progressAtStart, Known: peerProgress, WaitForBegin: true, LSN: p.store.LSN, OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
-		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, HighestStart: n.startNumberOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
+		IncarnationID: n.identity.IncarnationID, InitialProgress: p.progressAtStart, Known: peerProgress, WaitForBegin: true, LSN: p.store.LSN, OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
+		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,
@@ -138,8 +138,8 @@ func (n *Node) member(id ring.NodeID) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// startNumberOf returns a member's start number as etcd last reported it, or 0 for an unknown node.
-func (n *Node) startNumberOf(id ring.NodeID) uint64 {
+// incarnationOf returns a member's incarnation number as etcd last reported it, or 0 for an unknown node.
+func (n *Node) incarnationOf(id ring.NodeID) uint64 {
 	m, _ := n.member(id)
 	return m.Start
 }

@@ -59,11 +59,11 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 	return c.drainNode(ctx, node, 0)
 }
 
-// drainNode asks for a drain. If startNumber is the node's current start number, the drain ends when the node restarts.
-// If startNumber is 0, the drain lasts until 'estorajed undrain'.
-func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (string, error) {
+// drainNode asks for a drain. If incarnation is the node's current one, the drain ends when the node restarts.
+// If incarnation is 0, the drain lasts until 'estorajed undrain'.
+func (n *Node) drainNode(ctx context.Context, node string, incarnation uint64) (string, error) {
 	err := n.updateWishes(ctx, "drain "+node, func(w *cluster.Wishes, members []cluster.Member) error {
-		return requestDrain(w, members, node, startNumber, n.view.Load().Settings.Replicas)
+		return requestDrain(w, members, node, incarnation, n.view.Load().Settings.Replicas)
 	})
 	if err != nil {
 		return "", err
@@ -71,17 +71,17 @@ func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (
 	return node + " will hand over its partitions to the other nodes" + n.progressHint(), nil
 }
 
-func requestDrain(w *cluster.Wishes, members []cluster.Member, node string, startNumber uint64, replicas int) error {
+func requestDrain(w *cluster.Wishes, members []cluster.Member, node string, incarnation uint64, replicas int) error {
 	before := w.RingMembers(members)
 	wish, m, err := wishFor(w, members, node)
 	if err != nil {
 		return err
 	}
-	if wish.Remove && startNumber == 0 {
+	if wish.Remove && incarnation == 0 {
 		return fmt.Errorf("%s is being removed, so it is already being drained; 'estorajed undrain %s' cancels the removal; nothing was changed", node, node)
 	}
-	if !w.IsDraining(m) || startNumber == 0 { // a temporary drain must not replace a permanent one
-		wish.Drain, wish.Start = true, startNumber
+	if !w.IsDraining(m) || incarnation == 0 { // a temporary drain must not replace a permanent one
+		wish.Drain, wish.Start = true, incarnation
 	}
 	w.Nodes[node] = wish
 	return cmp.Or(checkMoveSupport(members), checkEnoughHolders(before, w.RingMembers(members), replicas))

@@ -20,10 +20,10 @@ import (
 
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
 // writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
-// known progress of every other node (peer.KnownProgress). Progress includes the start number, the log sequence number
-// and the ring epoch. A starting node first asks its peers for its own last known progress. The node waits for answers
-// from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node refuses
-// to start. Waiting for a majority costs little, since the node could not serve without one anyway.
+// known progress of every other node (peer.KnownProgress). Progress includes the incarnation number, the log sequence
+// number and the ring epoch. A starting node first asks its peers for its own last known progress. The node waits for
+// answers from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node
+// refuses to start. Waiting for a majority costs little, since the node could not serve without one anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. Those nodes may be starting too, for example after a
@@ -48,7 +48,7 @@ const (
 
 // storedProgress returns the progress that the data directory had before this start.
 func (n *Node) storedProgress(lsn, epoch uint64) peer.Progress {
-	return peer.Progress{Start: n.identity.Served.Start, Life: n.identity.Served.Life, LSN: lsn, Epoch: epoch}
+	return peer.Progress{Start: n.identity.Served.Start, IncarnationID: n.identity.Served.IncarnationID, LSN: lsn, Epoch: epoch}
 }
 
 // checkAndActivate runs the rollback check. If the check passes, this node starts to take part in the cluster.

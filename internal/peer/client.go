@@ -125,8 +125,8 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 }
 
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
-	// The peer may restart before the request is sent. The request carries the start number that the peer has now. A
-	// restarted peer has a higher number, and so refuses the write.
+	// The peer may restart before the request is sent. The request carries the incarnation number that the peer has
+	// now. A restarted peer has a higher number, and so refuses the write.
 	wantStart := p.link.Load().start
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, wantStart)})
 	if err == nil && answer.GetReport() == nil {

@@ -78,7 +78,7 @@ func (p *Peer) reportOutdated(err error) {
 	}
 }
 
-// withHandshake adds the handshake header to ctx. wantStart is the start number that the peer must have, or 0
+// withHandshake adds the handshake header to ctx. wantStart is the incarnation number that the peer must have, or 0
 // if any will do.
 func (s *session) withHandshake(ctx context.Context, wantStart uint64) context.Context {
 	return metadata.NewOutgoingContext(ctx, encodeHandshake(s.peer.peers.handshake(s.peer.node, wantStart)))

@@ -17,9 +17,9 @@ import (
 // mislead the receiving node. Suppose that node A calls B, and B fails because it cannot reach C. If B's error still
 // matched register.ErrUnreachable, A would wrongly conclude that its request never reached B.
 
-// errOtherLife is returned if an operation is addressed to an earlier run of the server's process. It matches
+// errOtherIncarnation is returned if an operation is addressed to an earlier incarnation of the server. It matches
 // register.ErrUnreachable on both client and server.
-var errOtherLife error = &notStartedError{errors.New("the target node has been restarted")}
+var errOtherIncarnation error = &notStartedError{errors.New("the target node has been restarted")}
 
 // sentinels maps wire codes to the errors that are compared with ==.
 var sentinels = [...]struct {
@@ -34,7 +34,7 @@ var sentinels = [...]struct {
 	{wire.Fault_STOPPED, register.ErrStopped},
 	{wire.Fault_CANCELED, context.Canceled},
 	{wire.Fault_DEADLINE, context.DeadlineExceeded},
-	{wire.Fault_OTHER_LIFE, errOtherLife},
+	{wire.Fault_OTHER_LIFE, errOtherIncarnation},
 }
 
 // encodeFault encodes an error. It returns nil if err is nil.

@@ -116,7 +116,7 @@ func TestUnreachableThirdNodeIsNotUnreachablePeer(t *testing.T) {
 	if got := roundTripFault(t, remoteErr); errors.Is(got, register.ErrUnreachable) {
 		t.Errorf("%v counts as unreachable", got)
 	}
-	if got := roundTripFault(t, errOtherLife); !errors.Is(got, register.ErrUnreachable) {
+	if got := roundTripFault(t, errOtherIncarnation); !errors.Is(got, register.ErrUnreachable) {
 		t.Errorf("%v does not count as unreachable", got)
 	}
 }

@@ -15,15 +15,15 @@ import (
 
 // Reasons for which a connection, a stream or a frame is refused.
 const (
-	ReasonGarbage   = "garbage"   // the client does not speak HTTP/2
-	ReasonMalformed = "malformed" // the handshake message (Hello) is missing, or a message cannot be decoded
-	ReasonOversized = "oversized" // a frame exceeds frameMax
-	ReasonVersion   = "version"   // the sender uses a different version of the wire protocol
-	ReasonCluster   = "cluster"   // the sender belongs to another cluster
-	ReasonNode      = "node"      // the sender is unknown, or uses this node's ID
-	ReasonAddressee = "addressee" // the connection reached the wrong node
-	ReasonLife      = "life"      // the stream is addressed to another run of this node's process
-	ReasonStale     = "stale"     // the sender's start number or data directory is out of date
+	ReasonGarbage     = "garbage"   // the client does not speak HTTP/2
+	ReasonMalformed   = "malformed" // the handshake message (Hello) is missing, or a message cannot be decoded
+	ReasonOversized   = "oversized" // a frame exceeds frameMax
+	ReasonVersion     = "version"   // the sender uses a different version of the wire protocol
+	ReasonCluster     = "cluster"   // the sender belongs to another cluster
+	ReasonNode        = "node"      // the sender is unknown, or uses this node's ID
+	ReasonAddressee   = "addressee" // the connection reached the wrong node
+	ReasonIncarnation = "life"      // the stream is addressed to another incarnation of this node
+	ReasonStale       = "stale"     // the sender's incarnation number or data directory is out of date
 )
 
 // reasonExpelled means that the sender was removed from the cluster. Events.Refused reports it as ReasonNode.
@@ -54,14 +54,14 @@ func (r *refusal) GRPCStatus() *status.Status {
 	return status.New(codes.FailedPrecondition, r.Error())
 }
 
-// handshake returns this node's Hello for another node. The recipient refuses the Hello unless its own start number
-// equals wantStart. A wantStart of 0 skips that check. A Hello sent in reply names no recipient, so both arguments are
-// then 0.
+// handshake returns this node's Hello for another node. The recipient refuses the Hello unless its own incarnation
+// number equals wantStart. A wantStart of 0 skips that check. A Hello sent in reply names no recipient, so both
+// arguments are then 0.
 func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
-		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.Life, Lineage: true,
-		Past: &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.Life, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
+		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.IncarnationID, Lineage: true,
+		Past: &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.IncarnationID, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
 	}
 }
 
@@ -132,14 +132,14 @@ func (p *Peers) admit(h *wire.Hello) error {
 	return nil
 }
 
-// checkRecipient checks that a caller's Hello names this node. If the Hello asks for a start number, that number must
-// equal Config.Start.
+// checkRecipient checks that a caller's Hello names this node. If the Hello asks for an incarnation number, that number
+// must equal Config.Start.
 func (p *Peers) checkRecipient(h *wire.Hello) error {
 	if to := ring.NodeID(h.GetTo()); to != p.config.Node {
 		return &refusal{ReasonAddressee, fmt.Sprintf("the caller has the wrong address for %v: it reached %v instead", to, p.config.Node)}
 	}
 	if wantStart := h.GetToStart(); wantStart != 0 && wantStart != p.config.Start {
-		return &refusal{ReasonLife, fmt.Sprintf("the caller expects %v to have start number %d, but the actual start number is %d", p.config.Node, wantStart, p.config.Start)}
+		return &refusal{ReasonIncarnation, fmt.Sprintf("the caller expects %v to have start number %d, but the actual start number is %d", p.config.Node, wantStart, p.config.Start)}
 	}
 	return nil
 }

@@ -78,7 +78,7 @@ func TestNodeAtWrongAddressIsRefused(t *testing.T) {
 	checkUnreachable(t, peer)
 }
 
-func TestAnswerOfEarlierLifeIsRefused(t *testing.T) {
+func TestAnswerOfEarlierIncarnationIsRefused(t *testing.T) {
 	seen := &refusalRecorder{}
 	network := newNetwork(t)
 	c := network.config(1, 1)
@@ -92,7 +92,7 @@ func TestAnswerOfEarlierLifeIsRefused(t *testing.T) {
 	checkUnreachable(t, client.To(2))
 }
 
-func TestLaterLifeDisconnectsEarlierOne(t *testing.T) {
+func TestLaterIncarnationDisconnectsEarlierOne(t *testing.T) {
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
 	early := network.start(network.config(1, 1))
@@ -103,7 +103,7 @@ func TestLaterLifeDisconnectsEarlierOne(t *testing.T) {
 	checkLost(t, errs)
 	eventually(t, func() error {
 		if cause := early.To(2).link.Load().cause; cause == nil || !strings.Contains(cause.Error(), "start number 1") {
-			return fmt.Errorf("the earlier instance got %v, want a refusal that names its start number", cause)
+			return fmt.Errorf("the earlier instance got %v, want a refusal that names its incarnation number", cause)
 		}
 		return nil
 	})
@@ -118,7 +118,7 @@ func TestStreamsWithInvalidHelloAreRefused(t *testing.T) {
 		{"empty Hello", ReasonMalformed, func(*wire.Hello) *wire.Hello { return &wire.Hello{} }},
 		{"wrong protocol version", ReasonVersion, func(h *wire.Hello) *wire.Hello { h.Version++; return h }},
 		{"addressed to another node", ReasonAddressee, func(h *wire.Hello) *wire.Hello { h.To = 3; return h }},
-		{"addressed to another start number", ReasonLife, func(h *wire.Hello) *wire.Hello { h.ToStart = 9; return h }},
+		{"addressed to another incarnation number", ReasonIncarnation, func(h *wire.Hello) *wire.Hello { h.ToStart = 9; return h }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			network, seen, handshake := startRecordingServer(t)

@@ -140,7 +140,7 @@ func TestOrdersAreEncodedExactly(t *testing.T) {
 			w := roundTrip(t, &wire.Envelope{Order: encodeOrder(&o, 5)}).GetOrder()
 			got, err := decodeOrder(w)
 			if diff := cmp.Diff(o, got); err != nil || diff != "" || w.GetStart() != 5 {
-				t.Errorf("error %v, start number %d (want 5)\n%s", err, w.GetStart(), diff)
+				t.Errorf("error %v, incarnation number %d (want 5)\n%s", err, w.GetStart(), diff)
 			}
 		})
 	}

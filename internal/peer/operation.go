@@ -147,7 +147,7 @@ func (op *inboundOperation) do() (*wire.Envelope, error) {
 		if err != nil {
 			return nil, err
 		}
-		r := register.Report{Err: errOtherLife}
+		r := register.Report{Err: errOtherIncarnation}
 		if e.GetOrder().GetStart() == op.peers.config.Start {
 			r = local.Execute(op.ctx, k, o)
 		}

@@ -18,19 +18,20 @@
 // the next session begins, new operations also fail at once. If an error matches register.ErrUnreachable, the other
 // node certainly did not start the operation. After any other error, the operation may have started.
 //
-// A life is one run of a node's process, and the node's start number counts its lives. A session connects one life of
-// this node to one life of the peer. Each stream begins with a Hello, which names both nodes, the cluster, the version
-// of the wire protocol and the start numbers. A node refuses the stream if any of these is wrong. For example, it
-// refuses a sender that is unknown, belongs to another cluster, or has a lower start number than before. A node whose
-// start number has gone backwards was most likely restored from an old disk image. The handshake ensures that an
-// envelope addressed to one life of a node never reaches another life. No envelope is sent twice.
+// An incarnation is one run of a node's process. The incarnation number (Start) grows with each run. A session connects
+// one incarnation of this node to one incarnation of the peer. Each stream begins with a Hello, which names both nodes,
+// the cluster, the version of the wire protocol and the incarnation numbers. A node refuses the stream if any of these
+// is wrong. For example, it refuses a sender that is unknown, belongs to another cluster, or has a lower incarnation
+// number than before. A node whose incarnation number has gone backwards was most likely restored from an old disk
+// image. The handshake ensures that an envelope addressed to one incarnation of a node never reaches another
+// incarnation. No envelope is sent twice.
 //
 // For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress has four
-// parts: the start number, the life's random name, the journal's log sequence number, and the ring table's epoch. Every
-// batch and every answer to a heartbeat carries the log sequence number. If a node starts with less progress than its
-// peers remember, its data directory is an old copy. The other nodes refuse a node that runs from such a copy, and tell
-// it why. At startup, a node asks the others what progress they remember for it (Recall). A node answers Recall even
-// while it is starting; it serves other requests only after Begin is called.
+// parts: the incarnation number, the incarnation's random ID, the journal's log sequence number, and the ring table's
+// epoch. Every batch and every answer to a heartbeat carries the log sequence number. If a node starts with less
+// progress than its peers remember, its data directory is an old copy. The other nodes refuse a node that runs from
+// such a copy, and tell it why. At startup, a node asks the others what progress they remember for it (Recall). A node
+// answers Recall even while it is starting; it serves other requests only after Begin is called.
 //
 // The package knows nothing about quorums. It retries connection attempts, but never operations.
 //
@@ -92,8 +93,8 @@ type Config struct {
 	Node            ring.NodeID // this node
 	Name            string
 	Version         string          // software version of this node, sent to the peers
-	Start           uint64          // start number of this life; a life is one run of the node's process
-	Life            string          // random name of this life; only tests may leave it empty
+	Start           uint64          // incarnation number: grows with each start of the node
+	IncarnationID   string          // random ID of this incarnation; only tests may leave it empty
 	InitialProgress Progress        // progress of this node's data directory at startup
 	Known           []KnownProgress // result of Peers.Known before the restart
 	WaitForBegin    bool            // if set, the server serves only Recall requests before Begin is called
@@ -104,7 +105,7 @@ type Config struct {
 	HasLeft func(node ring.NodeID) bool
 	// Expelled reports whether node was removed from the cluster for good. May be nil.
 	Expelled func(node ring.NodeID) bool
-	// HighestStart returns the highest known start number of a member. May be nil.
+	// HighestStart returns the highest known incarnation number of a member. May be nil.
 	HighestStart func(node ring.NodeID) uint64
 	Local        Local
 	LSN          func() uint64 // current log sequence number of the store; may be nil
@@ -224,7 +225,7 @@ type Status struct {
 	Ready   bool          // the peer says that it takes requests; false while it is down
 	State   string        // human-readable state that the peer reports; empty while the peer is down
 	Epoch   uint64        // ring epoch that the peer last reported
-	Start   uint64        // the peer's start number in the current or last session
+	Start   uint64        // the peer's incarnation number in the current or last session
 	Release string        // the peer's software version
 	RTT     time.Duration // smoothed round-trip time of heartbeats
 	Queue   int           // envelopes that wait to be sent
@@ -267,7 +268,7 @@ type linkState struct {
 	session *session // nil while the peer is down
 	since   time.Time
 	cause   error  // why the peer is down
-	start   uint64 // the peer's start number in the current or last session
+	start   uint64 // the peer's incarnation number in the current or last session
 	release string
 	epoch   uint64 // ring epoch that the peer last reported; set only while the peer is down
 }

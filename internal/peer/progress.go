@@ -18,20 +18,19 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Progress tells how up to date a node's data directory is. A life is one run of the node's process. The start number
-// counts the lives.
+// A Progress tells how up to date a node's data directory is.
 type Progress struct {
-	Start uint64 `json:"start"` // start number of the last life that served from this directory
-	Life  string `json:"life"`  // random ID of that life; empty if the node was running an older release
-	LSN   uint64 `json:"mark"`  // log sequence number: the position in the store's journal, which only grows
-	Epoch uint64 `json:"epoch"` // epoch of the ring table in the directory
+	Start         uint64 `json:"start"` // number of the last incarnation that served from this directory
+	IncarnationID string `json:"life"`  // random ID of that incarnation; empty if the node was running an older release
+	LSN           uint64 `json:"mark"`  // log sequence number: the position in the store's journal, which only grows
+	Epoch         uint64 `json:"epoch"` // epoch of the ring table in the directory
 }
 
 // A KnownProgress is the furthest progress that a node is known to have made.
 type KnownProgress struct {
 	Node ring.NodeID `json:"node"`
 	Progress
-	StartLSN   uint64 `json:"began"` // log sequence number at the start of the life that Progress describes
+	StartLSN   uint64 `json:"began"` // log sequence number at the start of the incarnation that Progress describes
 	ReportedAt int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
@@ -41,7 +40,7 @@ func (k KnownProgress) DescribeLead(p Progress) string {
 	switch {
 	case k.Start > p.Start:
 		return fmt.Sprintf("the directory was last used with start number %d, but start %d was already seen", p.Start, k.Start)
-	case k.Start == p.Start && k.Life != p.Life && k.Life != "" && p.Life != "":
+	case k.Start == p.Start && k.IncarnationID != p.IncarnationID && k.IncarnationID != "" && p.IncarnationID != "":
 		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", k.Start)
 	case k.LSN > p.LSN:
 		return fmt.Sprintf("its journal ends at %#x, but the later position %#x was already seen", p.LSN, k.LSN)
@@ -51,9 +50,9 @@ func (k KnownProgress) DescribeLead(p Progress) string {
 	return ""
 }
 
-// merge combines two progress reports about the same node. Normally the later life wins. But the later life may have
-// started at a lower LSN than the earlier life had reached. Then the later life ran from an old copy of the directory,
-// so the earlier life's progress is kept.
+// merge combines two progress reports about the same node. Normally the later incarnation wins. But the later
+// incarnation may have started at a lower LSN than the earlier incarnation had reached. Then the later incarnation ran
+// from an old copy of the directory, so the earlier incarnation's progress is kept.
 func (k KnownProgress) merge(other KnownProgress) KnownProgress {
 	earlier, later := k, other
 	if other.Start < k.Start {
@@ -62,8 +61,8 @@ func (k KnownProgress) merge(other KnownProgress) KnownProgress {
 	if earlier.Start < later.Start && later.StartLSN < earlier.LSN {
 		return earlier
 	}
-	if earlier.Start == later.Start && later.Life == "" {
-		later.Life = earlier.Life
+	if earlier.Start == later.Start && later.IncarnationID == "" {
+		later.IncarnationID = earlier.IncarnationID
 	}
 	later.LSN, later.Epoch, later.ReportedAt = max(k.LSN, other.LSN), max(k.Epoch, other.Epoch), max(k.ReportedAt, other.ReportedAt)
 	return later
@@ -101,17 +100,17 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// checkProgress checks that the handshake h comes from the sender's newest life. It also checks that the sender was not
-// started from an old copy of its data directory. If h passes both checks, checkProgress records the sender's life and
-// returns "". Otherwise it returns the reason for refusal. knownStart is the sender's highest known start number, from
-// Config.HighestStart. The caller holds mu.
+// checkProgress checks that the handshake h comes from the sender's newest incarnation. It also checks that the sender
+// was not started from an old copy of its data directory. If h passes both checks, checkProgress records the sender's
+// incarnation and returns "". Otherwise it returns the reason for refusal. knownStart is the sender's highest known
+// incarnation number, from Config.HighestStart. The caller holds mu.
 func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) {
 	past := h.GetPast()
 	prev := p.progress[ring.NodeID(h.GetNode())]
 	switch {
 	case h.GetStart() < max(prev.Start, knownStart):
 		return fmt.Sprintf("the process has start number %d, but start %d was already seen", h.GetStart(), max(prev.Start, knownStart))
-	case h.GetStart() == prev.Start && h.GetLife() != prev.Life && h.GetLife() != "" && prev.Life != "":
+	case h.GetStart() == prev.Start && h.GetLife() != prev.IncarnationID && h.GetLife() != "" && prev.IncarnationID != "":
 		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", prev.Start)
 	case h.GetStart() == prev.Start:
 		return ""
@@ -178,7 +177,7 @@ func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, er
 	m := &wire.Memory{}
 	for _, h := range s.peers.Known() {
 		m.Nodes = append(m.Nodes, &wire.Heard{
-			Node: uint32(h.Node), Start: h.Start, Life: h.Life, Mark: h.LSN, Epoch: h.Epoch, Began: h.StartLSN, UnixSeconds: h.ReportedAt,
+			Node: uint32(h.Node), Start: h.Start, Life: h.IncarnationID, Mark: h.LSN, Epoch: h.Epoch, Began: h.StartLSN, UnixSeconds: h.ReportedAt,
 		})
 	}
 	return m, nil

@@ -15,7 +15,7 @@ import (
 )
 
 func TestOutdatedDirectoryIsDetected(t *testing.T) {
-	progress := KnownProgress{Node: 2, Progress: Progress{Start: 5, Life: "e", LSN: 100, Epoch: 7}}
+	progress := KnownProgress{Node: 2, Progress: Progress{Start: 5, IncarnationID: "e", LSN: 100, Epoch: 7}}
 	for _, tc := range []struct {
 		name string
 		past Progress
@@ -23,11 +23,11 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 	}{
 		{"the directory is unchanged", Progress{5, "e", 100, 7}, ""},
 		{"the directory is ahead", Progress{6, "f", 200, 8}, ""},
-		{"the directory is from a release that does not record Life", Progress{5, "", 100, 7}, ""},
-		{"the start number is lower", Progress{4, "d", 100, 7}, "start 5 was already seen"},
-		{"the start number is the same, but Life differs", Progress{5, "x", 200, 7}, "another copy"},
+		{"the directory is from a release that does not record IncarnationID", Progress{5, "", 100, 7}, ""},
+		{"the incarnation number is lower", Progress{4, "d", 100, 7}, "start 5 was already seen"},
+		{"the incarnation number is the same, but IncarnationID differs", Progress{5, "x", 200, 7}, "another copy"},
 		{"the journal is shorter", Progress{5, "e", 99, 7}, "its journal ends at 0x63"},
-		{"the journal is shorter despite a higher start number", Progress{6, "f", 99, 7}, "its journal ends at"},
+		{"the journal is shorter despite a higher incarnation number", Progress{6, "f", 99, 7}, "its journal ends at"},
 		{"the ring table is older", Progress{5, "e", 100, 6}, "epoch 6"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -39,16 +39,16 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 }
 
 func TestKnownProgressIsMerged(t *testing.T) {
-	life := func(start, began, lsn uint64) KnownProgress {
-		return KnownProgress{Node: 2, Progress: Progress{Start: start, Life: string(rune('a' + start)), LSN: lsn}, StartLSN: began}
+	incarnation := func(start, began, lsn uint64) KnownProgress {
+		return KnownProgress{Node: 2, Progress: Progress{Start: start, IncarnationID: string(rune('a' + start)), LSN: lsn}, StartLSN: began}
 	}
 	for _, tc := range []struct {
 		name       string
 		a, b, want KnownProgress
 	}{
-		{"one side knows of more progress in the same run", life(5, 10, 50), life(5, 10, 60), life(5, 10, 60)},
-		{"one side knows of a restart", life(5, 10, 50), life(6, 50, 55), life(6, 50, 55)},
-		{"the node restarted from an older copy of its directory", life(5, 10, 50), life(6, 49, 90), life(5, 10, 50)},
+		{"one side knows of more progress in the same run", incarnation(5, 10, 50), incarnation(5, 10, 60), incarnation(5, 10, 60)},
+		{"one side knows of a restart", incarnation(5, 10, 50), incarnation(6, 50, 55), incarnation(6, 50, 55)},
+		{"the node restarted from an older copy of its directory", incarnation(5, 10, 50), incarnation(6, 49, 90), incarnation(5, 10, 50)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, got := range []KnownProgress{tc.a.merge(tc.b), tc.b.merge(tc.a)} {
@@ -60,11 +60,11 @@ func TestKnownProgressIsMerged(t *testing.T) {
 	}
 }
 
-// configWithProgress returns the configuration of a node whose data directory records start number prevStart and
+// configWithProgress returns the configuration of a node whose data directory records incarnation number prevStart and
 // journal position lsn.
 func (n *network) configWithProgress(id ring.NodeID, start, prevStart, lsn uint64) Config {
 	c := n.config(id, start)
-	c.Life, c.InitialProgress = "life", Progress{Start: prevStart, Life: "life", LSN: lsn, Epoch: 1}
+	c.IncarnationID, c.InitialProgress = "id", Progress{Start: prevStart, IncarnationID: "id", LSN: lsn, Epoch: 1}
 	c.LSN = func() uint64 { return lsn }
 	return c
 }
@@ -78,7 +78,7 @@ func TestAnswersCarryProgress(t *testing.T) {
 	if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
 		t.Fatal(err)
 	}
-	want := []KnownProgress{{Node: 2, Progress: Progress{Start: 1, Life: "life", LSN: 10, Epoch: 1}, StartLSN: 10}}
+	want := []KnownProgress{{Node: 2, Progress: Progress{Start: 1, IncarnationID: "id", LSN: 10, Epoch: 1}, StartLSN: 10}}
 	got := client.Known()
 	if len(got) == 1 {
 		got[0].ReportedAt = 0
@@ -92,7 +92,7 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	network := newNetwork(t)
 	c := network.configWithProgress(2, 3, 2, 10)
 	c.WaitForBegin = true
-	c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, Life: "life", LSN: 70, Epoch: 1}, StartLSN: 60, ReportedAt: 1000}}
+	c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, IncarnationID: "id", LSN: 70, Epoch: 1}, StartLSN: 60, ReportedAt: 1000}}
 	waitingNode := network.start(c)
 	c = network.configWithProgress(1, 9, 8, 80)
 	client := network.start(c)
@@ -132,16 +132,16 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 		past Progress
 		want string
 	}{
-		{"an earlier start", Progress{Start: 6, Life: "six", LSN: 70, Epoch: 1}, "start 7 was already seen"},
-		{"a shorter journal", Progress{Start: 7, Life: "seven", LSN: 60, Epoch: 1}, "its journal ends at 0x3c"},
-		{"another copy", Progress{Start: 7, Life: "other", LSN: 90, Epoch: 1}, "another copy"},
+		{"an earlier start", Progress{Start: 6, IncarnationID: "six", LSN: 70, Epoch: 1}, "start 7 was already seen"},
+		{"a shorter journal", Progress{Start: 7, IncarnationID: "seven", LSN: 60, Epoch: 1}, "its journal ends at 0x3c"},
+		{"another copy", Progress{Start: 7, IncarnationID: "other", LSN: 90, Epoch: 1}, "another copy"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			seen := &refusalRecorder{}
 			network := newNetwork(t)
 			c := network.configWithProgress(2, 1, 0, 0)
 			c.Events.Refused = seen.record
-			c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 7, Life: "seven", LSN: 70, Epoch: 1}}}
+			c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 7, IncarnationID: "seven", LSN: 70, Epoch: 1}}}
 			network.start(c)
 			c = network.configWithProgress(1, 8, 0, 0)
 			c.InitialProgress = tc.past
@@ -167,7 +167,7 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 
 // An old instance of a node may still answer after a new instance has connected from another address. The old
 // instance's answers must not count.
-func TestLaterLifeEndsSessionWithEarlierOne(t *testing.T) {
+func TestLaterIncarnationEndsSessionWithEarlierOne(t *testing.T) {
 	network := newNetwork(t)
 	client := network.start(network.configWithProgress(1, 1, 0, 0))
 	network.start(network.configWithProgress(2, 1, 0, 10))

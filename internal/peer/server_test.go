@@ -199,14 +199,14 @@ func TestUnknownKindsAreAnsweredWithError(t *testing.T) {
 	}
 }
 
-func TestOrderForAnotherLifeIsNotExecuted(t *testing.T) {
+func TestOrderForAnotherIncarnationIsNotExecuted(t *testing.T) {
 	server, peer := startPair(t, nil)
 	server.local.execute = func(context.Context, key.Key, register.Order) register.Report {
-		t.Error("the server executed an order addressed to another start number")
+		t.Error("the server executed an order addressed to another incarnation number")
 		return register.Report{}
 	}
 	st := *peer.link.Load()
-	st.start++ // as if the node had restarted after Execute read its start number
+	st.start++ // as if the node had restarted after Execute read its incarnation number
 	peer.link.Store(&st)
 	r, err := peer.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
 	if err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) {

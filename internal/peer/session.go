@@ -221,8 +221,8 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// endIfRestarted ends the session if the peer has restarted, that is, if start is higher than the start number in the
-// session's handshake. Answers from the peer's previous process must be ignored from then on.
+// endIfRestarted ends the session if the peer has restarted, that is, if start is higher than the incarnation number in
+// the session's handshake. Answers from the peer's previous process must be ignored from then on.
 func (p *Peer) endIfRestarted(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)

@@ -178,7 +178,7 @@ func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
 			t.Errorf("reconnecting took %v, want at most 2s", took)
 		}
 		if got := peer.status().Start; got != start+2 {
-			t.Errorf("the connected peer has start number %d, want %d", got, start+2)
+			t.Errorf("the connected peer has incarnation number %d, want %d", got, start+2)
 		}
 	}
 }

@@ -6,7 +6,7 @@
 // The names in this file are fixed, and some differ from those in the Go code. Comments name the Go counterpart in
 // parentheses. These terms recur:
 //
-//   - A life is one run of a node's process. The node's start number counts its lives.
+//   - The fields "start" and "life" hold the number and the random ID of an incarnation: one run of a node's process.
 //   - A mark is a log sequence number (LSN): a position in a node's journal.
 //   - An epoch is a version of the ring table. A replica set's epoch is the version in which that set last changed.
 //   - Clocks and floors are hybrid logical times (register.Time).
@@ -124,7 +124,7 @@ const (
 	Fault_SKEW         Fault_Code = 11 // register.SkewError: a received time is too far ahead of the node's clock
 	Fault_CANCELED     Fault_Code = 12 // context.Canceled
 	Fault_DEADLINE     Fault_Code = 13 // context.DeadlineExceeded
-	Fault_OTHER_LIFE   Fault_Code = 14 // peer.errOtherLife: the server has restarted, so it did not start the operation
+	Fault_OTHER_LIFE   Fault_Code = 14 // peer.errOtherIncarnation: the server restarted; the operation did not start
 	Fault_NOT_READY    Fault_Code = 15 // register.NotReadyError: the node does not serve keys yet
 )
 
@@ -202,12 +202,12 @@ type Hello struct {
 	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                  // ID of the sender's cluster
 	Node          uint32                 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`                       // the sender's node number
 	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                        // the sender's name
-	Start         uint64                 `protobuf:"fixed64,5,opt,name=start,proto3" json:"start,omitempty"`                    // the sender's start number
+	Start         uint64                 `protobuf:"fixed64,5,opt,name=start,proto3" json:"start,omitempty"`                    // the sender's incarnation number
 	Release       string                 `protobuf:"bytes,6,opt,name=release,proto3" json:"release,omitempty"`                  // the sender's software version
 	To            uint32                 `protobuf:"varint,7,opt,name=to,proto3" json:"to,omitempty"`                           // the receiver's node number; 0 in the server's Hello
-	ToStart       uint64                 `protobuf:"fixed64,8,opt,name=to_start,json=toStart,proto3" json:"to_start,omitempty"` // start number that the receiver must have; 0 if any will do
+	ToStart       uint64                 `protobuf:"fixed64,8,opt,name=to_start,json=toStart,proto3" json:"to_start,omitempty"` // incarnation number that the receiver must have; 0 if any will do
 	State         *State                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                      // set only in the server's Hello
-	Life          string                 `protobuf:"bytes,10,opt,name=life,proto3" json:"life,omitempty"`                       // random ID of the sender's life; older releases leave it empty
+	Life          string                 `protobuf:"bytes,10,opt,name=life,proto3" json:"life,omitempty"`                       // random ID of the sender's incarnation; older releases leave it empty
 	Past          *Past                  `protobuf:"bytes,11,opt,name=past,proto3" json:"past,omitempty"`                       // progress of the sender's data directory at startup
 	Lineage       bool                   `protobuf:"varint,12,opt,name=lineage,proto3" json:"lineage,omitempty"`                // the sender remembers states that are too old for a record's history (register.Lineage)
 	unknownFields protoimpl.UnknownFields
@@ -332,8 +332,8 @@ func (x *Hello) GetLineage() bool {
 // progress that other nodes remember must be an old copy.
 type Past struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Start         uint64                 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"` // start number of the last life that served from the directory
-	Life          string                 `protobuf:"bytes,2,opt,name=life,proto3" json:"life,omitempty"`     // random ID of that life
+	Start         uint64                 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"` // number of the last incarnation that served from the directory
+	Life          string                 `protobuf:"bytes,2,opt,name=life,proto3" json:"life,omitempty"`     // random ID of that incarnation
 	Mark          uint64                 `protobuf:"fixed64,3,opt,name=mark,proto3" json:"mark,omitempty"`   // LSN of the journal in the directory
 	Epoch         uint64                 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`  // epoch of the ring table in the directory
 	unknownFields protoimpl.UnknownFields
@@ -484,12 +484,12 @@ func (x *Memory) GetNodes() []*Heard {
 type Heard struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          uint32                 `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	Start         uint64                 `protobuf:"fixed64,2,opt,name=start,proto3" json:"start,omitempty"`                               // start number of the life that made this progress
-	Life          string                 `protobuf:"bytes,3,opt,name=life,proto3" json:"life,omitempty"`                                   // random ID of that life
+	Start         uint64                 `protobuf:"fixed64,2,opt,name=start,proto3" json:"start,omitempty"`                               // number of the incarnation that made this progress
+	Life          string                 `protobuf:"bytes,3,opt,name=life,proto3" json:"life,omitempty"`                                   // random ID of that incarnation
 	Mark          uint64                 `protobuf:"fixed64,4,opt,name=mark,proto3" json:"mark,omitempty"`                                 // highest LSN that the node has reported
 	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`                                // highest ring table epoch that the node has reported
 	UnixSeconds   int64                  `protobuf:"varint,6,opt,name=unix_seconds,json=unixSeconds,proto3" json:"unix_seconds,omitempty"` // when this progress was reported
-	Began         uint64                 `protobuf:"fixed64,7,opt,name=began,proto3" json:"began,omitempty"`                               // LSN at the start of the life
+	Began         uint64                 `protobuf:"fixed64,7,opt,name=began,proto3" json:"began,omitempty"`                               // LSN at the start of the incarnation
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -655,7 +655,7 @@ type Beat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // sequence number of the heartbeat; the answer repeats it
 	State         *State                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`    // the server's state; set only in an answer
-	Start         uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`  // the server's start number; set only in an answer
+	Start         uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`  // the server's incarnation number; set only in an answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1715,7 +1715,7 @@ func (x *Answer) GetClock() uint64 {
 // received the client's request.
 type Order struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Start uint64                 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"` // start number that the receiver must have, so that a restarted receiver refuses the write
+	Start uint64                 `protobuf:"fixed64,1,opt,name=start,proto3" json:"start,omitempty"` // the receiver's expected incarnation number, so that a restarted one refuses the write
 	Clock uint64                 `protobuf:"fixed64,2,opt,name=clock,proto3" json:"clock,omitempty"` // the sender's time; the receiver's ballots must lie above it
 	// The two "last" fields form the highest ballot that the receiver may use (register.Assignment.MaxBallot). Higher
 	// ballots are reserved for a coordinator that takes over later.

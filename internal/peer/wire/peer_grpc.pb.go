@@ -6,7 +6,7 @@
 // The names in this file are fixed, and some differ from those in the Go code. Comments name the Go counterpart in
 // parentheses. These terms recur:
 //
-//   - A life is one run of a node's process. The node's start number counts its lives.
+//   - The fields "start" and "life" hold the number and the random ID of an incarnation: one run of a node's process.
 //   - A mark is a log sequence number (LSN): a position in a node's journal.
 //   - An epoch is a version of the ring table. A replica set's epoch is the version in which that set last changed.
 //   - Clocks and floors are hybrid logical times (register.Time).

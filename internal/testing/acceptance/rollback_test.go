@@ -115,7 +115,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		c.node(2).stop()
 		older := c.copyDataDir(2)
 		restartAndVerify(t)
-		c.Nodes[2].Kill() // the copy lacks no write, but the other nodes have seen a higher start number
+		c.Nodes[2].Kill() // the copy lacks no write, but the other nodes have seen a higher incarnation number
 		c.checkRefusesDataDir(t, 2, older, "is an older copy", "start", "restore the newest copy", "start the node with -add")
 		restartAndVerify(t)
 	})

@@ -6,15 +6,15 @@ import (
 
 // A diskImage is an older state of a node's disk.
 type diskImage struct {
-	disk       *disktest.Disk
-	life       int
-	tableEpoch int
+	disk        *disktest.Disk
+	incarnation int
+	tableEpoch  int
 }
 
 // takeImage sometimes copies a node's disk. replaceDisk may restore the copy after a later crash.
 func (w *world) takeImage(n *node) {
 	if w.profile.wipeRate > 0 && n.image.disk == nil && w.percent(50) {
-		w.scheduleOn(n, w.randDuration(w.profile.maxDowntime), func() { n.image = diskImage{n.disk.Clone(), n.diskLife, n.diskTable} })
+		w.scheduleOn(n, w.randDuration(w.profile.maxDowntime), func() { n.image = diskImage{n.disk.Clone(), n.diskIncarnation, n.diskTable} })
 	}
 }
 
@@ -30,14 +30,14 @@ func (w *world) replaceDisk(n *node) {
 		}
 	}
 	switch older := n.image; {
-	case older.disk != nil && older.life < n.diskLife:
-		w.logf("%v gets an older image of its disk, with start number %d", n.id, older.life)
+	case older.disk != nil && older.incarnation < n.diskIncarnation:
+		w.logf("%v gets an older image of its disk, with incarnation number %d", n.id, older.incarnation)
 		w.counts.addFault(diskRolledBack)
-		n.disk, n.diskLife, n.diskTable = older.disk, older.life, older.tableEpoch
+		n.disk, n.diskIncarnation, n.diskTable = older.disk, older.incarnation, older.tableEpoch
 	case w.percent(50):
 		w.logf("%v gets an empty disk", n.id)
 		w.counts.addFault(diskWiped)
-		n.disk, n.diskLife, n.diskTable = disktest.New(w.rng), 0, 1
+		n.disk, n.diskIncarnation, n.diskTable = disktest.New(w.rng), 0, 1
 	default:
 		return
 	}
@@ -49,10 +49,10 @@ func (w *world) replaceDisk(n *node) {
 // writes that the node has acknowledged. With such an outdated disk, the node must not rejoin under its old ID. It
 // could only join as a new member.
 func (w *world) excludeIfOutdated(n *node) bool {
-	if n.diskLife >= n.life {
+	if n.diskIncarnation >= n.incarnation {
 		return false
 	}
-	w.logf("%v is refused: its disk has start number %d, but its peers have seen %d", n.id, n.diskLife, n.life)
+	w.logf("%v is refused: its disk has incarnation number %d, but its peers have seen %d", n.id, n.diskIncarnation, n.incarnation)
 	n.excluded = true
 	return true
 }

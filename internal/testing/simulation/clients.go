@@ -207,7 +207,7 @@ func (w *world) readEverywhere(phase string) {
 			pending++
 			op := w.newOp(51+int(n.id), c, read, func() { pending-- })
 			op.final = true
-			w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.readUntilAnswered(n, op, deadline) }})
+			w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.readUntilAnswered(n, op, deadline) }})
 		}
 	}
 	w.runUntil(func() bool { return pending == 0 || w.now > deadline+forwardTimeout*maxForwards*2 })

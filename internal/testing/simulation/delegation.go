@@ -13,9 +13,9 @@ import (
 // A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator acts on each
 // hand-over at most once. After a restart, it ignores all hand-overs that were sent before the restart.
 type handOverID struct {
-	operation  register.Stamp
-	assignment int
-	life       int
+	operation   register.Stamp
+	assignment  int
+	incarnation int
 }
 
 // An entryWrite tracks a write at its entry node, the node that the client contacted. Tracking starts when the write
@@ -200,7 +200,7 @@ func (e *entryWrite) handOverTo(to *node) {
 	now := e.n.clock.Time(e.wallClock(e.n))
 	number, assignment := e.delegation.BeginAssignment(register.LastBallot(now.Add(timeout)))
 	order := register.Order{Assignment: assignment, Change: e.change, Value: e.value, Clock: now}
-	id := handOverID{e.id, number, to.life}
+	id := handOverID{e.id, number, to.incarnation}
 	e.logf("%v hands %v to %v, assignment %d, highest allowed ballot %v, accept already sent: %v", e.n.id, e.id, to.id, number, assignment.MaxBallot.Time, assignment.SentBefore)
 	reply := e.replyTo(e.n)
 	report := func(r register.Report) { reply(to, func() { e.handleReport(number, r) }) }
@@ -242,7 +242,7 @@ func (e *entryWrite) finish() {
 
 // beginHandedOver starts a write that another node handed over. It ignores a duplicate of the same hand-over.
 func (w *world) beginHandedOver(n *node, c *checker, id handOverID, order register.Order, report func(register.Report)) {
-	if id.life != n.life || n.begunHandOvers[id] {
+	if id.incarnation != n.incarnation || n.begunHandOvers[id] {
 		w.counts.addFault(handOverRepeated)
 		return
 	}

@@ -46,7 +46,7 @@ func (w *world) publishTable(t *ring.Table) {
 	}
 	for _, n := range w.nodes {
 		if w.percent(40) {
-			w.queue.push(event{at: w.now + w.randDuration(300*time.Millisecond), node: n, life: anyLife, fn: func() { w.fetchTable(n) }})
+			w.queue.push(event{at: w.now + w.randDuration(300*time.Millisecond), node: n, incarnation: anyIncarnation, fn: func() { w.fetchTable(n) }})
 		}
 	}
 }

@@ -41,10 +41,10 @@ func (w *world) send(from, to *node, onArrival, onRefused func()) {
 // replyTo returns a function that sends an answer to a node. The answer is dropped if that node has restarted since the
 // call of replyTo, because a restarted node has forgotten its requests.
 func (w *world) replyTo(to *node) func(from *node, fn func()) {
-	life := to.life
+	incarnation := to.incarnation
 	return func(from *node, fn func()) {
 		w.send(from, to, func() {
-			if to.life == life {
+			if to.incarnation == incarnation {
 				fn()
 			}
 		}, nil)
@@ -73,5 +73,5 @@ func (w *world) deliver(from, to *node, fn func()) {
 			onArrival()
 		}
 	}
-	w.queue.push(event{at: w.now + d, node: to, life: anyLife, fn: fn})
+	w.queue.push(event{at: w.now + d, node: to, incarnation: anyIncarnation, fn: fn})
 }

@@ -20,31 +20,31 @@ import (
 // A node is one member of the cluster. A crash resets the fields in the section 'In-memory state', except those marked
 // 'kept across restarts'.
 type node struct {
-	id           ring.NodeID
-	up           bool
-	life         int           // start number: grows with each start
-	clockOffset  time.Duration // how far its wall clock is off
-	skipped      time.Duration // time added to its wall clock to simulate the months in which some node was away
-	skewed       bool          // its clock jumped so far ahead that other nodes reject its timestamps
-	disk         *disktest.Disk
-	image        diskImage                   // an earlier state of its disk
-	diskLife     int                         // the newest start number on its disk
-	excluded     bool                        // it restarted with an outdated disk, and is barred from rejoining
-	fullUntil    time.Duration               // its disk has no room until then
-	slowUntil    time.Duration               // its messages and syncs are slow until then
-	diskTable    int                         // the epoch of the ring table on its disk
-	purged       map[*checker]register.Stamp // tombstones that it purged; kept across restarts
-	removing     map[*checker]register.Stamp // by key: the ballot of the last copy that it began to purge or clear
-	readFailed   map[string]bool             // files whose read has failed once
-	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
-	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
-	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
-	clearing     map[inventory.Suspect]bool  // leaves for which Store.ClearSuspect was called and has not returned yet
-	away         bool                        // it reaches no node, and no node reaches it
-	clockStopped bool                        // while it is away, its wall clock stands still; see absence.go
-	generation   [partCount]uint64           // by partition: the epoch in which its store last discarded the partition's copies
-	cutTo        [nodesMax + 1]bool
-	slowTo       [nodesMax + 1]bool // by destination: messages are lost (cutTo) or delayed (slowTo)
+	id              ring.NodeID
+	up              bool
+	incarnation     int           // grows with each start
+	clockOffset     time.Duration // how far its wall clock is off
+	skipped         time.Duration // time added to its wall clock to simulate the months in which some node was away
+	skewed          bool          // its clock jumped so far ahead that other nodes reject its timestamps
+	disk            *disktest.Disk
+	image           diskImage                   // an earlier state of its disk
+	diskIncarnation int                         // the newest incarnation number on its disk
+	excluded        bool                        // it restarted with an outdated disk, and is barred from rejoining
+	fullUntil       time.Duration               // its disk has no room until then
+	slowUntil       time.Duration               // its messages and syncs are slow until then
+	diskTable       int                         // the epoch of the ring table on its disk
+	purged          map[*checker]register.Stamp // tombstones that it purged; kept across restarts
+	removing        map[*checker]register.Stamp // by key: the ballot of the last copy that it began to purge or clear
+	readFailed      map[string]bool             // files whose read has failed once
+	unscrubbed      map[*checker]bool           // keys whose files were tampered with and not scrubbed since
+	maybeSuspect    map[inventory.Suspect]bool  // leaves that may be suspect here
+	oldFiles        map[*checker]oldFile        // files that world.tamper may put back
+	clearing        map[inventory.Suspect]bool  // leaves whose Store.ClearSuspect call has not returned yet
+	away            bool                        // it reaches no node, and no node reaches it
+	clockStopped    bool                        // while it is away, its wall clock stands still; see absence.go
+	generation      [partCount]uint64           // by partition: the epoch in which its copies were last discarded
+	cutTo           [nodesMax + 1]bool
+	slowTo          [nodesMax + 1]bool // by destination: messages are lost (cutTo) or delayed (slowTo)
 
 	// In-memory state.
 	stalledUntil   time.Duration // it does nothing until then
@@ -120,8 +120,8 @@ func (w *world) start(n *node) {
 		w.restartDisk(n)
 	}
 	n.disk.CrashAfter(-1)
-	n.life++
-	n.diskLife = n.life
+	n.incarnation++
+	n.diskIncarnation = n.incarnation
 	n.up = true
 	n.stalledUntil, n.parked = 0, nil
 	ceiling := n.store.Ceiling()
@@ -134,7 +134,7 @@ func (w *world) start(n *node) {
 	w.noteDiscards(n)
 	n.awaitingScrub, n.tasks, n.mending = make(map[*checker][]func()), nil, make(map[inventory.Suspect]bool)
 	n.scrubbing, n.scrubAgain, n.scrubbed, n.purgeRetries = false, false, false, repair.PurgeRetries{}
-	w.logf("%v is up, life %d, ceiling and floor %v, epoch %d", n.id, n.life, register.Stamp{Time: ceiling}, n.tableEpoch)
+	w.logf("%v is up, incarnation %d, ceiling and floor %v, epoch %d", n.id, n.incarnation, register.Stamp{Time: ceiling}, n.tableEpoch)
 	w.noteClearedBeforeCrash(n)
 	w.checkRecovered(n)
 	n.disk.Inject(func(op, name string) error { return w.diskError(n, op, name) })
@@ -162,13 +162,13 @@ func (w *world) crashAndRestart(n *node) {
 	w.crash(n)
 	w.replaceDisk(n)
 	w.tamperWhileDown(n)
-	life := n.life
+	incarnation := n.incarnation
 	d := w.randDuration(w.profile.maxDowntime)
 	if w.percent(60) {
 		d = w.randDuration(w.profile.shortDowntime)
 	}
 	w.after(d, func() {
-		if !n.up && n.life == life {
+		if !n.up && n.incarnation == incarnation {
 			if w.percent(30) && !w.healed {
 				n.clockOffset += w.randDuration(2*time.Second) - time.Second
 			}

@@ -129,7 +129,7 @@ func (w *world) mendAll() {
 	for _, c := range w.checkers {
 		for _, id := range c.members {
 			if n := w.node(id); c.damaged&(1<<id) != 0 && n.up {
-				w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.mend(n, c, func(bool) {}) }})
+				w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.mend(n, c, func(bool) {}) }})
 			}
 		}
 	}

@@ -3,17 +3,17 @@ package simulation
 import "time"
 
 // An event happens at a moment of simulated time. A node's event is dropped if the node is down. It is also dropped if
-// the node has restarted since the event was scheduled, unless event.life is anyLife. The event waits while the node is
-// stalled.
+// the node has restarted since the event was scheduled, unless event.incarnation is anyIncarnation. The event waits
+// while the node is stalled.
 type event struct {
-	at   time.Duration
-	seq  uint64 // scheduling order; breaks ties between events with the same time
-	node *node
-	life int
-	fn   func()
+	at          time.Duration
+	seq         uint64 // scheduling order; breaks ties between events with the same time
+	node        *node
+	incarnation int
+	fn          func()
 }
 
-const anyLife = -1
+const anyIncarnation = -1
 
 func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 

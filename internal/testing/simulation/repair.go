@@ -46,36 +46,36 @@ func (w *world) schedulePeriodicJobs() {
 	every(8*w.profile.moveInterval, w.newTarget)
 	every(w.profile.moveInterval, func() {
 		if n := pick(w.rng, w.nodes...); n.up && len(w.tables) < maxTables {
-			w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.advanceRing(n) }})
+			w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.advanceRing(n) }})
 		}
 		for _, n := range w.nodes {
 			if n.up {
-				w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.tickMoves(n) }})
+				w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.tickMoves(n) }})
 			}
 		}
 	})
 	every(w.profile.repairInterval, func() {
 		if n := pick(w.rng, w.nodes...); n.up {
-			w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.repairRandomCopy(n) }})
+			w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.repairRandomCopy(n) }})
 		}
 	})
 	every(w.profile.purgeInterval, func() {
 		c := pick(w.rng, w.checkers...)
 		if n := w.node(pick(w.rng, c.members...)); n.up {
-			w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.proveTombstone(n, c) }})
+			w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.proveTombstone(n, c) }})
 		}
 	})
 	if w.profile.tamperRate > 0 {
 		every(w.profile.mendInterval, func() {
 			for _, n := range w.nodes {
 				if n.up {
-					w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.repairLeaves(n) }})
+					w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.repairLeaves(n) }})
 				}
 			}
 		})
 		every(4*time.Second, func() {
 			if n := pick(w.rng, w.nodes...); n.up {
-				w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.scrub(n) }})
+				w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.scrub(n) }})
 			}
 		})
 	}

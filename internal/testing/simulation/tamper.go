@@ -191,7 +191,7 @@ func (w *world) logReplicaTrust(c *checker) {
 func (w *world) countLost(c *checker, n *node) int {
 	lost := uint16(1 << n.id)
 	for _, id := range c.members {
-		if m := w.node(id); m.diskLife < m.life || w.isUntrusted(m, c) {
+		if m := w.node(id); m.diskIncarnation < m.incarnation || w.isUntrusted(m, c) {
 			lost |= 1 << id
 		}
 	}

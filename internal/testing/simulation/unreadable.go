@@ -49,5 +49,5 @@ func (w *world) rewrite(c *checker, deadline time.Duration, onDone func()) {
 			w.after(100*time.Millisecond, func() { w.rewrite(c, deadline, onDone) })
 		}
 	}
-	w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.beginOp(n, op) }})
+	w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.beginOp(n, op) }})
 }

@@ -94,7 +94,7 @@ func (w *world) after(d time.Duration, fn func()) {
 
 // scheduleOn schedules an event at a node. The event is dropped if the node crashes first.
 func (w *world) scheduleOn(n *node, d time.Duration, fn func()) {
-	w.queue.push(event{at: w.now + d, node: n, life: n.life, fn: fn})
+	w.queue.push(event{at: w.now + d, node: n, incarnation: n.incarnation, fn: fn})
 }
 
 // step runs the next event.
@@ -107,7 +107,7 @@ func (w *world) step() {
 	case n == nil:
 		e.fn()
 		return
-	case !n.up || e.life != anyLife && e.life != n.life:
+	case !n.up || e.incarnation != anyIncarnation && e.incarnation != n.incarnation:
 		return
 	case n.stalledUntil > w.now:
 		n.parked = append(n.parked, e)

@@ -40,7 +40,7 @@ func (c *client) runLoad() {
 	for time.Since(c.began) < c.profile.loadDuration {
 		c.sleep(c.rng.duration(c.profile.thinkTime))
 		m := c.machines[c.rng.intN(len(c.machines))]
-		n := m.life.Load()
+		n := m.incarnation.Load()
 		if n == nil {
 			c.sleep(50 * ms)
 			continue
@@ -63,7 +63,7 @@ func (w *world) keyAt(slot int) key.Key {
 }
 
 // runOp sends one operation to a node and records the answer.
-func (c *client) runOp(ctx context.Context, n *life, slot int, kind history.Kind) {
+func (c *client) runOp(ctx context.Context, n *incarnation, slot int, kind history.Kind) {
 	k := c.keyAt(slot)
 	if kind == history.Get {
 		if c.rng.chance(100) {
@@ -112,7 +112,7 @@ func (c *client) runOp(ctx context.Context, n *life, slot int, kind history.Kind
 }
 
 // write sends a change to a node, and waits until the node has answered or died.
-func write(ctx context.Context, n *life, k key.Key, change register.Change, body io.Reader, size int64) (out register.Outcome, answered bool, err error) {
+func write(ctx context.Context, n *incarnation, k key.Key, change register.Change, body io.Reader, size int64) (out register.Outcome, answered bool, err error) {
 	type answer struct {
 		out register.Outcome
 		err error
@@ -139,7 +139,7 @@ func isUnknownOutcome(err error) bool {
 
 // recordOutcome updates op with the node's response to a write. The argument 'answered' is false if the node died
 // before responding.
-func (c *client) recordOutcome(op *history.Operation, n *life, out register.Outcome, answered bool, err error) {
+func (c *client) recordOutcome(op *history.Operation, n *incarnation, out register.Outcome, answered bool, err error) {
 	c.counts.inc("operations")
 	switch {
 	case !answered || isUnknownOutcome(err):
@@ -159,7 +159,7 @@ func (c *client) recordOutcome(op *history.Operation, n *life, out register.Outc
 }
 
 // read performs a linearizable read and, if it succeeds, adds it to the history.
-func (c *client) read(ctx context.Context, n *life, k key.Key) error {
+func (c *client) read(ctx context.Context, n *incarnation, k key.Key) error {
 	began := c.logicalClock.Add(1)
 	got, version, err := c.get(ctx, n, k, false)
 	if err != nil {
@@ -178,7 +178,7 @@ func (c *client) read(ctx context.Context, n *life, k key.Key) error {
 var errDied = errors.New("the node died")
 
 // get reads a key at a node and checks every byte.
-func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (got uint64, version register.Stamp, err error) {
+func (c *client) get(ctx context.Context, n *incarnation, k key.Key, eventual bool) (got uint64, version register.Stamp, err error) {
 	type answer struct {
 		rec register.Record
 		b   []byte

@@ -57,17 +57,17 @@ func (w *world) waitUntilResolved(timeout time.Duration, problem func() string) 
 // neither.
 func (w *world) describeDivergence() string {
 	for _, m := range w.machines {
-		if m.life.Load() == nil {
+		if m.incarnation.Load() == nil {
 			return m.id.String() + " is down"
 		}
 	}
 	for p, set := range w.table.Sets {
-		first := w.machines[set.Current[0]-1].life.Load()
+		first := w.machines[set.Current[0]-1].incarnation.Load()
 		for _, node := range set.Current[1:] {
-			if other := w.machines[node-1].life.Load(); !slices.Equal(other.store.Digest(p), first.store.Digest(p)) {
+			if other := w.machines[node-1].incarnation.Load(); !slices.Equal(other.store.Digest(p), first.store.Digest(p)) {
 				lines := []string{fmt.Sprintf("the copies of partition %d differ", p)}
 				for _, node := range set.Current {
-					n := w.machines[node-1].life.Load()
+					n := w.machines[node-1].incarnation.Load()
 					lines = append(lines, fmt.Sprintf("%v: %s, %+v", node, n.describeRecords(p), n.replica.Status()))
 				}
 				return strings.Join(lines, "\n")
@@ -79,7 +79,7 @@ func (w *world) describeDivergence() string {
 
 // mustRead reads a key at a node. The read must succeed.
 func (c *client) mustRead(m *machine, k key.Key) {
-	n := m.life.Load()
+	n := m.incarnation.Load()
 	for began := time.Now(); ; c.sleep(time.Second) {
 		ctx, cancel := context.WithTimeout(context.Background(), finalReadTimeout)
 		err := c.read(ctx, n, k)
@@ -97,7 +97,7 @@ func (c *client) mustRead(m *machine, k key.Key) {
 // describeDamaged returns a description of a node with damaged copies or suspect digest leaves.
 func (w *world) describeDamaged() string {
 	for _, m := range w.machines {
-		if st := m.life.Load().store.Status(); st.Damaged > 0 || st.Suspects > 0 {
+		if st := m.incarnation.Load().store.Status(); st.Damaged > 0 || st.Suspects > 0 {
 			return fmt.Sprintf("%v has %d damaged copies and %d suspect digest leaves", m.id, st.Damaged, st.Suspects)
 		}
 	}
@@ -107,7 +107,7 @@ func (w *world) describeDamaged() string {
 // describeStaged returns a description of a node that still has something staged.
 func (w *world) describeStaged() string {
 	for _, m := range w.machines {
-		n := m.life.Load()
+		n := m.incarnation.Load()
 		if st := n.store.Status(); st.Staged > 0 || st.Pending > 0 || st.StagedBytes > 0 {
 			return fmt.Sprintf("%v still has %d staged values and %d unwritten key files", m.id, st.Staged, st.Pending)
 		}
@@ -123,7 +123,7 @@ func (w *world) describeStaged() string {
 // describeBusy returns a description of a node that is still busy.
 func (w *world) describeBusy() string {
 	for _, m := range w.machines {
-		n := m.life.Load()
+		n := m.incarnation.Load()
 		c, r := n.coord.Status(), n.replica.Status()
 		if h := n.handlers.Load(); h > 0 || c.Operations > 0 || c.Turns > 0 || c.Waiting > 0 || r.Waiting > 0 {
 			return fmt.Sprintf("%v is still busy: %d requests from other nodes, coordinator %+v, replica %+v", m.id, h, c, r)
@@ -140,7 +140,7 @@ func (w *world) describeBusy() string {
 // stop stops the nodes gracefully.
 func (w *world) stop() {
 	for _, s := range w.machines {
-		n := s.life.Load()
+		n := s.incarnation.Load()
 		n.coord.Wait()
 		n.cancel()
 		n.wg.Wait()
@@ -153,9 +153,9 @@ func (w *world) stop() {
 }
 
 // describeRecords lists a node's records of a partition, for error messages.
-func (l *life) describeRecords(part int) string {
+func (in *incarnation) describeRecords(part int) string {
 	var list []string
-	err := l.store.List(context.Background(), part, func(int) bool { return true }, func(e inventory.Entry) error {
+	err := in.store.List(context.Background(), part, func(int) bool { return true }, func(e inventory.Entry) error {
 		list = append(list, fmt.Sprintf("%s %v at ballot %v", e.Key, e.Kind, e.Ballot))
 		return nil
 	})

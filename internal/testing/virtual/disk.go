@@ -12,29 +12,29 @@ import (
 // ends the node's process.
 type slowDisk struct {
 	*disktest.Disk
-	life *life
+	incarnation *incarnation
 }
 
 // beforeCall is a hook that runs at the start of a disk call, and blocks while the node is frozen.
-func (d *slowDisk) beforeCall() { d.life.waitWhileFrozen(d.life.ctx) }
+func (d *slowDisk) beforeCall() { d.incarnation.waitWhileFrozen(d.incarnation.ctx) }
 
 // delaySync simulates the latency of a sync.
 func (d *slowDisk) delaySync() {
-	p := &d.life.profile
+	p := &d.incarnation.profile
 	maxDelay := p.maxSync
 	switch {
-	case d.life.healed.Load():
-	case d.life.slowSyncs.Load(), d.life.rng.chance(p.slowSyncRate):
+	case d.incarnation.healed.Load():
+	case d.incarnation.slowSyncs.Load(), d.incarnation.rng.chance(p.slowSyncRate):
 		maxDelay = p.maxSlowSync
 	}
-	d.life.pause(d.life.rng.duration(maxDelay))
+	d.incarnation.pause(d.incarnation.rng.duration(maxDelay))
 }
 
 // afterCall is a hook that runs at the end of a disk call. If err reports a simulated crash, the hook ends the node's
 // process.
 func (d *slowDisk) afterCall(err error) error {
-	if errors.Is(err, disktest.ErrCrashed) && d.life.serving.Load() && d.life.machine.crash(d.life, true) {
-		d.life.counts.inc("nodes that end at a call to the disk")
+	if errors.Is(err, disktest.ErrCrashed) && d.incarnation.serving.Load() && d.incarnation.machine.crash(d.incarnation, true) {
+		d.incarnation.counts.inc("nodes that end at a call to the disk")
 	}
 	return err
 }
@@ -89,7 +89,7 @@ func (d *slowDisk) SyncAll() error {
 // Usage reports zero free space while a diskFull fault is active.
 func (d *slowDisk) Usage() (vfs.Usage, error) {
 	u, err := d.Disk.Usage()
-	if d.life.noSpace.Load() {
+	if d.incarnation.noSpace.Load() {
 		u.Free = 0
 	}
 	return u, err
@@ -120,7 +120,7 @@ func (f *slowFile) Sync() error {
 }
 
 // pause waits for d, or until the node's process ends.
-func (l *life) pause(d time.Duration) {
+func (in *incarnation) pause(d time.Duration) {
 	if d <= 0 {
 		return
 	}
@@ -128,6 +128,6 @@ func (l *life) pause(d time.Duration) {
 	defer timer.Stop()
 	select {
 	case <-timer.C:
-	case <-l.ctx.Done():
+	case <-in.ctx.Done():
 	}
 }

@@ -54,7 +54,7 @@ func (w *world) injectFaults() {
 
 func (w *world) injectFault(r *rng, f fault) {
 	m, duration := w.machines[r.intN(len(w.machines))], r.duration(pick(r, 300*ms, 3*time.Second, 12*time.Second))
-	path, n := w.paths[r.intN(len(w.paths))], m.life.Load()
+	path, n := w.paths[r.intN(len(w.paths))], m.incarnation.Load()
 	switch f {
 	case kill, powerCut:
 		if n != nil {
@@ -66,7 +66,7 @@ func (w *world) injectFault(r *rng, f fault) {
 		}
 	case crashAll:
 		for _, m := range w.machines {
-			if n := m.life.Load(); n != nil {
+			if n := m.incarnation.Load(); n != nil {
 				m.crash(n, true)
 			}
 		}
@@ -95,7 +95,7 @@ func (w *world) injectFault(r *rng, f fault) {
 	case connReset:
 		w.resetSessions(m)
 	case corruptFile:
-		if n := w.corruptible.life.Load(); n != nil {
+		if n := w.corruptible.incarnation.Load(); n != nil {
 			n.corruptFile(r)
 		}
 	}
@@ -103,14 +103,14 @@ func (w *world) injectFault(r *rng, f fault) {
 
 // corruptFile damages a byte in the file of a random key. Only one node's files are ever damaged, so they can be
 // repaired from the other replicas.
-func (l *life) corruptFile(r *rng) {
+func (in *incarnation) corruptFile(r *rng) {
 	var files []string
-	for _, folder := range l.disk.Names("keys") {
-		files = append(files, l.disk.Names(folder)...)
-		files = append(files, l.disk.Names(folder+"/deleted")...)
+	for _, folder := range in.disk.Names("keys") {
+		files = append(files, in.disk.Names(folder)...)
+		files = append(files, in.disk.Names(folder+"/deleted")...)
 	}
-	if len(files) > 0 && l.disk.Corrupt(pick(r, files...), int64(r.intN(200))) {
-		l.counts.inc("files that rot")
+	if len(files) > 0 && in.disk.Corrupt(pick(r, files...), int64(r.intN(200))) {
+		in.counts.inc("files that rot")
 	}
 }
 
@@ -124,7 +124,7 @@ func (w *world) setFlagFor(flag *atomic.Bool, d time.Duration) {
 }
 
 // failSync makes one sync of the journal fail, so the store takes no more writes. The node is restarted after a while.
-func (w *world) failSync(n *life) {
+func (w *world) failSync(n *incarnation) {
 	var once atomic.Bool
 	n.disk.Inject(func(op, name string) error {
 		if op == "sync" && strings.HasPrefix(name, "journal/") && once.CompareAndSwap(false, true) {

@@ -42,8 +42,8 @@ type proposal struct {
 	ballot register.Stamp
 }
 
-func (l *life) coordinatorEvents() coordinator.Events {
-	c := l.counts
+func (in *incarnation) coordinatorEvents() coordinator.Events {
+	c := in.counts
 	return coordinator.Events{
 		Overloaded: func(context.Context, string) { c.inc("coordinator: overloaded") },
 		Waited:     func(context.Context, time.Duration) { c.inc("coordinator: waited") },
@@ -55,23 +55,23 @@ func (l *life) coordinatorEvents() coordinator.Events {
 	}
 }
 
-func (l *life) replicaEvents() replica.Events {
+func (in *incarnation) replicaEvents() replica.Events {
 	return replica.Events{
 		Fetched: func(_ context.Context, _ ring.NodeID, _ int64, _ time.Duration, err error) {
 			if err == nil {
-				l.counts.inc("fetched from others")
+				in.counts.inc("fetched from others")
 			}
 		},
-		CeilingRaised: func(register.Time, time.Duration, bool, error) { l.counts.inc("ceilings") },
+		CeilingRaised: func(register.Time, time.Duration, bool, error) { in.counts.inc("ceilings") },
 	}
 }
 
-func (l *life) repairEvents() repair.Events {
+func (in *incarnation) repairEvents() repair.Events {
 	return repair.Events{
-		Hinted: func(ring.NodeID, bool) { l.counts.inc("repair: hints") },
+		Hinted: func(ring.NodeID, bool) { in.counts.inc("repair: hints") },
 		Key: func(_ context.Context, _ key.Key, _ repair.Cause, result repair.Result, _ int64, _ error) {
-			l.counts.inc("repair: " + string(result))
+			in.counts.inc("repair: " + string(result))
 		},
-		Purging: func(context.Context, key.Key, error) { l.counts.inc("repair: purges sent") },
+		Purging: func(context.Context, key.Key, error) { in.counts.inc("repair: purges sent") },
 	}
 }

@@ -15,7 +15,7 @@ import (
 // A link is a running node's handle for calling another node. It stands in for peer.Peer. A link may duplicate some
 // requests. But like peer.Peer, it never duplicates a write that is forwarded to another coordinator.
 type link struct {
-	from *life
+	from *incarnation
 	*netPath
 }
 
@@ -131,15 +131,15 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 }
 
 // handleAsk is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.NoWait).
-func (l *life) handleAsk(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	if m.Phase <= register.Prepare && l.replica.CanAnswerNow(k, m, false) {
+func (in *incarnation) handleAsk(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
+	if m.Phase <= register.Prepare && in.replica.CanAnswerNow(k, m, false) {
 		nonBlocking := m
 		nonBlocking.NoWait = true
-		if a, err := l.replica.Ask(ctx, k, nonBlocking); err != nil || a.Reply != 0 {
+		if a, err := in.replica.Ask(ctx, k, nonBlocking); err != nil || a.Reply != 0 {
 			return a, err
 		}
 	}
-	return l.replica.Ask(ctx, k, m)
+	return in.replica.Ask(ctx, k, m)
 }
 
 // stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes
@@ -196,14 +196,14 @@ func (l link) Execute(ctx context.Context, k key.Key, o register.Order) (registe
 
 // Read implements coordinator.Replica.
 func (l link) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return l.readRemote(ctx, func(ctx context.Context, n *life) (register.Record, io.ReadSeekCloser, error) {
+	return l.readRemote(ctx, func(ctx context.Context, n *incarnation) (register.Record, io.ReadSeekCloser, error) {
 		return n.replica.Read(ctx, k)
 	})
 }
 
 // Get implements coordinator.Peer.
 func (l link) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return l.readRemote(ctx, func(ctx context.Context, n *life) (register.Record, io.ReadSeekCloser, error) {
+	return l.readRemote(ctx, func(ctx context.Context, n *incarnation) (register.Record, io.ReadSeekCloser, error) {
 		return n.coord.Get(ctx, k)
 	})
 }
@@ -215,7 +215,7 @@ type readResult struct {
 	err  error
 }
 
-func (l link) readRemote(ctx context.Context, read func(context.Context, *life) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
+func (l link) readRemote(ctx context.Context, read func(context.Context, *incarnation) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
 	got, _, err := exchange(ctx, l, false, func(ctx context.Context, s *session) readResult {
 		// The other node keeps the value open until the caller closes it, or the session ends.
 		readCtx, cancel := context.WithCancel(s.ctx)

@@ -37,7 +37,7 @@ type netPath struct {
 // requests in flight get no answer.
 type session struct {
 	*netPath
-	from, to   *life
+	from, to   *incarnation
 	returnPath *netPath
 	ctx        context.Context
 	abort      context.CancelCauseFunc
@@ -61,7 +61,7 @@ func (w *world) runHeartbeats(ctx context.Context) {
 
 // sendHeartbeat simulates one heartbeat, which succeeds only if both directions work.
 func (path *netPath) sendHeartbeat() {
-	from, to, s := path.from.life.Load(), path.to.life.Load(), path.session.Load()
+	from, to, s := path.from.incarnation.Load(), path.to.incarnation.Load(), path.session.Load()
 	now := time.Now()
 	reachable := from != nil && to != nil && !path.from.isFrozen() && !path.to.isFrozen() && !path.cut.Load() && !path.reverse().cut.Load()
 	switch {

@@ -147,7 +147,7 @@ func (w *world) heal() {
 	w.healed.Store(true)
 	for _, m := range w.machines {
 		m.skew.Store(0)
-		if n := m.life.Load(); n != nil {
+		if n := m.incarnation.Load(); n != nil {
 			n.disk.CrashAfter(-1)
 			if n.disk.Crashed() {
 				m.crash(n, true) // the disk has crashed, but the node has not noticed yet
