@@ -24,7 +24,7 @@ const (
 	numberKey    = agreedPrefix + "number"    // highest node number assigned so far; only grows
 	memberPrefix = agreedPrefix + "members/"  // one key per node name; JSON of Member
 	tableKey     = agreedPrefix + "ring"      // ring.Table, encoded
-	wishesKey    = agreedPrefix + "wishes"    // JSON of Wishes
+	intentKey    = agreedPrefix + "wishes"    // JSON of Intent
 	formerKey    = agreedPrefix + "former"    // JSON: names of the nodes that were removed
 	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
 	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after a rescue; see refound.go

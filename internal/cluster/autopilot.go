@@ -252,7 +252,7 @@ func (p *autopilot) markLearnerFailed(a agreement, now time.Time) {
 }
 
 func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agreement, p *autopilot, now time.Time) (*electorate, error) {
-	view, wishes, err := a.viewAndWishes()
+	view, intent, err := a.viewAndIntent()
 	if err != nil {
 		return nil, err
 	}
@@ -294,7 +294,7 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agree
 	eligible := func(m Member) bool { return m.EtcdPeerPort != 0 && p.failed[m.Node].IsZero() && (m.TLS || !secured) }
 	return &electorate{
 		etcd: list.Members, nodes: view.Members, maxVoters: view.Settings.MaxVoters, twoNodeCluster: len(founders) == 2, up: up,
-		leaving:       func(m Member) bool { return wishes.Nodes[m.Name].Remove },
+		leaving:       func(m Member) bool { return intent.Nodes[m.Name].Remove },
 		ready:         func(m Member) bool { return eligible(m) && alive[m.Name] },
 		recentlyReady: func(m Member) bool { return eligible(m) && now.Sub(p.lastAlive[m.Node]) <= voterGoneAfter },
 		gone:          func(v *pb.Member) bool { return now.Sub(p.lastHealthy[v.ID]) > voterGoneAfter },

@@ -25,7 +25,7 @@
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
-// removes voters as nodes come and go. wishes.go stores what operators ask for, such as a drain.
+// removes voters as nodes come and go. intent.go stores what operators ask for, such as a drain.
 //
 // An etcd watch reports later changes, but it may fall behind without failing. So the node repeats a full linearizable
 // read once per watchPeriod, and whenever the watch breaks.

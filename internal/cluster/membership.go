@@ -31,18 +31,18 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if err != nil {
 		return err
 	}
-	view, wishes, err := a.viewAndWishes()
+	view, intent, err := a.viewAndIntent()
 	if err != nil {
 		return err
 	}
 	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Node == node })
-	if i < 0 || !wishes.Nodes[view.Members[i].Name].Remove || view.Table.HasNode(node) {
+	if i < 0 || !intent.Nodes[view.Members[i].Name].Remove || view.Table.HasNode(node) {
 		return errConflict
 	}
 	if member, err := findMember(ctx, etcd, view.Members[i].VoterID); err != nil || member != nil {
 		return errors.Join(errConflict, err) // the autopilot must first remove the node from the voters
 	}
-	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[i].Name)
+	return c.unregister(ctx, etcd, a, &view, intent, view.Members[i].Name)
 }
 
 // replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data
@@ -50,20 +50,20 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 // conditions and changes of an etcd transaction. This method appends further conditions and changes, and commits the
 // transaction.
 func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
-	view, wishes, err := a.viewAndWishes()
+	view, intent, err := a.viewAndIntent()
 	if err != nil {
 		return err
 	}
 	if _, loss := view.dropCopies(predecessor.Node); !loss.None() {
 		return refuse("%s cannot be replaced yet: %s; restore its data directory or, if the directory is gone, accept the loss first: estorajed forget %s", predecessor.Name, loss, predecessor.Name)
 	}
-	delete(wishes.Nodes, predecessor.Name) // do not inherit the predecessor's drain, removal or weight
+	delete(intent.Nodes, predecessor.Name) // do not inherit the predecessor's drain, removal or weight
 	if err := c.checkLeaseExpired(ctx, etcd, predecessor.Name); err != nil {
 		return err
 	}
-	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), a.unchanged(tableKey, wishesKey, expelledKey)...)
+	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), a.unchanged(tableKey, intentKey, expelledKey)...)
 	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpPut(wishesKey, mustMarshal(wishes)), clientv3.OpPut(expelledKey, mustMarshal(insertSorted(view.Expelled, predecessor.Node))),
+		changes, clientv3.OpPut(intentKey, mustMarshal(intent)), clientv3.OpPut(expelledKey, mustMarshal(insertSorted(view.Expelled, predecessor.Node))),
 	)...)
 }
 
@@ -121,7 +121,7 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil {
 		return ring.Loss{}, fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
-	view, wishes, err := a.viewAndWishes()
+	view, intent, err := a.viewAndIntent()
 	if err != nil {
 		return ring.Loss{}, err
 	}
@@ -137,12 +137,12 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil {
 		return loss, err
 	}
-	return loss, c.unregister(ctx, etcd, a, &view, wishes, name, clientv3.OpPut(tableKey, string(value)))
+	return loss, c.unregister(ctx, etcd, a, &view, intent, name, clientv3.OpPut(tableKey, string(value)))
 }
 
 // unregister deletes a node's registration from etcd. It applies any additional changes in the same transaction.
-func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agreement, v *View, wishes Wishes, name string, changes ...clientv3.Op) error {
-	delete(wishes.Nodes, name)
+func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agreement, v *View, intent Intent, name string, changes ...clientv3.Op) error {
+	delete(intent.Nodes, name)
 	former := insertSorted(v.Former, name)
 	expelled := v.Expelled
 	for _, m := range v.Members {
@@ -150,14 +150,14 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 			expelled = insertSorted(expelled, m.Node)
 		}
 	}
-	conditions := append(a.unchanged(tableKey, wishesKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
+	conditions := append(a.unchanged(tableKey, intentKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
 	if len(changes) == 0 {
 		// If there are no additional changes, the caller is Retire. A retiring node keeps running until it learns of
 		// its removal. So drop the last condition, which requires the node to be down.
 		conditions = conditions[:len(conditions)-1]
 	}
 	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpDelete(memberPrefix+name), clientv3.OpPut(wishesKey, mustMarshal(wishes)), clientv3.OpPut(formerKey, mustMarshal(former)),
+		changes, clientv3.OpDelete(memberPrefix+name), clientv3.OpPut(intentKey, mustMarshal(intent)), clientv3.OpPut(formerKey, mustMarshal(former)),
 		clientv3.OpPut(expelledKey, mustMarshal(expelled)),
 	)...)
 }

@@ -81,7 +81,7 @@ func (s Status) Problem() string {
 // state holds the data behind Status, and the data that a Cluster needs to process the next change from etcd.
 type state struct {
 	view              View
-	wishes            Wishes
+	intent            Intent
 	candidate         candidate
 	revision          int64 // highest revision of any etcd key when Config.OnViewChange was last called
 	keys              int   // number of etcd keys when Config.OnViewChange was last called
@@ -156,7 +156,7 @@ func (c *Cluster) setView(v View) {
 	primary, replicas := countHeld(v.Table, self)
 	expected := 0.0
 	if v.Table != nil {
-		expected = ring.ExpectedShares(c.Wishes().RingMembers(v.Members), v.Settings.Replicas, len(v.Table.Sets))[self]
+		expected = ring.ExpectedShares(c.Intent().RingMembers(v.Members), v.Settings.Replicas, len(v.Table.Sets))[self]
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

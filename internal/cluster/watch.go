@@ -218,7 +218,7 @@ func (c *Cluster) publish(a agreement) error {
 	if err := c.checkMembership(a); err != nil {
 		return err
 	}
-	wishes, err := a.wishes()
+	intent, err := a.intent()
 	if err != nil {
 		return err
 	}
@@ -231,7 +231,7 @@ func (c *Cluster) publish(a agreement) error {
 		return nil
 	}
 	c.mu.Lock()
-	c.state.wishes, c.state.candidate = wishes, candidate
+	c.state.intent, c.state.candidate = intent, candidate
 	c.mu.Unlock()
 	c.setView(v)
 	if c.config.OnViewChange != nil {

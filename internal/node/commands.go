@@ -16,13 +16,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// commands implements admin.Commands. Most commands only store the operator's request in etcd (cluster.Wishes), and the
+// commands implements admin.Commands. Most commands only store the operator's request in etcd (cluster.Intent), and the
 // Rebalancer carries it out.
 type commands struct{ *Node }
 
 // progressHint returns a hint on how to watch or resume partition moves. Commands append the hint to their answers.
 func (n *Node) progressHint() string {
-	if n.cluster.Wishes().Hold != "" {
+	if n.cluster.Intent().Hold != "" {
 		return "; however, nothing moves yet: moves are on hold until you run 'estorajed resume'"
 	}
 	return "; 'estorajed status' shows the progress"
@@ -62,8 +62,8 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 // drainNode asks for a drain. If incarnation is the node's current one, the drain ends when the node restarts.
 // If incarnation is 0, the drain lasts until 'estorajed undrain'.
 func (n *Node) drainNode(ctx context.Context, node string, incarnation uint64) (string, error) {
-	err := n.updateWishes(ctx, "drain "+node, func(w *cluster.Wishes, members []cluster.Member) error {
-		return requestDrain(w, members, node, incarnation, n.view.Load().Settings.Replicas)
+	err := n.updateIntent(ctx, "drain "+node, func(intent *cluster.Intent, members []cluster.Member) error {
+		return requestDrain(intent, members, node, incarnation, n.view.Load().Settings.Replicas)
 	})
 	if err != nil {
 		return "", err
@@ -71,20 +71,20 @@ func (n *Node) drainNode(ctx context.Context, node string, incarnation uint64) (
 	return node + " will hand over its partitions to the other nodes" + n.progressHint(), nil
 }
 
-func requestDrain(w *cluster.Wishes, members []cluster.Member, node string, incarnation uint64, replicas int) error {
-	before := w.RingMembers(members)
-	wish, m, err := wishFor(w, members, node)
+func requestDrain(intent *cluster.Intent, members []cluster.Member, node string, incarnation uint64, replicas int) error {
+	before := intent.RingMembers(members)
+	nodeIntent, m, err := nodeIntentFor(intent, members, node)
 	if err != nil {
 		return err
 	}
-	if wish.Remove && incarnation == 0 {
+	if nodeIntent.Remove && incarnation == 0 {
 		return fmt.Errorf("%s is being removed, so it is already being drained; 'estorajed undrain %s' cancels the removal; nothing was changed", node, node)
 	}
-	if !w.IsDraining(m) || incarnation == 0 { // a temporary drain must not replace a permanent one
-		wish.Drain, wish.Start = true, incarnation
+	if !intent.IsDraining(m) || incarnation == 0 { // a temporary drain must not replace a permanent one
+		nodeIntent.Drain, nodeIntent.Start = true, incarnation
 	}
-	w.Nodes[node] = wish
-	return cmp.Or(checkMoveSupport(members), checkEnoughHolders(before, w.RingMembers(members), replicas))
+	intent.Nodes[node] = nodeIntent
+	return cmp.Or(checkMoveSupport(members), checkEnoughHolders(before, intent.RingMembers(members), replicas))
 }
 
 // checkMoveSupport returns an error if a member runs the first release, which cannot move partitions.
@@ -117,9 +117,9 @@ func countHolders(members []ring.Member) (count int) {
 
 func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	copies := 0
-	err := c.updateWishes(ctx, "remove "+node, func(w *cluster.Wishes, members []cluster.Member) (err error) {
+	err := c.updateIntent(ctx, "remove "+node, func(intent *cluster.Intent, members []cluster.Member) (err error) {
 		lost := func(m cluster.Member) bool { return c.isLost(m.Node) }
-		copies, err = requestRemoval(w, members, node, c.view.Load().Settings.Replicas, lost)
+		copies, err = requestRemoval(intent, members, node, c.view.Load().Settings.Replicas, lost)
 		return err
 	})
 	if err != nil {
@@ -132,17 +132,17 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	return msg + c.progressHint(), nil
 }
 
-// requestRemoval adds the node's removal to w. It returns the new number of copies per key, or 0 if that number does
-// not drop.
-func requestRemoval(w *cluster.Wishes, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
-	before := countHolders(w.RingMembers(members))
-	wish, _, err := wishFor(w, members, node)
+// requestRemoval adds the node's removal to intent. It returns the new number of copies per key, or 0 if that number
+// does not drop.
+func requestRemoval(intent *cluster.Intent, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
+	before := countHolders(intent.RingMembers(members))
+	nodeIntent, _, err := nodeIntentFor(intent, members, node)
 	if err != nil {
 		return 0, err
 	}
-	wish.Remove = true
-	w.Nodes[node] = wish
-	after := countHolders(w.RingMembers(members))
+	nodeIntent.Remove = true
+	intent.Nodes[node] = nodeIntent
+	after := countHolders(intent.RingMembers(members))
 	if after == 0 {
 		return 0, errors.New("no other node is left to hold the keys; nothing was changed")
 	}
@@ -159,7 +159,7 @@ func (c commands) Forget(ctx context.Context, node string, confirmed bool) (stri
 		return "", errors.New("the node does not know its cluster yet; nothing was changed")
 	}
 	view := c.view.Load()
-	_, m, err := wishFor(&cluster.Wishes{}, view.Members, node)
+	_, m, err := nodeIntentFor(&cluster.Intent{}, view.Members, node)
 	if err != nil {
 		return "", err
 	}
@@ -192,27 +192,29 @@ func (c commands) lossWithOthers(view *cluster.View, node ring.NodeID) string {
 }
 
 func (c commands) Undrain(ctx context.Context, node string) (string, error) {
-	err := c.updateWishes(ctx, "undrain "+node, func(w *cluster.Wishes, members []cluster.Member) error { return requestUndrain(w, members, node) })
+	err := c.updateIntent(ctx, "undrain "+node, func(intent *cluster.Intent, members []cluster.Member) error {
+		return requestUndrain(intent, members, node)
+	})
 	return node + " gets its share of the partitions back" + c.progressHint(), err
 }
 
-func requestUndrain(w *cluster.Wishes, members []cluster.Member, node string) error {
-	wish, m, err := wishFor(w, members, node)
+func requestUndrain(intent *cluster.Intent, members []cluster.Member, node string) error {
+	nodeIntent, m, err := nodeIntentFor(intent, members, node)
 	if err != nil {
 		return err
 	}
-	if !w.IsDraining(m) {
+	if !intent.IsDraining(m) {
 		return fmt.Errorf("%s is not drained; nothing was changed", node)
 	}
-	wish.Drain, wish.Start, wish.Remove = false, 0, false
-	w.Nodes[node] = wish
+	nodeIntent.Drain, nodeIntent.Start, nodeIntent.Remove = false, 0, false
+	intent.Nodes[node] = nodeIntent
 	return nil
 }
 
 func (c commands) SetWeight(ctx context.Context, node string, weight float64) (string, error) {
 	var effective float64
-	err := c.updateWishes(ctx, "weight "+node, func(w *cluster.Wishes, members []cluster.Member) (err error) {
-		effective, err = requestWeight(w, members, node, weight)
+	err := c.updateIntent(ctx, "weight "+node, func(intent *cluster.Intent, members []cluster.Member) (err error) {
+		effective, err = requestWeight(intent, members, node, weight)
 		return err
 	})
 	msg := fmt.Sprintf("%s has the weight %s until it is restarted with a changed -weight", node, strconv.FormatFloat(effective, 'f', -1, 64))
@@ -222,20 +224,20 @@ func (c commands) SetWeight(ctx context.Context, node string, weight float64) (s
 	return msg + c.progressHint(), err
 }
 
-// requestWeight sets the node's weight in w, and returns the effective weight.
-func requestWeight(w *cluster.Wishes, members []cluster.Member, node string, weight float64) (float64, error) {
-	wish, m, err := wishFor(w, members, node)
+// requestWeight sets the node's weight in intent, and returns the effective weight.
+func requestWeight(intent *cluster.Intent, members []cluster.Member, node string, weight float64) (float64, error) {
+	nodeIntent, m, err := nodeIntentFor(intent, members, node)
 	if err != nil {
 		return 0, err
 	}
 	if !(weight >= 0 && weight <= cluster.WeightMax) { // negated so that NaN is refused, too
 		return 0, fmt.Errorf("the weight must be more than 0 and at most %.0f, or 0 to restore the node's configured weight; nothing was changed", cluster.WeightMax)
 	}
-	if wish.Weight, wish.FlagWeight = weight, m.Weight; weight == 0 {
-		wish.FlagWeight = 0
+	if nodeIntent.Weight, nodeIntent.FlagWeight = weight, m.Weight; weight == 0 {
+		nodeIntent.FlagWeight = 0
 	}
-	w.Nodes[node] = wish
-	return w.Weight(m), checkMoveSupport(members)
+	intent.Nodes[node] = nodeIntent
+	return intent.Weight(m), checkMoveSupport(members)
 }
 
 func (c commands) Pause(ctx context.Context) (string, error) {
@@ -251,27 +253,27 @@ func (c commands) Resume(ctx context.Context) (string, error) {
 }
 
 func (c commands) setHold(ctx context.Context, command string, hold cluster.Hold) error {
-	return c.updateWishes(ctx, command, func(w *cluster.Wishes, _ []cluster.Member) error {
-		w.Hold = hold
+	return c.updateIntent(ctx, command, func(intent *cluster.Intent, _ []cluster.Member) error {
+		intent.Hold = hold
 		return nil
 	})
 }
 
-// wishFor returns the current wish for the named node, and the node's entry in members.
-func wishFor(w *cluster.Wishes, members []cluster.Member, node string) (cluster.Wish, cluster.Member, error) {
+// nodeIntentFor returns the current intent for the named node, and the node's entry in members.
+func nodeIntentFor(intent *cluster.Intent, members []cluster.Member, node string) (cluster.NodeIntent, cluster.Member, error) {
 	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == node })
 	if i < 0 {
-		return cluster.Wish{}, cluster.Member{}, fmt.Errorf("there is no node %.64q; the nodes are %s; nothing was changed", node, memberNames(slices.SortedFunc(slices.Values(members), func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) })))
+		return cluster.NodeIntent{}, cluster.Member{}, fmt.Errorf("there is no node %.64q; the nodes are %s; nothing was changed", node, memberNames(slices.SortedFunc(slices.Values(members), func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) })))
 	}
-	return w.Nodes[node], members[i], nil
+	return intent.Nodes[node], members[i], nil
 }
 
-// updateWishes updates the wishes in etcd, and logs the command.
-func (n *Node) updateWishes(ctx context.Context, command string, change func(*cluster.Wishes, []cluster.Member) error) error {
+// updateIntent updates the intent in etcd, and logs the command.
+func (n *Node) updateIntent(ctx context.Context, command string, change func(*cluster.Intent, []cluster.Member) error) error {
 	if n.parts.Load() == nil {
 		return errors.New("the node does not know its cluster yet; nothing was changed")
 	}
-	err := n.cluster.UpdateWishes(ctx, change)
+	err := n.cluster.UpdateIntent(ctx, change)
 	if err == nil {
 		n.logger.Info("requested a change of the cluster", "change", strings.ToValidUTF8(command, "?"))
 	}

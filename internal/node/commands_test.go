@@ -17,61 +17,61 @@ func TestDrainRemoveAndWeightRequests(t *testing.T) {
 	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, SupportsMoves: true}, {Node: 2, Name: "b", Weight: 1, SupportsMoves: true}, {Node: 3, Name: "c", Weight: 1, SupportsMoves: true}, {Node: 4, Name: "d", Weight: 1, SupportsMoves: true}}
 	old := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1}}, four...)
 	lost := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1, Version: "lost"}}, four...)
-	drained := map[string]cluster.Wish{"a": {Drain: true}}
-	stopping := map[string]cluster.Wish{"a": {Drain: true, Start: 1}}
-	drain := func(node string, start uint64) func(*cluster.Wishes, []cluster.Member) error {
-		return func(w *cluster.Wishes, members []cluster.Member) error {
-			return requestDrain(w, members, node, start, 3)
+	drained := map[string]cluster.NodeIntent{"a": {Drain: true}}
+	stopping := map[string]cluster.NodeIntent{"a": {Drain: true, Start: 1}}
+	drain := func(node string, start uint64) func(*cluster.Intent, []cluster.Member) error {
+		return func(intent *cluster.Intent, members []cluster.Member) error {
+			return requestDrain(intent, members, node, start, 3)
 		}
 	}
-	setWeight := func(node string, weight float64) func(*cluster.Wishes, []cluster.Member) error {
-		return func(w *cluster.Wishes, members []cluster.Member) error {
-			_, err := requestWeight(w, members, node, weight)
+	setWeight := func(node string, weight float64) func(*cluster.Intent, []cluster.Member) error {
+		return func(intent *cluster.Intent, members []cluster.Member) error {
+			_, err := requestWeight(intent, members, node, weight)
 			return err
 		}
 	}
-	remove := func(node string) func(*cluster.Wishes, []cluster.Member) error {
-		return func(w *cluster.Wishes, members []cluster.Member) error {
-			_, err := requestRemoval(w, members, node, 3, func(m cluster.Member) bool { return m.Version == "lost" })
+	remove := func(node string) func(*cluster.Intent, []cluster.Member) error {
+		return func(intent *cluster.Intent, members []cluster.Member) error {
+			_, err := requestRemoval(intent, members, node, 3, func(m cluster.Member) bool { return m.Version == "lost" })
 			return err
 		}
 	}
 	for _, tc := range []struct {
 		name    string
 		members []cluster.Member
-		before  map[string]cluster.Wish
-		request func(*cluster.Wishes, []cluster.Member) error
+		before  map[string]cluster.NodeIntent
+		request func(*cluster.Intent, []cluster.Member) error
 		node    string
-		want    cluster.Wish
+		want    cluster.NodeIntent
 		wantErr string
 	}{
-		{"drain one of four nodes", four, nil, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
-		{"drain a drained node", four, drained, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
-		{"drain a second of four nodes", four, drained, drain("b", 0), "", cluster.Wish{}, "only 2 nodes would be left"},
-		{"drain one of three nodes", four[:3], nil, drain("a", 0), "", cluster.Wish{}, "only 2 nodes would be left"},
-		{"drain the only node", four[:1], nil, drain("a", 0), "", cluster.Wish{}, "only 0 nodes would be left"},
-		{"drain an unknown node", four, nil, drain("e", 0), "", cluster.Wish{}, `there is no node "e"; the nodes are a, b, c, d`},
-		{"drain while a member's release cannot move partitions", old, nil, drain("a", 0), "", cluster.Wish{}, "the release running on old cannot move partitions"},
-		{"drain on stop", four, nil, drain("a", 7), "a", cluster.Wish{Drain: true, Start: 7}, ""},
-		{"a drained node that stops stays drained", four, drained, drain("a", 7), "a", cluster.Wish{Drain: true}, ""},
-		{"an explicit drain makes a drain on stop permanent", four, stopping, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
-		{"remove one of three nodes", four[:3], nil, remove("a"), "a", cluster.Wish{Remove: true}, ""},
-		{"remove the only node", four[:1], nil, remove("a"), "", cluster.Wish{}, "no other node is left"},
-		{"remove the only node that is not drained", four[:2], drained, remove("b"), "", cluster.Wish{}, "no other node is left"},
-		{"remove a live node whose release cannot move partitions", old, nil, remove("old"), "", cluster.Wish{}, "the release running on old cannot move partitions"},
-		{"remove a lost node whose release cannot move partitions", lost, nil, remove("old"), "old", cluster.Wish{Remove: true}, ""},
-		{"change the weight", four, nil, setWeight("b", 2.5), "b", cluster.Wish{Weight: 2.5, FlagWeight: 1}, ""},
-		{"reset to the configured weight", four, map[string]cluster.Wish{"b": {Weight: 2, FlagWeight: 1}}, setWeight("b", 0), "b", cluster.Wish{}, ""},
-		{"a negative weight", four, nil, setWeight("b", -1), "", cluster.Wish{}, "more than 0"},
-		{"too much weight", four, nil, setWeight("b", 2e6), "", cluster.Wish{}, "at most 1000000"},
-		{"NaN as weight", four, nil, setWeight("b", math.NaN()), "", cluster.Wish{}, "more than 0"},
+		{"drain one of four nodes", four, nil, drain("a", 0), "a", cluster.NodeIntent{Drain: true}, ""},
+		{"drain a drained node", four, drained, drain("a", 0), "a", cluster.NodeIntent{Drain: true}, ""},
+		{"drain a second of four nodes", four, drained, drain("b", 0), "", cluster.NodeIntent{}, "only 2 nodes would be left"},
+		{"drain one of three nodes", four[:3], nil, drain("a", 0), "", cluster.NodeIntent{}, "only 2 nodes would be left"},
+		{"drain the only node", four[:1], nil, drain("a", 0), "", cluster.NodeIntent{}, "only 0 nodes would be left"},
+		{"drain an unknown node", four, nil, drain("e", 0), "", cluster.NodeIntent{}, `there is no node "e"; the nodes are a, b, c, d`},
+		{"drain while a member's release cannot move partitions", old, nil, drain("a", 0), "", cluster.NodeIntent{}, "the release running on old cannot move partitions"},
+		{"drain on stop", four, nil, drain("a", 7), "a", cluster.NodeIntent{Drain: true, Start: 7}, ""},
+		{"a drained node that stops stays drained", four, drained, drain("a", 7), "a", cluster.NodeIntent{Drain: true}, ""},
+		{"an explicit drain makes a drain on stop permanent", four, stopping, drain("a", 0), "a", cluster.NodeIntent{Drain: true}, ""},
+		{"remove one of three nodes", four[:3], nil, remove("a"), "a", cluster.NodeIntent{Remove: true}, ""},
+		{"remove the only node", four[:1], nil, remove("a"), "", cluster.NodeIntent{}, "no other node is left"},
+		{"remove the only node that is not drained", four[:2], drained, remove("b"), "", cluster.NodeIntent{}, "no other node is left"},
+		{"remove a live node whose release cannot move partitions", old, nil, remove("old"), "", cluster.NodeIntent{}, "the release running on old cannot move partitions"},
+		{"remove a lost node whose release cannot move partitions", lost, nil, remove("old"), "old", cluster.NodeIntent{Remove: true}, ""},
+		{"change the weight", four, nil, setWeight("b", 2.5), "b", cluster.NodeIntent{Weight: 2.5, FlagWeight: 1}, ""},
+		{"reset to the configured weight", four, map[string]cluster.NodeIntent{"b": {Weight: 2, FlagWeight: 1}}, setWeight("b", 0), "b", cluster.NodeIntent{}, ""},
+		{"a negative weight", four, nil, setWeight("b", -1), "", cluster.NodeIntent{}, "more than 0"},
+		{"too much weight", four, nil, setWeight("b", 2e6), "", cluster.NodeIntent{}, "at most 1000000"},
+		{"NaN as weight", four, nil, setWeight("b", math.NaN()), "", cluster.NodeIntent{}, "more than 0"},
 	} {
-		w := cluster.Wishes{Nodes: map[string]cluster.Wish{}}
-		maps.Copy(w.Nodes, tc.before)
-		err := tc.request(&w, tc.members)
+		intent := cluster.Intent{Nodes: map[string]cluster.NodeIntent{}}
+		maps.Copy(intent.Nodes, tc.before)
+		err := tc.request(&intent, tc.members)
 		switch {
-		case tc.wantErr == "" && (err != nil || w.Nodes[tc.node] != tc.want):
-			t.Errorf("%s: %+v, %v; want %+v", tc.name, w.Nodes[tc.node], err, tc.want)
+		case tc.wantErr == "" && (err != nil || intent.Nodes[tc.node] != tc.want):
+			t.Errorf("%s: %+v, %v; want %+v", tc.name, intent.Nodes[tc.node], err, tc.want)
 		case tc.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tc.wantErr)):
 			t.Errorf("%s: %v, want %q", tc.name, err, tc.wantErr)
 		}

@@ -21,24 +21,24 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 	if view == nil || c.parts.Load() == nil {
 		return "", errors.New("the node does not know its cluster yet")
 	}
-	wishes, replicas := c.cluster.Wishes().Clone(), view.Settings.Replicas
+	intent, replicas := c.cluster.Intent().Clone(), view.Settings.Replicas
 	var err error
 	switch change {
 	case "drain":
-		err = requestDrain(&wishes, view.Members, node, 0, replicas)
+		err = requestDrain(&intent, view.Members, node, 0, replicas)
 	case "undrain":
-		err = requestUndrain(&wishes, view.Members, node)
+		err = requestUndrain(&intent, view.Members, node)
 	case "remove":
-		_, err = requestRemoval(&wishes, view.Members, node, replicas, func(m cluster.Member) bool { return c.isLost(m.Node) })
+		_, err = requestRemoval(&intent, view.Members, node, replicas, func(m cluster.Member) bool { return c.isLost(m.Node) })
 	case "weight":
-		_, err = requestWeight(&wishes, view.Members, node, weight)
+		_, err = requestWeight(&intent, view.Members, node, weight)
 	default:
 		err = fmt.Errorf("%.64q cannot be planned: use drain, undrain, remove or weight", change)
 	}
 	if err != nil {
 		return "", err
 	}
-	members := wishes.RingMembers(view.Members)
+	members := intent.RingMembers(view.Members)
 	for i, m := range members {
 		if c.parts.Load().rebalancer.Missing(m.ID) {
 			members[i].State = ring.Draining

@@ -19,20 +19,20 @@ func (n *Node) newRebalancer() *rebalance.Rebalancer {
 // rebalancerView returns the Rebalancer's view of the cluster. The boolean is false while etcd is unreachable, because
 // this node cannot publish a table then.
 func (n *Node) rebalancerView() (v rebalance.View, known bool) {
-	view, wishes := n.view.Load(), n.cluster.Wishes()
+	view, intent := n.view.Load(), n.cluster.Intent()
 	up := map[ring.NodeID]bool{n.identity.Node: n.ready() == nil}
 	for _, p := range n.parts.Load().peers.Status() {
 		up[p.Node] = p.Up && p.Ready
 	}
 	v = rebalance.View{
 		Table: view.Table, Replicas: view.Settings.Replicas,
-		Paused: wishes.Hold == cluster.Paused, Canceled: wishes.Hold == cluster.Canceled,
+		Paused: intent.Hold == cluster.Paused, Canceled: intent.Hold == cluster.Canceled,
 	}
-	for i, m := range wishes.RingMembers(view.Members) {
+	for i, m := range intent.RingMembers(view.Members) {
 		member := view.Members[i]
 		// Normally, all moves are blocked while any member runs a release that cannot move partitions. Make an
 		// exception for a dead node that is being removed, because it cannot be upgraded.
-		lost := wishes.Nodes[member.Name].Remove && n.isLost(m.ID)
+		lost := intent.Nodes[member.Name].Remove && n.isLost(m.ID)
 		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], SupportsMoves: member.SupportsMoves || lost})
 	}
 	return v, n.cluster.Status().Connected
@@ -85,9 +85,9 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 			return nil
 		case <-tick.C:
 		}
-		view, wishes := n.view.Load(), n.cluster.Wishes()
+		view, intent := n.view.Load(), n.cluster.Intent()
 		for _, m := range view.Members {
-			if !wishes.Nodes[m.Name].Remove || view.Table.HasNode(m.Node) || !n.peersReachedEpoch(view.Table.Epoch) {
+			if !intent.Nodes[m.Name].Remove || view.Table.HasNode(m.Node) || !n.peersReachedEpoch(view.Table.Epoch) {
 				continue
 			}
 			// Errors are ignored: either another node has already unregistered the member, or the next tick retries.

@@ -217,7 +217,7 @@ func (n *Node) status() Status {
 	for _, p := range parts.peers.Status() {
 		peers[p.Node] = p
 	}
-	wishes := n.cluster.Wishes()
+	intent := n.cluster.Intent()
 	held, primary := countPartitions(view.Table)
 	for _, m := range view.Members {
 		member := n.memberStatus(m)
@@ -225,7 +225,7 @@ func (n *Node) status() Status {
 			member.applyPeerStatus(peers[m.Node])
 		}
 		member.Partitions, member.Primary = held[m.Node], primary[m.Node]
-		member.Weight, member.Drained, member.Leaving = wishes.Weight(m), wishes.IsDraining(m), wishes.Nodes[m.Name].Remove
+		member.Weight, member.Drained, member.Leaving = intent.Weight(m), intent.IsDraining(m), intent.Nodes[m.Name].Remove
 		s.Members = append(s.Members, member)
 	}
 	s.Repair = n.repairStatus(parts)

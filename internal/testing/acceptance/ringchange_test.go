@@ -20,7 +20,7 @@ import (
 const (
 	ringChanges = 20
 	ringKey     = "/estorajed/agreed/ring" // in etcd
-	wishesKey   = "/estorajed/agreed/wishes"
+	intentKey   = "/estorajed/agreed/wishes"
 )
 
 // TestRingChangesFailNoRequest changes the ring table repeatedly under load. Each change reorders the holders of some
@@ -29,7 +29,7 @@ const (
 func TestRingChangesFailNoRequest(t *testing.T) {
 	c := startTestCluster(t, 3)
 	etcd := c.etcdClient(t)
-	if _, err := etcd.Put(t.Context(), wishesKey, `{"hold":"paused"}`); err != nil { // pause rebalancing, which would undo the test's changes
+	if _, err := etcd.Put(t.Context(), intentKey, `{"hold":"paused"}`); err != nil { // pause rebalancing, which would undo the test's changes
 		t.Fatal(err)
 	}
 	load := c.traffic(t, func(int) bool { return true })

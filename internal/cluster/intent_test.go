@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-func TestWishesReachAllNodes(t *testing.T) {
+func TestIntentReachesAllNodes(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 3)
 	formCluster(t, nodes)
@@ -18,13 +18,13 @@ func TestWishesReachAllNodes(t *testing.T) {
 	}
 	waitConnected(t, nodes...)
 	var wg sync.WaitGroup
-	for _, n := range nodes { // all nodes change the wishes concurrently
+	for _, n := range nodes { // all nodes change the intent concurrently
 		wg.Go(func() {
-			err := n.instance.UpdateWishes(t.Context(), func(w *cluster.Wishes, members []cluster.Member) error {
+			err := n.instance.UpdateIntent(t.Context(), func(intent *cluster.Intent, members []cluster.Member) error {
 				if len(members) != 3 {
 					t.Errorf("the members are %v, want 3 members", members)
 				}
-				w.Nodes[n.name] = cluster.Wish{Drain: true}
+				intent.Nodes[n.name] = cluster.NodeIntent{Drain: true}
 				return nil
 			})
 			if err != nil {
@@ -34,11 +34,11 @@ func TestWishesReachAllNodes(t *testing.T) {
 	}
 	wg.Wait()
 	refused := errors.New("refused")
-	if err := nodes[0].instance.UpdateWishes(t.Context(), func(w *cluster.Wishes, _ []cluster.Member) error { w.Nodes = nil; return refused }); !errors.Is(err, refused) {
-		t.Errorf("UpdateWishes returned %v, want the callback's error", err)
+	if err := nodes[0].instance.UpdateIntent(t.Context(), func(intent *cluster.Intent, _ []cluster.Member) error { intent.Nodes = nil; return refused }); !errors.Is(err, refused) {
+		t.Errorf("UpdateIntent returned %v, want the callback's error", err)
 	}
 	for _, n := range nodes {
-		waitUntil(t, n.name+" knows all wishes", func() bool { return len(n.instance.Wishes().Nodes) == 3 })
+		waitUntil(t, n.name+" knows the whole intent", func() bool { return len(n.instance.Intent().Nodes) == 3 })
 	}
 }
 
@@ -64,8 +64,8 @@ func TestTableHasOneSuccessor(t *testing.T) {
 	}
 }
 
-func TestWishesHoldForTheirTime(t *testing.T) {
-	w := cluster.Wishes{Nodes: map[string]cluster.Wish{
+func TestIntentHoldsForItsTime(t *testing.T) {
+	intent := cluster.Intent{Nodes: map[string]cluster.NodeIntent{
 		"drained": {Drain: true}, "stopping": {Drain: true, Start: 3}, "heavy": {Weight: 5, FlagWeight: 1},
 	}}
 	for _, tc := range []struct {
@@ -74,18 +74,18 @@ func TestWishesHoldForTheirTime(t *testing.T) {
 		drains bool
 		weight float64
 	}{
-		{"no wish", cluster.Member{Name: "other", Weight: 2}, false, 2},
+		{"no intent", cluster.Member{Name: "other", Weight: 2}, false, 2},
 		{"drained", cluster.Member{Name: "drained", Start: 9, Weight: 1}, true, 1},
 		{"drained for the current run only", cluster.Member{Name: "stopping", Start: 3, Weight: 1}, true, 1},
 		{"a restart ends a drain for one run", cluster.Member{Name: "stopping", Start: 4, Weight: 1}, false, 1},
 		{"weight overridden", cluster.Member{Name: "heavy", Weight: 1}, false, 5},
 		{"a restart with a new weight ends the override", cluster.Member{Name: "heavy", Weight: 2}, false, 2},
 	} {
-		if w.IsDraining(tc.m) != tc.drains || w.Weight(tc.m) != tc.weight {
-			t.Errorf("%s: drains %v, weight %v; want %v, %v", tc.name, w.IsDraining(tc.m), w.Weight(tc.m), tc.drains, tc.weight)
+		if intent.IsDraining(tc.m) != tc.drains || intent.Weight(tc.m) != tc.weight {
+			t.Errorf("%s: drains %v, weight %v; want %v, %v", tc.name, intent.IsDraining(tc.m), intent.Weight(tc.m), tc.drains, tc.weight)
 		}
 	}
-	planned := w.RingMembers([]cluster.Member{{Node: 1, Name: "drained", Weight: 1}, {Node: 2, Name: "heavy", Weight: 1}})
+	planned := intent.RingMembers([]cluster.Member{{Node: 1, Name: "drained", Weight: 1}, {Node: 2, Name: "heavy", Weight: 1}})
 	if planned[0].State != ring.Draining || planned[1].State != ring.Active || planned[1].Weight != 5*planned[0].Weight {
 		t.Errorf("RingMembers = %+v; want node 1 draining, and node 2 active with five times the weight", planned)
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Wishes are what operators have asked for: drains, removals, weights, and pausing or canceling partition moves. etcd
-// stores them, and package rebalance carries them out.
-type Wishes struct {
-	Hold  Hold            `json:"hold,omitempty"`
-	Nodes map[string]Wish `json:"nodes,omitempty"` // keyed by node name
+// An Intent is what operators have asked for: drains, removals, weights, and pausing or canceling partition moves. etcd
+// stores it, and package rebalance carries it out.
+type Intent struct {
+	Hold  Hold                  `json:"hold,omitempty"`
+	Nodes map[string]NodeIntent `json:"nodes,omitempty"` // keyed by node name
 }
 
 // Hold says whether partitions may move.
@@ -26,8 +26,8 @@ const (
 	Canceled Hold = "canceled" // no move begins, and moves in progress are rolled back
 )
 
-// A Wish holds what operators have requested for one node.
-type Wish struct {
+// A NodeIntent holds what operators have requested for one node.
+type NodeIntent struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
 	// Start, if set, makes the drain end when the node restarts. The field holds the node's incarnation number
@@ -41,71 +41,71 @@ type Wish struct {
 }
 
 // Clone returns a copy that can be changed.
-func (w Wishes) Clone() Wishes {
-	nodes := map[string]Wish{}
-	maps.Copy(nodes, w.Nodes)
-	w.Nodes = nodes
-	return w
+func (intent Intent) Clone() Intent {
+	nodes := map[string]NodeIntent{}
+	maps.Copy(nodes, intent.Nodes)
+	intent.Nodes = nodes
+	return intent
 }
 
 // IsDraining reports whether a drain or a removal is in effect for a member.
-func (w Wishes) IsDraining(m Member) bool {
-	wish := w.Nodes[m.Name]
-	return wish.Remove || wish.Drain && (wish.Start == 0 || m.Start <= wish.Start)
+func (intent Intent) IsDraining(m Member) bool {
+	nodeIntent := intent.Nodes[m.Name]
+	return nodeIntent.Remove || nodeIntent.Drain && (nodeIntent.Start == 0 || m.Start <= nodeIntent.Start)
 }
 
 // Weight returns a member's effective weight: the operator's override, or else the member's -weight flag.
-func (w Wishes) Weight(m Member) float64 {
-	if wish := w.Nodes[m.Name]; wish.Weight > 0 && wish.FlagWeight == m.Weight {
-		return wish.Weight
+func (intent Intent) Weight(m Member) float64 {
+	if nodeIntent := intent.Nodes[m.Name]; nodeIntent.Weight > 0 && nodeIntent.FlagWeight == m.Weight {
+		return nodeIntent.Weight
 	}
 	return m.Weight
 }
 
-// Wishes returns the latest wishes that this node has read from etcd.
-func (c *Cluster) Wishes() Wishes {
+// Intent returns the latest intent that this node has read from etcd.
+func (c *Cluster) Intent() Intent {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.state.wishes
+	return c.state.intent
 }
 
-func (a agreement) wishes() (w Wishes, err error) {
-	if a[wishesKey] == nil {
-		return Wishes{}, nil
+func (a agreement) intent() (intent Intent, err error) {
+	if a[intentKey] == nil {
+		return Intent{}, nil
 	}
-	return w, a.decode(wishesKey, &w)
+	return intent, a.decode(intentKey, &intent)
 }
 
-func (a agreement) viewAndWishes() (v View, w Wishes, err error) {
+func (a agreement) viewAndIntent() (v View, intent Intent, err error) {
 	if v, err = a.view(); err == nil {
-		w, err = a.wishes()
+		intent, err = a.intent()
 	}
-	return v, w, err
+	return v, intent, err
 }
 
-const maxWishAttempts = 10 // maximum number of attempts when other nodes change the wishes at the same time
+const maxIntentAttempts = 10 // maximum number of attempts when other nodes change the intent at the same time
 
-// UpdateWishes updates the wishes in etcd. It passes the current wishes and all members to the callback, which edits
-// the wishes. If the callback returns an error, nothing is updated.
-func (c *Cluster) UpdateWishes(ctx context.Context, change func(w *Wishes, members []Member) error) error {
+// UpdateIntent updates the intent in etcd. It passes the current intent and all members to the callback, which edits
+// the intent. If the callback returns an error, nothing is updated.
+func (c *Cluster) UpdateIntent(ctx context.Context, change func(intent *Intent, members []Member) error) error {
 	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
 	}
-	for range maxWishAttempts {
-		if err = c.tryUpdateWishes(ctx, etcd, change); !errors.Is(err, errConflict) {
+	for range maxIntentAttempts {
+		if err = c.tryUpdateIntent(ctx, etcd, change); !errors.Is(err, errConflict) {
 			break
 		}
 	}
 	return err
 }
 
-func (c *Cluster) tryUpdateWishes(ctx context.Context, etcd *clientv3.Client, change func(w *Wishes, members []Member) error) error {
+func (c *Cluster) tryUpdateIntent(ctx context.Context, etcd *clientv3.Client, change func(intent *Intent, members []Member) error) error {
 	a, _, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
-	w, err := a.wishes()
+	intent, err := a.intent()
 	if err != nil {
 		return err
 	}
@@ -113,13 +113,13 @@ func (c *Cluster) tryUpdateWishes(ctx context.Context, etcd *clientv3.Client, ch
 	if err != nil {
 		return err
 	}
-	if w.Nodes == nil {
-		w.Nodes = map[string]Wish{}
+	if intent.Nodes == nil {
+		intent.Nodes = map[string]NodeIntent{}
 	}
-	if err := change(&w, members); err != nil {
+	if err := change(&intent, members); err != nil {
 		return err
 	}
-	return c.commit(ctx, etcd, a.unchanged(wishesKey), clientv3.OpPut(wishesKey, mustMarshal(w)))
+	return c.commit(ctx, etcd, a.unchanged(intentKey), clientv3.OpPut(intentKey, mustMarshal(intent)))
 }
 
 // PublishTable replaces the ring table in etcd by compare-and-swap. It fails unless the stored table still has the
@@ -155,15 +155,15 @@ func (c *Cluster) commit(ctx context.Context, etcd *clientv3.Client, conditions 
 }
 
 // RingMembers converts members to the input of ring.Plan, with the requested weights and drains applied.
-func (w Wishes) RingMembers(members []Member) []ring.Member {
+func (intent Intent) RingMembers(members []Member) []ring.Member {
 	weighted := make([]Member, len(members))
 	for i, m := range members {
-		m.Weight = w.Weight(m)
+		m.Weight = intent.Weight(m)
 		weighted[i] = m
 	}
 	list := toRingMembers(weighted)
 	for i, m := range members {
-		if w.IsDraining(m) {
+		if intent.IsDraining(m) {
 			list[i].State = ring.Draining
 		}
 	}
