@@ -245,7 +245,7 @@ var (
 		peer.KindRead.String(), peer.KindExecute.String(), peer.KindGet.String(), peer.KindStage.String(),
 	}))
 	RepairCauses     = label("cause", toStrings(repair.CauseHint, repair.CauseRound, repair.CauseDamage, repair.CauseSuspect))
-	RepairResults    = label("result", toStrings(repair.Sound, repair.Taught, repair.Settled, repair.Mended, repair.Blocked, repair.Failed))
+	RepairResults    = label("result", toStrings(repair.Sound, repair.Updated, repair.Settled, repair.Mended, repair.Blocked, repair.Failed))
 	RepairObstacles  = label("cause", toStrings(repair.ObstacleDamaged, repair.ObstacleSilent))
 	RepairRounds     = label("result", []string{RepairEqual: "equal", RepairDivergent: "divergent", RepairFailed: "error"})
 	RepairPartitions = label("result", RepairRounds.Values[:RepairFailed])

@@ -28,7 +28,7 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 		{"caught up", func() { e.CaughtUp(3 * time.Second) }, "", nil, 0, "this node has caught up with the other replicas"},
 		{"hint", func() { e.Hinted(2, true) }, "repair_hints_stored_total", nil, 1, ""},
 		{"dropped hints", func() { e.Hinted(2, false); e.Hinted(2, false) }, "repair_hints_dropped_total", nil, 2, "a peer missed more writes than this node can track; comparing digests will find the rest"},
-		{"taught key", func() { e.Key(ctx, "k", repair.CauseHint, repair.Taught, 7, nil) }, "repair_keys_total", []string{"cause", "hint", "result", "taught"}, 1, ""},
+		{"taught key", func() { e.Key(ctx, "k", repair.CauseHint, repair.Updated, 7, nil) }, "repair_keys_total", []string{"cause", "hint", "result", "taught"}, 1, ""},
 		{"bytes of the updated key", func() {}, "repair_value_bytes_total", nil, 7, ""},
 		{"settled key", func() { e.Key(ctx, "k", repair.CauseRound, repair.Settled, 0, nil) }, "repair_keys_total", []string{"cause", "round", "result", "settled"}, 1, ""},
 		{"mended key", func() { e.Key(ctx, "k", repair.CauseDamage, repair.Mended, 0, nil) }, "repair_keys_total", []string{"cause", "damage", "result", "mended"}, 1, ""},

@@ -30,7 +30,7 @@
 //     stamps that its node has given out.
 //   - A key's turn is the lock on that key at one replica. A look is a request that only reads, and needs no turn.
 //   - To settle a state is to propose it again, unchanged, at a new ballot. Afterwards the state is known to be chosen.
-//   - To teach a replica is to send it a record that is known to be chosen (Learn). Such a message is a lesson.
+//   - A learn message (Learn) gives a replica a record that is known to be chosen.
 //   - A tombstone is the record of a delete. It is proven once every replica is known to hold it. Only a proven
 //     tombstone may be purged, that is, removed from the disks.
 //   - To mend a damaged copy is to replace it with the result of a Paxos round among the other replicas. An undamaged
@@ -61,7 +61,8 @@
 //     ask, and evaluates their answers.
 //   - Request is one message from an Operation, as a replica processes it. Acceptor holds the state that the replica
 //     needs for its answers.
-//   - Survey compares all copies of a key for repair. It decides what to teach, and which tombstones may be purged.
+//   - Survey compares all copies of a key for repair. It decides which learn messages to send, and which tombstones may
+//     be purged.
 //
 // Runners in the packages coordinator, replica and repair carry out the steps. A simulation carries out the same steps
 // and injects faults.
@@ -97,8 +98,8 @@
 // coordinator uses only higher ballots (see [Delegation]). A coordinator may extend a history with earlier chosen
 // records that it remembers (see [Lineage]). This is safe, because the predecessor of a chosen state never changes.
 //
-// Teaching is safe. If a record is known to be chosen, a replica may store it even after promising a higher ballot.
-// This cannot mislead a round at a higher ballot: some replica in that round's majority shows this record or a
+// Learn messages are safe. If a record is known to be chosen, a replica may store it even after promising a higher
+// ballot. This cannot mislead a round at a higher ballot: some replica in that round's majority shows this record or a
 // descendant. A record that is not known to be chosen is only ever sent as a proposal.
 //
 // # Why no deleted key returns
@@ -118,14 +119,14 @@
 //     replica receives (Kulkarni and others, 'Logical Physical Clocks', 2014), and after a restart it begins at the
 //     ceiling. So j promised b later. With its promise j showed T, or a successor of T, or no record if j had purged T.
 //     The round at b therefore neither found V nor built on V.
-//   - By a lesson. A lesson is based on evidence: the replicas' answers to a survey that started at time E. If E is
-//     below the floor of i, i refuses the lesson. Otherwise E is above P, because the floor of i is above P. Each
-//     replica j that gave evidence had advanced its clock to E before it read its copy, since the survey's request
-//     carries E. A restart does not set the clock back below E, since the ceiling lies above E. But when j answered for
-//     the proof, its clock was at most P, and thus below E. So j answered for the proof first, and gave its evidence
-//     afterwards. By then j had stored T, so the evidence does not show V. This is why evidence carries the survey's
-//     start time. It is also why the proof needs an answer from every replica, and why P is the latest of their clock
-//     readings.
+//   - By a learn message. A learn message is based on evidence: the replicas' answers to a survey that started at time
+//     E. If E is below the floor of i, i refuses the learn message. Otherwise E is above P, because the floor of i is
+//     above P. Each replica j that gave evidence had advanced its clock to E before it read its copy, since the
+//     survey's request carries E. A restart does not set the clock back below E, since the ceiling lies above E. But
+//     when j answered for the proof, its clock was at most P, and thus below E. So j answered for the proof first, and
+//     gave its evidence afterwards. By then j had stored T, so the evidence does not show V. This is why evidence
+//     carries the survey's start time. It is also why the proof needs an answer from every replica, and why P is the
+//     latest of their clock readings.
 //   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. But such
 //     a message cannot bring V back, because messages and proofs are valid in one epoch only. That includes proofs that
 //     a replica has already recorded. Also, a partition must have finished moving before a proof starts.

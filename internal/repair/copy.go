@@ -210,7 +210,7 @@ func (c *CopyRepair) Answered(a register.Answer, err error) {
 	case a.Reply != register.Accepted:
 		c.Fail(errRefused)
 	default:
-		c.result, c.reservationUsed = Taught, c.needsValue
+		c.result, c.reservationUsed = Updated, c.needsValue
 	}
 }
 
@@ -223,7 +223,7 @@ func (c *CopyRepair) Fail(err error) {
 
 // Result returns the outcome, and how many bytes were transferred.
 func (c *CopyRepair) Result() (result Result, bytes int64, err error) {
-	if c.result == Taught && c.needsValue {
+	if c.result == Updated && c.needsValue {
 		bytes = c.update.Record.Value.Length
 	}
 	return c.result, bytes, c.err

@@ -26,7 +26,7 @@ type Result string
 
 const (
 	Sound   Result = "sound"   // the copy needs no repair
-	Taught  Result = "taught"  // a lagging copy was updated to the state that Paxos had chosen
+	Updated Result = "taught"  // a lagging copy was updated to the state that Paxos had chosen
 	Settled Result = "settled" // no state was known to be chosen, so a new Paxos round chose one
 	Mended  Result = "mended"  // a damaged copy was replaced by an intact one
 	Blocked Result = "blocked" // a damaged copy cannot be repaired for now; ObstacleOf tells why

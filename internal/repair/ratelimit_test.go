@@ -185,7 +185,7 @@ func TestBusyNodeRepairsKeysInGroups(t *testing.T) {
 					defer mu.Unlock()
 					groups[time.Now()]++
 					keys++
-					return Taught, 0, nil
+					return Updated, 0, nil
 				}) == nil {
 				}
 			})

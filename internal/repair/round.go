@@ -243,7 +243,7 @@ func (c *Comparison) Keys() []key.Key { return c.keys }
 func (c *Comparison) Examined(results []Result) {
 	for i, result := range results {
 		switch result {
-		case Taught:
+		case Updated:
 			c.result.Updated++
 		case Settled:
 			c.result.Settled++

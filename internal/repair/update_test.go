@@ -79,15 +79,15 @@ func TestBusyNodeStillSendsLongValues(t *testing.T) {
 
 func TestRefusedUpdateIsRetriedAFewTimes(t *testing.T) {
 	for _, tc := range []struct {
-		refusals, errors, taught int
+		refusals, errors, updates int
 	}{{2, 2, 1}, {100, 4, 0}} {
 		withCluster(t, 3, func(t *testing.T, c *cluster) {
 			c.nodes[2].learnsToRefuse.Store(int32(tc.refusals))
 			c.makeLastNodeLag(map[key.Key][]byte{"k": []byte("value")})
 			first := c.nodes[0]
 			c.waitUntil(5*time.Second, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
-			if e, n := first.eventCount("hint error"), first.eventCount("hint taught"); e != tc.errors || n != tc.taught {
-				t.Errorf("%d refusals: %d errors, %d successful updates; want %d and %d", tc.refusals, e, n, tc.errors, tc.taught)
+			if e, n := first.eventCount("hint error"), first.eventCount("hint taught"); e != tc.errors || n != tc.updates {
+				t.Errorf("%d refusals: %d errors, %d successful updates; want %d and %d", tc.refusals, e, n, tc.errors, tc.updates)
 			}
 		})
 	}
