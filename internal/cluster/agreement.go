@@ -27,7 +27,7 @@ const (
 	intentKey    = agreedPrefix + "wishes"    // JSON of Intent
 	formerKey    = agreedPrefix + "former"    // JSON: names of the nodes that were removed
 	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
-	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after a rescue; see refound.go
+	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after a rescue; see rescue.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: incarnation number
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease

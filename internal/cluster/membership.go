@@ -168,7 +168,7 @@ func insertSorted[T cmp.Ordered](list []T, elem T) []T {
 }
 
 // checkMembership returns a *RefusalError if this node was removed or replaced. It also refuses this node if a rescue
-// (see refound.go) rebuilt etcd from a ring table that is older than this node's.
+// (see rescue.go) rebuilt etcd from a ring table that is older than this node's.
 func (c *Cluster) checkMembership(a agreement) error {
 	if a[rescuedKey] != nil {
 		var rescueEpoch uint64

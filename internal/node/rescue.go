@@ -48,7 +48,7 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 	i := slices.IndexFunc(after.Members, func(m cluster.Member) bool { return m.Node == n.identity.Node })
 	self := &after.Members[i]
 	self.Host, self.EtcdClientPort, self.EtcdPeerPort = c.Host, c.EtcdClientPort, c.EtcdPeerPort
-	if err := cluster.Refound(ctx, n.clusterConfig(nil), after); err != nil {
+	if err := cluster.Rescue(ctx, n.clusterConfig(nil), after); err != nil {
 		return loss, err
 	}
 	return loss, c.Directory.Save(datadir.ViewFile, after)

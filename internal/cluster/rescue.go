@@ -15,12 +15,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// If a majority of the voters lose their disks, etcd can never reach a quorum again. Refound then creates a new etcd
-// from one node's stored view. This procedure is called a rescue. The other surviving nodes use the new etcd once the
-// operator has removed their old etcd files.
+// If a majority of the voters lose their disks, etcd can never reach a quorum again. Rescue then creates a new etcd
+// from one node's stored view. The other surviving nodes use the new etcd once the operator has removed their old etcd
+// files.
 
 const (
-	refoundTimeout = time.Minute
+	rescueTimeout = time.Minute
 	// RescueGap is how many node numbers and epochs a rescue skips. The lost etcd may have assigned numbers and epochs
 	// that this node never saw. The gap keeps them from being reused.
 	RescueGap = 1000
@@ -71,10 +71,10 @@ func (v *View) Quorate(lost []string, selfName string) bool {
 	return survivors > total/2 && others > 0
 }
 
-// Refound makes a new etcd in c.Dir, with this node as its only voter, and stores v in it. The old etcd's files are
+// Rescue makes a new etcd in c.Dir, with this node as its only voter, and stores v in it. The old etcd's files are
 // moved to a directory named member.lost.* in c.Dir.
-func Refound(ctx context.Context, c Config, v *View) error {
-	ctx, cancel := context.WithTimeout(ctx, refoundTimeout)
+func Rescue(ctx context.Context, c Config, v *View) error {
+	ctx, cancel := context.WithTimeout(ctx, rescueTimeout)
 	defer cancel()
 	p, err := openPorts(ctx, c)
 	if err != nil {
