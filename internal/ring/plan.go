@@ -143,14 +143,14 @@ func (s Set) destination() []NodeID {
 // place finds the holders of every partition.
 func (p *planner) place() {
 	maxPerZone, shares := idealShares(p.members, p.zone, p.replicas, len(p.before))
-	a := newAssignment(p.members, p.zone, shares)
-	a.places, a.maxPerZone, a.old = p.replicas, maxPerZone, p.before
-	p.after = a.solve()
+	pl := newPlacement(p.members, p.zone, shares)
+	pl.places, pl.maxPerZone, pl.old = p.replicas, maxPerZone, p.before
+	p.after = pl.solve()
 }
 
 // order puts each partition's nodes into preference order, one position at a time. Each position is a separate
-// assignment problem, which picks one node for each partition. evenShares computes the nodes' shares for that
-// assignment.
+// placement problem, which picks one node for each partition. evenShares computes the nodes' shares for that
+// placement.
 func (p *planner) order() {
 	ownZones := make([]int, len(p.members)) // zones do not affect the order, so give each node its own zone
 	for n := range ownZones {
@@ -159,14 +159,14 @@ func (p *planner) order() {
 	unranked := p.after
 	ordered := make([][]int, len(unranked))
 	for places := p.replicas; places > 0; places-- {
-		a := newAssignment(p.members, ownZones, evenShares(unranked, len(p.members), places))
-		a.places, a.maxPerZone = 1, 1
-		a.allowed = unranked
-		a.old = make([][]int, len(unranked))
+		pl := newPlacement(p.members, ownZones, evenShares(unranked, len(p.members), places))
+		pl.places, pl.maxPerZone = 1, 1
+		pl.allowed = unranked
+		pl.old = make([][]int, len(unranked))
 		for i := range unranked {
-			a.old[i] = firstOf(p.before[i], unranked[i])
+			pl.old[i] = firstOf(p.before[i], unranked[i])
 		}
-		for i, chosen := range a.solve() {
+		for i, chosen := range pl.solve() {
 			ordered[i] = append(ordered[i], chosen[0])
 			unranked[i] = slices.DeleteFunc(unranked[i], func(n int) bool { return n == chosen[0] })
 		}

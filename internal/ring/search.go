@@ -3,7 +3,7 @@ package ring
 import "slices"
 
 // A search finds the cheapest way to assign one more replica to a node. It may move other replicas to make room. The
-// result is a shortest path in the residual network of the flow problem (see assignment).
+// result is a shortest path in the residual network of the flow problem (see placement).
 //
 // A partition has one place to fill for each of its replicas. A place that has been given to a node is called a slot. A
 // node's share is the number of partitions that it should hold, which may be fractional; share.low is that number
@@ -27,7 +27,7 @@ import "slices"
 // any that shares a partition, a node or the pool with an applied path. The applied paths therefore do not affect each
 // other, and applying them cannot create a shorter path.
 type search struct {
-	*assignment
+	*placement
 	zeroCostOnly bool // take only steps that cost nothing
 
 	cost   []int // by vertex: cost of the cheapest known path to it, or unreachable
@@ -43,8 +43,8 @@ type search struct {
 
 const unreachable = 1 << 30
 
-func newSearch(a *assignment) *search {
-	s := &search{assignment: a, zoneMaxCost: make([]int, len(a.zoneNodes))}
+func newSearch(pl *placement) *search {
+	s := &search{placement: pl, zoneMaxCost: make([]int, len(pl.zoneNodes))}
 	size := s.poolVertex() + 1
 	s.cost, s.prev, s.queued, s.taken = make([]int, size), make([]int, size), make([]bool, size), make([]bool, size)
 	return s
