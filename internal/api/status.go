@@ -83,7 +83,7 @@ func responseFor(err error) errorResponse {
 			status: http.StatusInsufficientStorage, reason: ReasonFull,
 			text: "the disk is full on this node or on too many of the key's replicas; nothing was written; reads and deletes still work, and writes resume when there is room",
 		}
-	case errors.Is(err, register.ErrUnsettled) && !noQuorum:
+	case errors.Is(err, register.ErrStateUnknown) && !noQuorum:
 		return errorResponse{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
 			text: "this node's disk failed during an earlier write of this key: the outcome of that write will be known only after the node restarts; nothing was done for this request",

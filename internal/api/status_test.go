@@ -32,7 +32,7 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		{"condition", register.ErrPrecondition, 412, 0, "", false, "nothing was changed"},
 		{"full", register.ErrFull, 507, 0, ReasonFull, false, "nothing was written"},
 		{"failed", register.ErrFailed, 503, 0, ReasonFailed, false, "another node"},
-		{"unsettled", errors.Join(register.ErrUnsettled, register.ErrFailed), 503, 0, ReasonFailed, false, "after the node restarts"},
+		{"state unknown", errors.Join(register.ErrStateUnknown, register.ErrFailed), 503, 0, ReasonFailed, false, "after the node restarts"},
 		{"overload", register.ErrOverload, 429, 1, ReasonOverload, false, "try again in 1s"},
 		{"stopped", register.ErrStopped, 503, 1, ReasonDraining, false, "shutting down"},
 		{"not ready", &register.NotReadyError{Why: "waiting for n2"}, 503, 1, ReasonNotReady, false, "waiting for n2; nothing was begun; try again in 1s"},

@@ -16,9 +16,9 @@ var (
 	// ErrFailed: a sync or write of the store failed. The store takes no more writes until the node is replaced or
 	// repaired.
 	ErrFailed = errors.New("the store takes no writes because its disk failed")
-	// ErrUnsettled: a write of the key was in progress when the disk failed. The key's state on this node is unknown
-	// until the node restarts. ErrUnsettled is always accompanied by ErrFailed.
-	ErrUnsettled = errors.New("a write of the key was interrupted when the disk failed")
+	// ErrStateUnknown: a write of the key was in progress when the disk failed. The key's state on this node is unknown
+	// until the node restarts. ErrStateUnknown is always accompanied by ErrFailed.
+	ErrStateUnknown = errors.New("a write of the key was interrupted when the disk failed")
 	// ErrOverload: too many operations are in progress; nothing was started.
 	ErrOverload = errors.New("too many operations are under way")
 	// ErrNoBytes: a replica lacks the bytes of a record's value, and none of the replicas in Message.Sources supplied

@@ -108,7 +108,7 @@ func (q *Request) Stored() { q.stored, q.pending = true, Done }
 
 // Fail reports that the step failed or was given up. The request is over without an answer. If a record was being
 // stored, it may or may not be durable. The next request reads the disk to find out. If the store cannot determine the
-// outcome either, that request gets no answer (ErrUnsettled).
+// outcome either, that request gets no answer (ErrStateUnknown).
 func (q *Request) Fail() {
 	writing := q.pending >= StoreRecord && q.pending != GatherRecord
 	q.done, q.answer = true, Answer{}

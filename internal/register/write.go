@@ -72,8 +72,8 @@ func (o *Operation) overwrite(lostBound Stamp) {
 // that tombstone could still be chosen later. Settling the newest state would rule this out, but there is no record to
 // settle. So such a delete writes a tombstone as usual.
 func (o *Operation) nothingToDelete(newest *Record) bool {
-	unsettled := newest.Ballot.IsZero() && o.anySent()
-	return o.task.change.Kind == Tombstone && !newest.Present() && !unsettled
+	mayBeChosenLater := newest.Ballot.IsZero() && o.anySent()
+	return o.task.change.Kind == Tombstone && !newest.Present() && !mayBeChosenLater
 }
 
 func (o *Operation) settleRead(newest *Record, floor Stamp) {

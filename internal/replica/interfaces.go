@@ -13,7 +13,7 @@ import (
 // Store is the local storage that a replica uses. All methods are safe for concurrent use.
 type Store interface {
 	// Head returns the newest record of k that is durable here; its Value.Inline may be nil. The zero Record means that
-	// there is none. Errors: *register.DamageError; register.ErrUnsettled.
+	// there is none. Errors: *register.DamageError; register.ErrStateUnknown.
 	Head(ctx context.Context, k key.Key) (register.Record, error)
 	// Read is like Head, but also returns the value's bytes. The caller closes body, which is nil unless rec.Present().
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)

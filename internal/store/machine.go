@@ -309,16 +309,16 @@ func (m *machine) unwritten(k key.Key) *item {
 	return nil
 }
 
-// checkSettled returns an error if the state of k is unknown. That happens if the store failed during a write of k.
+// checkStateKnown returns an error if the state of k is unknown. That happens if the store failed during a write of k.
 // The older record must not be served, because recovery may still find that write in the journal.
-func (m *machine) checkSettled(k key.Key) error {
+func (m *machine) checkStateKnown(k key.Key) error {
 	if m.failed == nil {
 		return nil
 	}
 	if s := m.slots[k]; s == nil || s.unsynced == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %w: %w", register.ErrUnsettled, register.ErrFailed, m.failed)
+	return fmt.Errorf("%w: %w: %w", register.ErrStateUnknown, register.ErrFailed, m.failed)
 }
 
 // holdsTombstone reports whether k's newest record is the tombstone with the given ballot. onDisk describes the record

@@ -32,7 +32,7 @@ func (s *Store) retryRaced(k key.Key, read func(view) error) error {
 }
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
-// nil. Errors: *register.DamageError; register.ErrUnsettled.
+// nil. Errors: *register.DamageError; register.ErrStateUnknown.
 func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	rec, _, err := s.head(ctx, k, false)
 	return rec, err
@@ -80,8 +80,8 @@ func (s *Store) headOnce(ctx context.Context, v *view, allowUntrusted bool) (reg
 }
 
 // Read returns the newest record of k that is durable here. If the record has a value, Read also returns a reader for
-// that value, which the caller must close. Errors: register.ErrUnsettled; *register.DamageError, from Read or from the
-// reader. The reader verifies each block's checksum before returning bytes from it.
+// that value, which the caller must close. Errors: register.ErrStateUnknown; *register.DamageError, from Read or from
+// the reader. The reader verifies each block's checksum before returning bytes from it.
 func (s *Store) Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error) {
 	err = s.retryRaced(k, func(v view) (err error) {
 		rec, body, err = s.readOnce(ctx, &v)
@@ -145,7 +145,7 @@ func (s *Store) view(k key.Key) (view, error) {
 	if st.lastHead != nil && st.lastHead.key == k {
 		v.head = &st.lastHead.rec
 	}
-	return v, s.m.checkSettled(k)
+	return v, s.m.checkStateKnown(k)
 }
 
 // untrustedError returns the error for reading a copy that is not trusted.

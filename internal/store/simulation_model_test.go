@@ -94,8 +94,8 @@ func (w *simWorld) read(k key.Key) {
 		w.counts.damagedReads++
 		return
 	}
-	if errors.Is(err, register.ErrFailed) && w.s.m.checkSettled(k) != nil {
-		w.counts.unsettled++
+	if errors.Is(err, register.ErrFailed) && w.s.m.checkStateKnown(k) != nil {
+		w.counts.stateUnknown++
 		return
 	}
 	if err != nil {

@@ -72,13 +72,13 @@ func TestSimulationIsDeterministic(t *testing.T) {
 }
 
 type simCounts struct {
-	steps, calls, acknowledged, recoveries, recoveryCrashes, kills, checkpoints, discards, staged, purges                                    int
-	passes, slices, tampered, damagedReads, suspectsCleared, clearsRefused, copiesCleared, reverted, tamperedAfterRepair, expired, unsettled int
+	steps, calls, acknowledged, recoveries, recoveryCrashes, kills, checkpoints, discards, staged, purges                                       int
+	passes, slices, tampered, damagedReads, suspectsCleared, clearsRefused, copiesCleared, reverted, tamperedAfterRepair, expired, stateUnknown int
 }
 
 // coversAll reports whether every kind of event that the simulation must cover has occurred at least once.
 func (c *simCounts) coversAll() bool {
-	return min(c.recoveries, c.recoveryCrashes, c.acknowledged, c.checkpoints, c.discards, c.staged, c.purges, c.passes, c.tampered, c.damagedReads, c.suspectsCleared, c.clearsRefused, c.copiesCleared, c.reverted, c.tamperedAfterRepair, c.expired, c.unsettled) > 0
+	return min(c.recoveries, c.recoveryCrashes, c.acknowledged, c.checkpoints, c.discards, c.staged, c.purges, c.passes, c.tampered, c.damagedReads, c.suspectsCleared, c.clearsRefused, c.copiesCleared, c.reverted, c.tamperedAfterRepair, c.expired, c.stateUnknown) > 0
 }
 
 func (c *simCounts) add(o simCounts) {
@@ -96,7 +96,7 @@ func (c *simCounts) add(o simCounts) {
 	c.slices += o.slices
 	c.tampered += o.tampered
 	c.damagedReads += o.damagedReads
-	c.unsettled += o.unsettled
+	c.stateUnknown += o.stateUnknown
 	c.suspectsCleared += o.suspectsCleared
 	c.clearsRefused += o.clearsRefused
 	c.copiesCleared += o.copiesCleared

@@ -198,8 +198,8 @@ func (w *writer) read(ctx context.Context, ledger *harness.KeyLedger) error {
 	if err != nil {
 		return err
 	}
-	unsettled := !ledger.IsCertain() && got.Status == http.StatusServiceUnavailable && strings.Contains(string(got.Body), "after the node restarts")
-	if w.ignoreResponses.Load() || unsettled { // this 503 is correct if a disk failure interrupted a write
+	stateUnknown := !ledger.IsCertain() && got.Status == http.StatusServiceUnavailable && strings.Contains(string(got.Body), "after the node restarts")
+	if w.ignoreResponses.Load() || stateUnknown { // this 503 is correct if a disk failure interrupted a write
 		return nil
 	}
 	w.acks[harness.OpGet].Add(1)
