@@ -21,9 +21,10 @@ type Entry struct {
 	Damaged bool // the copy is not trusted; the other fields may be empty or out of date
 }
 
-// A Suspect identifies a leaf that does not match its key files. A leaf is one hash in a partition's digest. The files
-// that exist are intact, so the mismatch means that a file is missing or outdated. The hash does not reveal which file.
-type Suspect struct {
+// A LeafID identifies a leaf, which is one hash in a partition's digest. A leaf is suspect if it does not match its key
+// files. The files that exist are intact, so the mismatch means that a file is missing or outdated. The hash does not
+// reveal which file.
+type LeafID struct {
 	Partition, Leaf int
 }
 

@@ -68,7 +68,7 @@ func (o *Observer) RepairEvents() repair.Events {
 		Purging: func(_ context.Context, _ key.Key, err error) {
 			m.TombstonesProven.At(doneOrFailed(err)).Inc()
 		},
-		SuspectCleared: func(s inventory.Suspect, keys int, err error) {
+		SuspectCleared: func(s inventory.LeafID, keys int, err error) {
 			m.LeavesCleared.At(doneOrFailed(err)).Inc()
 			if err == nil {
 				o.logger.Info("repaired a part of a partition that had lost files", "partition", s.Partition, "leaf", s.Leaf, "keys", keys)

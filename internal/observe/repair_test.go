@@ -57,8 +57,8 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 		{"divergent partitions", func() {}, "repair_partitions_compared_total", []string{"result", "divergent"}, 4 + 1, ""},
 		{"purge", func() { e.Purging(ctx, "k", nil) }, "repair_tombstones_proven_total", []string{"result", "ok"}, 1, ""},
 		{"purge that did not reach all replicas", func() { e.Purging(ctx, "k", failure) }, "repair_tombstones_proven_total", []string{"result", "error"}, 1, ""},
-		{"leaf", func() { e.SuspectCleared(inventory.Suspect{}, 3, nil) }, "repair_leaves_acquitted_total", []string{"result", "ok"}, 1, "repaired a part of a partition that had lost files"},
-		{"leaf that cannot be repaired", func() { e.SuspectCleared(inventory.Suspect{}, 3, failure) }, "repair_leaves_acquitted_total", []string{"result", "error"}, 1, "could not repair a part of a partition that has lost files; will retry"},
+		{"leaf", func() { e.SuspectCleared(inventory.LeafID{}, 3, nil) }, "repair_leaves_acquitted_total", []string{"result", "ok"}, 1, "repaired a part of a partition that had lost files"},
+		{"leaf that cannot be repaired", func() { e.SuspectCleared(inventory.LeafID{}, 3, failure) }, "repair_leaves_acquitted_total", []string{"result", "error"}, 1, "could not repair a part of a partition that has lost files; will retry"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.emit()

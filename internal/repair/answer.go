@@ -99,7 +99,7 @@ func (r *Repairer) localEntries(ctx context.Context, l inventory.Listing) (inven
 		return nil
 	})
 	for leaf := range wanted { // check after Store.List, which may find files missing and mark a leaf as suspect
-		e.Suspect = e.Suspect || r.config.Store.IsSuspect(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
+		e.Suspect = e.Suspect || r.config.Store.IsSuspect(inventory.LeafID{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.config.Clock.Floor()
 	if errors.Is(err, errTruncated) {

@@ -83,7 +83,7 @@ func newCluster(t *testing.T, n int) *cluster {
 
 func (c *cluster) newNode(id ring.NodeID) *node {
 	n := &node{id: id, cluster: c, counts: map[string]int{}}
-	n.disk = &disk{keys: map[key.Key]bool{}, damaged: map[key.Key]bool{}, suspects: map[inventory.Suspect]bool{}}
+	n.disk = &disk{keys: map[key.Key]bool{}, damaged: map[key.Key]bool{}, suspects: map[inventory.LeafID]bool{}}
 	n.disk.Store = &replicatest.Store{After: n.disk.recordPut}
 	n.Replica = replica.New(replica.Config{
 		Node: id, Store: n.disk.Store, Epoch: func(key.Key) uint64 { return 2 },

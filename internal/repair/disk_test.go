@@ -21,7 +21,7 @@ type disk struct {
 	mu       sync.Mutex // guards the fields below
 	keys     map[key.Key]bool
 	damaged  map[key.Key]bool
-	suspects map[inventory.Suspect]bool
+	suspects map[inventory.LeafID]bool
 	lists    int
 }
 
@@ -94,7 +94,7 @@ func (d *disk) Damaged(yield func(k key.Key) bool) {
 	}
 }
 
-func (d *disk) Suspects() (list []inventory.Suspect) {
+func (d *disk) Suspects() (list []inventory.LeafID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for s := range d.suspects {
@@ -103,13 +103,13 @@ func (d *disk) Suspects() (list []inventory.Suspect) {
 	return list
 }
 
-func (d *disk) IsSuspect(s inventory.Suspect) bool {
+func (d *disk) IsSuspect(s inventory.LeafID) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.suspects[s]
 }
 
-func (d *disk) ClearSuspect(_ context.Context, s inventory.Suspect, _ time.Time) error {
+func (d *disk) ClearSuspect(_ context.Context, s inventory.LeafID, _ time.Time) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.suspects, s)

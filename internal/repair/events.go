@@ -75,7 +75,7 @@ type Events struct {
 	// yet.
 	Purging func(ctx context.Context, k key.Key, err error)
 	// SuspectCleared is called when the repair of a suspect leaf has ended. err is nil if all its keys were repaired.
-	SuspectCleared func(s inventory.Suspect, keys int, err error)
+	SuspectCleared func(s inventory.LeafID, keys int, err error)
 	// Begin is called when work on a key starts. It returns the context for that work, and a function to call when the
 	// work is done.
 	Begin func(ctx context.Context, cause Cause) (_ context.Context, end func(err error))

@@ -25,12 +25,12 @@ type Store interface {
 	Damaged(yield func(k key.Key) bool)
 	// Suspects returns the suspect leaves that are due for repair from other nodes. A leaf is suspect if its hash does
 	// not match this node's files.
-	Suspects() []inventory.Suspect
+	Suspects() []inventory.LeafID
 	// IsSuspect reports whether a leaf is suspect, even if Suspects does not return it yet.
-	IsSuspect(s inventory.Suspect) bool
+	IsSuspect(s inventory.LeafID) bool
 	// ClearSuspect marks a leaf as healthy again. The caller must have repaired every key that the other nodes listed
 	// for the leaf. The caller must read listedAt from the clock before it asks the first of these nodes.
-	ClearSuspect(ctx context.Context, s inventory.Suspect, listedAt time.Time) error
+	ClearSuspect(ctx context.Context, s inventory.LeafID, listedAt time.Time) error
 }
 
 // Replica gives access to the records that one node stores. The methods match those of coordinator.Replica.

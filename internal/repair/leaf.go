@@ -45,7 +45,7 @@ const (
 
 // NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The caller must read the start time (now)
 // before it asks any node for keys.
-func NewLeafRepair(s inventory.Suspect, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
+func NewLeafRepair(s inventory.LeafID, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
 	l := &LeafRepair{self: self, set: set, began: now}
 	l.pushPieces(inventory.Listing{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
 	return l

@@ -27,7 +27,7 @@ func (oneKeyPeer) List(_ context.Context, l inventory.Listing) (inventory.Entrie
 // oneKeyStore is a store that lists one key.
 type oneKeyStore struct{ Store }
 
-func (oneKeyStore) IsSuspect(inventory.Suspect) bool { return true }
+func (oneKeyStore) IsSuspect(inventory.LeafID) bool { return true }
 
 func (oneKeyStore) List(_ context.Context, _ int, _ func(int) bool, yield func(inventory.Entry) error) error {
 	return yield(inventory.Entry{Key: "own"})
@@ -44,7 +44,7 @@ func TestLeafRepairIgnoresListingOfOtherEpoch(t *testing.T) {
 	})
 	for epoch, want := range map[uint64]error{2: errStaleEpoch, 3: nil} {
 		set.Epoch = epoch
-		l := NewLeafRepair(inventory.Suspect{}, 1, set, time.Time{})
+		l := NewLeafRepair(inventory.LeafID{}, 1, set, time.Time{})
 		if err := r.listKeys(t.Context(), set, l); !errors.Is(err, want) || l.Enough() != (want == nil) || want == nil && len(l.union.keys) != 2 {
 			t.Errorf("epoch %d: got keys %+v, error %v; want errStaleEpoch in epoch 2, and both keys in epoch 3", epoch, l.union, err)
 		}
@@ -95,13 +95,13 @@ type suspectStore struct {
 	floorAtClear register.Time
 }
 
-func (*suspectStore) IsSuspect(inventory.Suspect) bool { return true }
+func (*suspectStore) IsSuspect(inventory.LeafID) bool { return true }
 
 func (*suspectStore) List(context.Context, int, func(int) bool, func(inventory.Entry) error) error {
 	return nil
 }
 
-func (s *suspectStore) ClearSuspect(context.Context, inventory.Suspect, time.Time) error {
+func (s *suspectStore) ClearSuspect(context.Context, inventory.LeafID, time.Time) error {
 	s.floorAtClear = s.clock.floor
 	return nil
 }
@@ -117,7 +117,7 @@ func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 		Node: 1, Store: disk, Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 }, Clock: clock,
 		Peer: func(id ring.NodeID) Peer { return purgedPeer{floor: register.Time(10 * id)} },
 	})
-	if err := r.repairLeaf(t.Context(), &sweep{}, inventory.Suspect{}); err != nil || disk.floorAtClear != 30 {
+	if err := r.repairLeaf(t.Context(), &sweep{}, inventory.LeafID{}); err != nil || disk.floorAtClear != 30 {
 		t.Errorf("the leaf was cleared at floor %v, error %v; want floor 30", disk.floorAtClear, err)
 	}
 }

@@ -248,7 +248,7 @@ func TestUnrepairableKeysAreCounted(t *testing.T) {
 		for i := range 3 {
 			m.damaged[testKey(i)] = true
 		}
-		m.suspects[inventory.Suspect{Partition: partition(testKey(0)), Leaf: int(hash(testKey(0)) % leaves)}] = true
+		m.suspects[inventory.LeafID{Partition: partition(testKey(0)), Leaf: int(hash(testKey(0)) % leaves)}] = true
 		m.disk.keys[testKey(0)] = true
 		m.disk.mu.Unlock()
 		m.disk.Damage(testKey(0))
@@ -275,7 +275,7 @@ func TestSuspectLeafIsRepairedFromAMajority(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		var leaf []key.Key // keys of one leaf, each held by one node
-		suspect := inventory.Suspect{Partition: partition("k"), Leaf: int(hash("k") % leaves)}
+		suspect := inventory.LeafID{Partition: partition("k"), Leaf: int(hash("k") % leaves)}
 		for i := 0; len(leaf) < 3; i++ {
 			if k := testKey(i); partition(k) == suspect.Partition && int(hash(k)%leaves) == suspect.Leaf {
 				leaf = append(leaf, k)
@@ -326,7 +326,7 @@ func TestOnlyCopyIsNotMended(t *testing.T) {
 		m := c.nodes[0]
 		m.disk.mu.Lock()
 		m.damaged["k"] = true
-		m.suspects[inventory.Suspect{Partition: 1, Leaf: 2}] = true
+		m.suspects[inventory.LeafID{Partition: 1, Leaf: 2}] = true
 		m.disk.mu.Unlock()
 		m.put(t, "deleted", []byte("value"))
 		m.remove(t, "deleted")

@@ -113,7 +113,7 @@ func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, ca
 
 // repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is suspect if its
 // hash does not match those keys' files.
-func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.Suspect) error {
+func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.LeafID) error {
 	t := r.config.Table()
 	l := NewLeafRepair(s, r.config.Node, t.Sets[s.Partition], time.Now())
 	for step := l.Step(); step != LeafDone && ctx.Err() == nil; step = l.Step() {

@@ -323,7 +323,7 @@ func (a *audit) assumeDurable(items []*item) {
 // written during the audit are left for a later audit, because their new records may not have reached the files yet.
 // The preconditions of audit.differences apply.
 func (a *audit) staleHashes(leaf int) (hashes []uint64) {
-	susp := a.s.m.state.trust.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+	susp := a.s.m.state.trust.suspects[inventory.LeafID{Partition: a.part, Leaf: leaf}]
 	if susp == nil || a.inconclusive[leaf] {
 		return nil
 	}
@@ -339,7 +339,7 @@ func (a *audit) staleHashes(leaf int) (hashes []uint64) {
 // hasUnrepairedFile reports whether a suspect leaf still has a file from before the leaf became suspect. Copies that
 // are marked as damaged are ignored. The preconditions of audit.differences apply.
 func (a *audit) hasUnrepairedFile(leaf int) bool {
-	susp := a.s.m.state.trust.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+	susp := a.s.m.state.trust.suspects[inventory.LeafID{Partition: a.part, Leaf: leaf}]
 	isUnrepaired := func(hash uint64) bool {
 		_, trusted := susp.trusted[hash]
 		return leafOf(hash) == leaf && !trusted && !a.hasNewer[hash] && !a.shares[hash].overridesFile

@@ -269,7 +269,7 @@ func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 	b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
 	r.put(b, register.Value{Length: 3, Inline: []byte("old")})
 	hash, part := simLocate("k")
-	leafID := inventory.Suspect{Partition: part, Leaf: leafOf(hash)}
+	leafID := inventory.LeafID{Partition: part, Leaf: leafOf(hash)}
 	r.checkpoint()
 	r.s.stripe(hash).lastHead = nil
 	r.disk.Inject(func(op, _ string) error {
@@ -282,7 +282,7 @@ func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 	r.disk.Inject(nil)
 	run, _ := r.NextBatch()
 	run()
-	check := func(when string, suspects ...inventory.Suspect) {
+	check := func(when string, suspects ...inventory.LeafID) {
 		t.Helper()
 		if got := r.s.m.state.trust.suspectLeaves(); !slices.Equal(got, suspects) {
 			t.Errorf("%s: suspects %v, want %v", when, got, suspects)

@@ -179,13 +179,13 @@ func (m *machine) apply(it *item) {
 		}
 	case journal.Recheck:
 		if it.Gen == m.state.parts[it.Part].gen {
-			m.state.trust.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)
+			m.state.trust.recheck(inventory.LeafID{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)
 		}
 	case journal.ClearSuspect:
 		if it.Gen == m.state.parts[it.Part].gen {
 			m.state.parts[it.Part].xorLeaf(it.Leaf, it.Delta)
 			m.state.parts[it.Part].Subtract(it.Surplus)
-			m.state.trust.clearSuspect(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf})
+			m.state.trust.clearSuspect(inventory.LeafID{Partition: it.Part, Leaf: it.Leaf})
 		}
 	default:
 		m.makeVisible(it)
@@ -273,7 +273,7 @@ func (m *machine) releaseSlot(k key.Key, s *slot) {
 }
 
 func (m *machine) addSuspect(part, leaf int, segment uint64) {
-	m.state.trust.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
+	m.state.trust.addSuspect(inventory.LeafID{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
 // unwrittenShares finds the records in a leaf that are durable but not yet in their key files. It returns what each

@@ -69,7 +69,7 @@ var mutants = []mutant{
 	{"file quarantined without a damage mark", "machine.go", "		m.state.trust.mark(it)\n", "", "TestScrubDetectsChangedFiles"},
 	{"vanished files not noticed", "scrub.go", "		if diffs[leaf] == 0 {", "		if true {", "TestScrubDetectsChangedFiles"},
 	{"vanished files of a suspect leaf not noticed", "audit.go", "sh.contribution != want", "false && sh.contribution != want", "TestVanishedFileOfSuspectLeafIsDetected"},
-	{"Recheck entry does not revoke trust in its keys", "machine.go", "			m.state.trust.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)\n", "", "TestVanishedFileOfSuspectLeafIsDetected"},
+	{"Recheck entry does not revoke trust in its keys", "machine.go", "			m.state.trust.recheck(inventory.LeafID{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)\n", "", "TestVanishedFileOfSuspectLeafIsDetected"},
 	{"suspect leaf cleared despite stale files", "trust.go", "	case len(a.staleHashes(leafID.Leaf)) > 0:", "	case false:", ""},
 	{"clearing a suspect leaf does not correct the record counts", "machine.go", "			m.state.parts[it.Part].Subtract(it.Surplus)\n", "", ""},
 	{"scrub relies on queued writes without waiting until they are durable", "scrub.go", "	if !provisional {", "	if true || !provisional {", "TestScrubDoesNotCountPendingWrites"},

@@ -209,8 +209,8 @@ func TestCheckpointRoundTripAndDamage(t *testing.T) {
 	p := journal.Prior{Ballot: register.Stamp{Time: 5, Node: 2}, Kind: register.Tombstone}
 	s.trust.marks["k"] = mark{part: 3, leaf: 31, prior: p, shareKnown: true}
 	s.trust.marks["l"] = mark{part: 2, leaf: 255, prior: journal.Prior{Kind: register.Data, Length: 1 << 40}}
-	s.trust.suspects[inventory.Suspect{Partition: 2, Leaf: 255}] = &suspectLeaf{trusted: trustedShares{7: 8, 1 << 63: 0}}
-	s.trust.suspects[inventory.Suspect{Partition: 0, Leaf: 0}], s.trust.trustedKeys = &suspectLeaf{trusted: trustedShares{}}, 2
+	s.trust.suspects[inventory.LeafID{Partition: 2, Leaf: 255}] = &suspectLeaf{trusted: trustedShares{7: 8, 1 << 63: 0}}
+	s.trust.suspects[inventory.LeafID{Partition: 0, Leaf: 0}], s.trust.trustedKeys = &suspectLeaf{trusted: trustedShares{}}, 2
 	for i := range s.parts {
 		s.parts[i] = partition{gen: uint32(i + 1), Tally: journal.Tally{Keys: 5, Tombstones: 6, Bytes: 1 << 40}}
 		s.parts[i].xorLeaf(31, 1<<63)

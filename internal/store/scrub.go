@@ -251,7 +251,7 @@ func (a *audit) newSuspectItem(ctx context.Context, leaf int) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, ctx: ctx}
 	it.check = func() error {
 		m := a.s.m
-		_, alreadySuspect := m.state.trust.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+		_, alreadySuspect := m.state.trust.suspects[inventory.LeafID{Partition: a.part, Leaf: leaf}]
 		if alreadySuspect || a.discarded || a.inconclusive[leaf] || m.gens[a.part] != a.gen {
 			return errNothingToRecord
 		}

@@ -35,7 +35,7 @@ func (r *runningStore) scrubOnce() ScrubStatus {
 }
 
 // suspects returns all suspect leaves, including those that are too recent for Store.Suspects to return.
-func (r *runningStore) suspects() []inventory.Suspect {
+func (r *runningStore) suspects() []inventory.LeafID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.m.state.trust.suspectLeaves()
@@ -163,7 +163,7 @@ func TestScrubDetectsChangedFiles(t *testing.T) {
 				}
 				s.waitForWriteback()
 				for _, found := range s.suspects() {
-					if found != (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) {
+					if found != (inventory.LeafID{Partition: part, Leaf: leafOf(hash)}) {
 						t.Errorf("leaf %v is suspect; want only the leaf of the changed key", found)
 					}
 					if err := s.ClearSuspect(t.Context(), found, time.Now().Add(suspectRepairDelay)); err != nil {
@@ -323,7 +323,7 @@ func TestScrubDoesNotCountPendingWrites(t *testing.T) {
 			deleteFile := func() { r.disk.DeleteFile(keyPath(folderName(part, 1), "k", register.Data)) }
 			if scenario == "the write finds nothing to replace" {
 				// Act as if the key had just been repaired.
-				r.s.m.state.trust.addSuspect(inventory.Suspect{Partition: part, Leaf: leafOf(hash)}, trustedShares{hash: recordHash(hash, b)}, 0)
+				r.s.m.state.trust.addSuspect(inventory.LeafID{Partition: part, Leaf: leafOf(hash)}, trustedShares{hash: recordHash(hash, b)}, 0)
 				r.s.stripe(hash).lastHead = nil
 				deleteFile()
 			}

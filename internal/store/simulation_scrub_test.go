@@ -85,7 +85,7 @@ func (w *simWorld) saveOldFile(k key.Key) {
 // isTrusted reports whether a key was written since its leaf became suspect.
 func (w *simWorld) isTrusted(k key.Key) bool {
 	hash, part := w.locate(k)
-	u := w.s.m.state.trust.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
+	u := w.s.m.state.trust.suspects[inventory.LeafID{Partition: part, Leaf: leafOf(hash)}]
 	if u == nil {
 		return false
 	}
@@ -177,7 +177,7 @@ func (w *simWorld) mayReportDamage(k key.Key) bool {
 // is still unnoticed, or while the key's leaf is suspect.
 func (w *simWorld) digestMayDiffer(k key.Key) bool {
 	hash, part := w.locate(k)
-	_, suspect := w.s.m.state.trust.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
+	_, suspect := w.s.m.state.trust.suspects[inventory.LeafID{Partition: part, Leaf: leafOf(hash)}]
 	return suspect || w.model[k].undetected
 }
 
@@ -276,13 +276,13 @@ func (w *simWorld) clearSuspect(mayTamper bool) {
 			continue
 		}
 		for _, k := range w.keys {
-			if hash, part := w.locate(k); mayTamper && leafID == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && w.rng.IntN(3) == 0 {
+			if hash, part := w.locate(k); mayTamper && leafID == (inventory.LeafID{Partition: part, Leaf: leafOf(hash)}) && w.rng.IntN(3) == 0 {
 				w.tamperWith(k)
 			}
 		}
 		var undetected []key.Key
 		for _, k := range w.keys {
-			if hash, part := w.locate(k); w.model[k].undetected && leafID == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) {
+			if hash, part := w.locate(k); w.model[k].undetected && leafID == (inventory.LeafID{Partition: part, Leaf: leafOf(hash)}) {
 				undetected = append(undetected, k)
 			}
 		}
@@ -305,17 +305,17 @@ func (w *simWorld) clearSuspect(mayTamper bool) {
 }
 
 // repairOne repairs one untrusted key of a suspect leaf by writing it.
-func (w *simWorld) repairOne(leafID inventory.Suspect) {
+func (w *simWorld) repairOne(leafID inventory.LeafID) {
 	for _, k := range w.keys {
 		hash, part := w.locate(k)
-		if _, err := w.s.Head(w.ctx, k); leafID == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && isDamage(err) {
+		if _, err := w.s.Head(w.ctx, k); leafID == (inventory.LeafID{Partition: part, Leaf: leafOf(hash)}) && isDamage(err) {
 			w.putKey(k)
 			return
 		}
 	}
 }
 
-func (w *simWorld) isRepaired(leafID inventory.Suspect) bool {
+func (w *simWorld) isRepaired(leafID inventory.LeafID) bool {
 	for _, k := range w.keys {
 		hash, part := w.locate(k)
 		if _, err := w.s.Head(w.ctx, k); part == leafID.Partition && leafOf(hash) == leafID.Leaf && err != nil {

@@ -305,7 +305,7 @@ func decodeTrustState(b []byte, parts int) (trustState, error) {
 		d.marks[k] = m
 	}
 	for range le.Uint32(take(4)) {
-		leafID := inventory.Suspect{Partition: int(le.Uint32(take(4))), Leaf: int(le.Uint32(take(4)))}
+		leafID := inventory.LeafID{Partition: int(le.Uint32(take(4))), Leaf: int(le.Uint32(take(4)))}
 		n := int(le.Uint32(take(4)))
 		if leafID.Partition >= parts || leafID.Leaf >= leafCount || len(b) < 16*n {
 			return d, errCheckpointDamaged

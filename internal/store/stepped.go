@@ -344,7 +344,7 @@ func (sd *Stepped) List(part int, wanted func(leaf int) bool, done func([]invent
 }
 
 // ClearSuspect works like Store.ClearSuspect. It calls onTrusted at the moment when the leaf becomes trusted again.
-func (sd *Stepped) ClearSuspect(leafID inventory.Suspect, listedAt time.Time, onTrusted func(), done func(error)) *Task {
+func (sd *Stepped) ClearSuspect(leafID inventory.LeafID, listedAt time.Time, onTrusted func(), done func(error)) *Task {
 	return sd.newTask(func(t *Task) error {
 		write := func(_ context.Context, it *item) error {
 			return t.await(func(done func(error)) {
@@ -364,13 +364,13 @@ func (sd *Stepped) ClearSuspect(leafID inventory.Suspect, listedAt time.Time, on
 func (sd *Stepped) Damaged(yield func(k key.Key) bool) { sd.s.Damaged(yield) }
 
 // Suspects works like Store.Suspects.
-func (sd *Stepped) Suspects() []inventory.Suspect { return sd.s.Suspects() }
+func (sd *Stepped) Suspects() []inventory.LeafID { return sd.s.Suspects() }
 
 // IsSuspect works like Store.IsSuspect.
-func (sd *Stepped) IsSuspect(leafID inventory.Suspect) bool { return sd.s.IsSuspect(leafID) }
+func (sd *Stepped) IsSuspect(leafID inventory.LeafID) bool { return sd.s.IsSuspect(leafID) }
 
 // AllSuspects returns all suspect leaves, including those that Suspects omits because they are not ready for repair.
-func (sd *Stepped) AllSuspects() []inventory.Suspect { return sd.s.m.state.trust.suspectLeaves() }
+func (sd *Stepped) AllSuspects() []inventory.LeafID { return sd.s.m.state.trust.suspectLeaves() }
 
 // IsUntrusted reports whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.
 func (sd *Stepped) IsUntrusted(k key.Key) bool {
@@ -378,10 +378,10 @@ func (sd *Stepped) IsUntrusted(k key.Key) bool {
 	return sd.s.m.state.trust.untrustedReason(part, hash, k) != ""
 }
 
-// Leaf returns the digest leaf that covers a key. Despite the result's type, the leaf need not be suspect.
-func (sd *Stepped) Leaf(k key.Key) inventory.Suspect {
+// Leaf returns the digest leaf that covers a key.
+func (sd *Stepped) Leaf(k key.Key) inventory.LeafID {
 	hash, part := sd.s.cfg.Locate(k)
-	return inventory.Suspect{Partition: part, Leaf: leafOf(hash)}
+	return inventory.LeafID{Partition: part, Leaf: leafOf(hash)}
 }
 
 // IsWrittenBack reports whether a key has no pending writes: all have reached both the journal and the key's file.

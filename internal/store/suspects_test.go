@@ -62,7 +62,7 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 			if err := os.WriteFile(file(k), older, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			found, later := inventory.Suspect{Partition: 0, Leaf: 0}, time.Now().Add(suspectRepairDelay+time.Second)
+			found, later := inventory.LeafID{Partition: 0, Leaf: 0}, time.Now().Add(suspectRepairDelay+time.Second)
 			if err := s.ClearSuspect(t.Context(), found, later); !errors.Is(err, errFilesChanged) {
 				t.Errorf("ClearSuspect returned %v, want errFilesChanged", err)
 			}
@@ -93,7 +93,7 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 		r.writeNextFile()
 		r.checkpoint()
 	}
-	clearSuspect := func(leafID inventory.Suspect) (err error) {
+	clearSuspect := func(leafID inventory.LeafID) (err error) {
 		later := time.Now().Add(suspectRepairDelay + time.Second)
 		r.runTask(r.ClearSuspect(leafID, later, func() {}, func(e error) { err = e }))
 		return err
@@ -275,7 +275,7 @@ func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
 		r := newRig(t)
 		_, part := simLocate("k")
 		name := keyPath(folderName(part, 1), "k", register.Data)
-		leafID := inventory.Suspect{Partition: part, Leaf: leafOf(r.s.hash("k"))}
+		leafID := inventory.LeafID{Partition: part, Leaf: leafOf(r.s.hash("k"))}
 		scrub := func() {
 			sc := &scrubber{s: r.s, write: r.writeNow}
 			for passDone := false; !passDone; {
@@ -316,7 +316,7 @@ func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
 			if rec, err := r.Head("k"); !isDamage(err) {
 				t.Errorf("%s: Head of a vanished copy returned %v, %v; want a DamageError", detectBy, rec.Ballot, err)
 			}
-			if got := r.s.m.state.trust.suspectLeaves(); !slices.Equal(got, []inventory.Suspect{leafID}) {
+			if got := r.s.m.state.trust.suspectLeaves(); !slices.Equal(got, []inventory.LeafID{leafID}) {
 				t.Errorf("%s: the suspect leaves are %v, want only the key's leaf", detectBy, got)
 			}
 			r.killAndReopen()

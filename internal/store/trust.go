@@ -27,7 +27,7 @@ import (
 // survives, so the file is still not trusted.
 type trustState struct {
 	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
-	suspects    map[inventory.Suspect]*suspectLeaf
+	suspects    map[inventory.LeafID]*suspectLeaf
 	trustedKeys int       // number of trusted keys in all suspect leaves
 	now         time.Time // time at which the current batch became durable; set by Store.finishBatch
 }
@@ -63,11 +63,11 @@ type suspectLeaf struct {
 type trustedShares map[uint64]uint64
 
 func newTrustState() trustState {
-	return trustState{marks: make(map[key.Key]mark), suspects: make(map[inventory.Suspect]*suspectLeaf)}
+	return trustState{marks: make(map[key.Key]mark), suspects: make(map[inventory.LeafID]*suspectLeaf)}
 }
 
 func (d *trustState) clone() trustState {
-	c := trustState{marks: maps.Clone(d.marks), suspects: make(map[inventory.Suspect]*suspectLeaf, len(d.suspects)), trustedKeys: d.trustedKeys}
+	c := trustState{marks: maps.Clone(d.marks), suspects: make(map[inventory.LeafID]*suspectLeaf, len(d.suspects)), trustedKeys: d.trustedKeys}
 	for leafID, susp := range d.suspects {
 		c.suspects[leafID] = &suspectLeaf{maps.Clone(susp.trusted), susp.since, susp.segment}
 	}
@@ -82,7 +82,7 @@ func (d *trustState) untrustedReason(part int, hash uint64, k key.Key) string {
 	if _, marked := d.marks[k]; marked {
 		return "the key's file was found damaged and has not been rewritten since"
 	}
-	if susp := d.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]; susp != nil {
+	if susp := d.suspects[inventory.LeafID{Partition: part, Leaf: leafOf(hash)}]; susp != nil {
 		if _, ok := susp.trusted[hash]; !ok {
 			return "files in the same digest leaf as this key vanished or reverted to older versions, and the key has not been rewritten since"
 		}
@@ -103,7 +103,7 @@ func (d *trustState) knowsShare(it *item) bool {
 // mark records that a copy is damaged.
 func (d *trustState) mark(it *item) {
 	d.marks[it.Key] = mark{part: it.Part, leaf: leafOf(it.hash), prior: it.Prior, shareKnown: !it.Prior.Ballot.IsZero()}
-	if susp := d.suspects[inventory.Suspect{Partition: it.Part, Leaf: leafOf(it.hash)}]; susp != nil {
+	if susp := d.suspects[inventory.LeafID{Partition: it.Part, Leaf: leafOf(it.hash)}]; susp != nil {
 		d.revokeTrust(susp, it.hash)
 	}
 }
@@ -115,7 +115,7 @@ func (d *trustState) restore(it *item) {
 		it.Prior, it.Damaged = m.prior, true
 		delete(d.marks, it.Key)
 	}
-	if susp := d.suspects[inventory.Suspect{Partition: it.Part, Leaf: leafOf(it.hash)}]; susp != nil {
+	if susp := d.suspects[inventory.LeafID{Partition: it.Part, Leaf: leafOf(it.hash)}]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
 		susp.trusted[it.hash] = recordHash(it.hash, it.Rec.Ballot)
 		d.trustedKeys += len(susp.trusted)
@@ -124,7 +124,7 @@ func (d *trustState) restore(it *item) {
 
 // addSuspect makes a leaf suspect. inMemory holds the leaf's records whose key files are not written yet. Their keys
 // stay trusted, because these records are newer than any file.
-func (d *trustState) addSuspect(leafID inventory.Suspect, inMemory trustedShares, segment uint64) {
+func (d *trustState) addSuspect(leafID inventory.LeafID, inMemory trustedShares, segment uint64) {
 	if d.suspects[leafID] == nil {
 		d.suspects[leafID] = &suspectLeaf{inMemory, d.now, segment}
 		d.trustedKeys += len(inMemory)
@@ -133,7 +133,7 @@ func (d *trustState) addSuspect(leafID inventory.Suspect, inMemory trustedShares
 
 // recheck applies a Recheck entry. The entry names a suspect leaf, and lists the hashes of the keys whose files changed
 // after repair. These keys become untrusted again, unless their records are in memory.
-func (d *trustState) recheck(leafID inventory.Suspect, hashes []uint64, inMemory trustedShares, segment uint64) {
+func (d *trustState) recheck(leafID inventory.LeafID, hashes []uint64, inMemory trustedShares, segment uint64) {
 	susp := d.suspects[leafID]
 	if susp == nil {
 		return
@@ -155,7 +155,7 @@ func (d *trustState) revokeTrust(susp *suspectLeaf, hash uint64) {
 // clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. Only copies
 // with an unreadable ballot had an unknown share. The leaf's hash has just been recomputed from the files, and such
 // copies were left out. So their shares are now known to be 0.
-func (d *trustState) clearSuspect(leafID inventory.Suspect) {
+func (d *trustState) clearSuspect(leafID inventory.LeafID) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
 	}
@@ -188,8 +188,8 @@ func (d *trustState) startRepairDelay(now time.Time) {
 }
 
 // suspectLeaves returns the suspect leaves, sorted.
-func (d *trustState) suspectLeaves() []inventory.Suspect {
-	return slices.SortedFunc(maps.Keys(d.suspects), func(a, b inventory.Suspect) int {
+func (d *trustState) suspectLeaves() []inventory.LeafID {
+	return slices.SortedFunc(maps.Keys(d.suspects), func(a, b inventory.LeafID) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Leaf, b.Leaf))
 	})
 }
@@ -199,12 +199,12 @@ func (d *trustState) suspectLeaves() []inventory.Suspect {
 //     flight when it became suspect.
 //   - A checkpoint has dropped the journal entries from before the leaf became suspect (see machine.mayReplay). If no
 //     such checkpoint has run yet, Suspects requests one.
-func (s *Store) Suspects() []inventory.Suspect {
+func (s *Store) Suspects() []inventory.LeafID {
 	now := s.cfg.Clock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := &s.m.state.trust
-	return slices.DeleteFunc(d.suspectLeaves(), func(leafID inventory.Suspect) bool {
+	return slices.DeleteFunc(d.suspectLeaves(), func(leafID inventory.LeafID) bool {
 		susp := d.suspects[leafID]
 		if s.m.mayReplay(susp) {
 			s.m.requestCheckpoint()
@@ -216,7 +216,7 @@ func (s *Store) Suspects() []inventory.Suspect {
 }
 
 // IsSuspect reports whether a leaf is suspect. A suspect leaf may have lost files.
-func (s *Store) IsSuspect(leafID inventory.Suspect) bool {
+func (s *Store) IsSuspect(leafID inventory.LeafID) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.m.state.trust.suspects[leafID] != nil
@@ -252,11 +252,11 @@ var errDiscarded = errors.New("the partition was discarded meanwhile")
 //
 // ClearSuspect may return errListedTooSoon, errNeedsCheckpoint, errCannotCount, errFilesChanged, any error of Put, or a
 // disk error.
-func (s *Store) ClearSuspect(ctx context.Context, leafID inventory.Suspect, listedAt time.Time) error {
+func (s *Store) ClearSuspect(ctx context.Context, leafID inventory.LeafID, listedAt time.Time) error {
 	return s.clearSuspect(ctx, leafID, listedAt, s.write)
 }
 
-func (s *Store) clearSuspect(ctx context.Context, leafID inventory.Suspect, listedAt time.Time, write func(context.Context, *item) error) error {
+func (s *Store) clearSuspect(ctx context.Context, leafID inventory.LeafID, listedAt time.Time, write func(context.Context, *item) error) error {
 	lastSuspect := s.isLastSuspect(leafID) // clearing the last suspect leaf also recounts all records of the partition
 	a, err := s.audit(leafID.Partition, func(leaf int) bool { return lastSuspect || leaf == leafID.Leaf })
 	if err != nil {
@@ -296,7 +296,7 @@ func (s *Store) clearSuspect(ctx context.Context, leafID inventory.Suspect, list
 // must stay suspect. Otherwise it returns the corrections for the leaf's hash and for the partition's record counts. If
 // lastSuspect is set, the partition has no other suspect leaf, and the audit covers the whole partition. Only then are
 // the counts corrected. The caller holds mu.
-func (s *Store) corrections(a *audit, leafID inventory.Suspect, lastSuspect bool, listedAt time.Time) (delta uint64, surplus journal.Tally, err error) {
+func (s *Store) corrections(a *audit, leafID inventory.LeafID, lastSuspect bool, listedAt time.Time) (delta uint64, surplus journal.Tally, err error) {
 	diffs, valid := a.differences()
 	susp := s.m.state.trust.suspects[leafID]
 	switch {
@@ -322,7 +322,7 @@ func (s *Store) corrections(a *audit, leafID inventory.Suspect, lastSuspect bool
 }
 
 // isLastSuspect reports whether a leaf is the only suspect one of its partition.
-func (s *Store) isLastSuspect(leafID inventory.Suspect) bool {
+func (s *Store) isLastSuspect(leafID inventory.LeafID) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for other := range s.m.state.trust.suspects {

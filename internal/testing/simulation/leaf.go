@@ -36,7 +36,7 @@ func (w *world) repairLeaves(n *node) {
 	}
 }
 
-func (w *world) repairLeaf(n *node, suspect inventory.Suspect) {
+func (w *world) repairLeaf(n *node, suspect inventory.LeafID) {
 	set := w.tableOf(n).Sets[suspect.Partition]
 	n.mending[suspect] = true
 	w.forgetLostCopies(n, suspect)
@@ -44,7 +44,7 @@ func (w *world) repairLeaf(n *node, suspect inventory.Suspect) {
 }
 
 // stepLeafRepair takes the repair of a leaf through its steps.
-func (w *world) stepLeafRepair(n *node, suspect inventory.Suspect, l *repair.LeafRepair) {
+func (w *world) stepLeafRepair(n *node, suspect inventory.LeafID, l *repair.LeafRepair) {
 	next := func() { w.scheduleOn(n, w.repairDelay(), func() { w.stepLeafRepair(n, suspect, l) }) }
 	switch l.Step() {
 	case repair.ListKeys:
@@ -122,7 +122,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 // The node had acknowledged the lost copies. By the time the leaf is ready for repair, all operations that relied on
 // these acknowledgements have ended. From then on, a lost copy must not count towards a quorum, even if other nodes
 // later store the same record.
-func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
+func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
 		damaged[k] = true
@@ -158,7 +158,7 @@ func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory
 		w.counts.Listings++
 		e.Floor = n.acceptor.Floor()
 		for _, leaf := range l.Leaves {
-			e.Suspect = e.Suspect || n.store.IsSuspect(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
+			e.Suspect = e.Suspect || n.store.IsSuspect(inventory.LeafID{Partition: l.Partition, Leaf: leaf})
 		}
 		for _, x := range entries {
 			if l.InSlice(w.checkerOf(string(x.Key)).hash) {
@@ -213,7 +213,7 @@ func (w *world) raiseFloor(n *node, floor register.Time, onDone func(error)) {
 }
 
 // clearSuspect removes the suspect mark from a leaf whose keys have all been repaired.
-func (w *world) clearSuspect(n *node, suspect inventory.Suspect, listedAt time.Time, onDone func(error)) {
+func (w *world) clearSuspect(n *node, suspect inventory.LeafID, listedAt time.Time, onDone func(error)) {
 	n.clearing[suspect] = true
 	if c := pick(w.rng, w.checkers...); n.store.Leaf(c.key) == suspect && w.chance(w.profile.tamperRate) {
 		w.tamperWith(n, c, 1) // change the leaf again after it was listed and repaired
@@ -230,7 +230,7 @@ func (w *world) clearSuspect(n *node, suspect inventory.Suspect, listedAt time.T
 
 // noteCleared notes that a node trusts a leaf again. If an acknowledged copy is still missing at this point, it is
 // recorded as permanently lost.
-func (w *world) noteCleared(n *node, suspect inventory.Suspect) {
+func (w *world) noteCleared(n *node, suspect inventory.LeafID) {
 	w.logf("%v has CLEARED leaf %v", n.id, suspect)
 	w.counts.Cleared++
 	clean := true
@@ -271,7 +271,7 @@ func (w *world) noteClearedBeforeCrash(n *node) {
 // checkCleared calls noteCleared as soon as the store trusts the leaf again. Calling noteCleared from the callback of
 // ClearSuspect could be too late. The store runs the callbacks of one journal batch in any order, so another callback
 // may read the leaf first.
-func (w *world) checkCleared(n *node, suspect inventory.Suspect) {
+func (w *world) checkCleared(n *node, suspect inventory.LeafID) {
 	if n.clearing[suspect] && !n.store.IsSuspect(suspect) {
 		n.clearing[suspect] = false
 		w.noteCleared(n, suspect)

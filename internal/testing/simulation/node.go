@@ -37,9 +37,9 @@ type node struct {
 	removing        map[*checker]register.Stamp // by key: the ballot of the last copy that it began to purge or clear
 	readFailed      map[string]bool             // files whose read has failed once
 	unscrubbed      map[*checker]bool           // keys whose files were tampered with and not scrubbed since
-	maybeSuspect    map[inventory.Suspect]bool  // leaves that may be suspect here
+	maybeSuspect    map[inventory.LeafID]bool   // leaves that may be suspect here
 	oldFiles        map[*checker]oldFile        // files that world.tamper may put back
-	clearing        map[inventory.Suspect]bool  // leaves whose Store.ClearSuspect call has not returned yet
+	clearing        map[inventory.LeafID]bool   // leaves whose Store.ClearSuspect call has not returned yet
 	away            bool                        // it reaches no node, and no node reaches it
 	clockStopped    bool                        // while it is away, its wall clock stands still; see absence.go
 	generation      [partCount]uint64           // by partition: the epoch in which its copies were last discarded
@@ -69,9 +69,9 @@ type node struct {
 	awaitingScrub  map[*checker][]func()       // requests that wait for a scrub
 	tasks          []*store.Task
 	scrubbing      bool
-	scrubAgain     bool                       // another scrub follows this one
-	scrubbed       bool                       // a scrub was completed
-	mending        map[inventory.Suspect]bool // leaves that are being repaired
+	scrubAgain     bool                      // another scrub follows this one
+	scrubbed       bool                      // a scrub was completed
+	mending        map[inventory.LeafID]bool // leaves that are being repaired
 	purgeRetries   repair.PurgeRetries
 }
 
@@ -86,7 +86,7 @@ func newNode(w *world, id ring.NodeID) *node {
 	return &node{
 		id: id, clockOffset: w.randDuration(400*time.Millisecond) - 200*time.Millisecond, diskTable: 1,
 		disk: disktest.New(w.rng), durable: make(map[*checker]register.Stamp), purged: make(map[*checker]register.Stamp), removing: make(map[*checker]register.Stamp),
-		readFailed: make(map[string]bool), unscrubbed: make(map[*checker]bool), maybeSuspect: make(map[inventory.Suspect]bool), oldFiles: make(map[*checker]oldFile), clearing: make(map[inventory.Suspect]bool),
+		readFailed: make(map[string]bool), unscrubbed: make(map[*checker]bool), maybeSuspect: make(map[inventory.LeafID]bool), oldFiles: make(map[*checker]oldFile), clearing: make(map[inventory.LeafID]bool),
 	}
 }
 
@@ -132,7 +132,7 @@ func (w *world) start(n *node) {
 	n.tableEpoch, n.fetchingTable, n.joining = n.diskTable, false, [partCount]bool{}
 	n.verification, n.verifying = repair.NewVerification(n.id), false
 	w.noteDiscards(n)
-	n.awaitingScrub, n.tasks, n.mending = make(map[*checker][]func()), nil, make(map[inventory.Suspect]bool)
+	n.awaitingScrub, n.tasks, n.mending = make(map[*checker][]func()), nil, make(map[inventory.LeafID]bool)
 	n.scrubbing, n.scrubAgain, n.scrubbed, n.purgeRetries = false, false, false, repair.PurgeRetries{}
 	w.logf("%v is up, incarnation %d, ceiling and floor %v, epoch %d", n.id, n.incarnation, register.Stamp{Time: ceiling}, n.tableEpoch)
 	w.noteClearedBeforeCrash(n)
