@@ -285,7 +285,7 @@ func (n *Node) checkRollbackAnswer(a rollbackAnswer) error {
 		if known.Node != n.identity.Node {
 			continue
 		}
-		if reason := known.DescribeLead(parts.progressAtStart); reason != "" {
+		if reason := known.RollbackReason(parts.progressAtStart); reason != "" {
 			return n.rollbackError(a.member.Name, fmt.Sprintf("%s, at %s", reason, time.Unix(known.ReportedAt, 0).UTC().Format(time.RFC3339)))
 		}
 	}

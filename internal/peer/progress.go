@@ -34,9 +34,9 @@ type KnownProgress struct {
 	ReportedAt int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
-// DescribeLead says in what way a data directory's progress p is behind the known progress k. It returns "" if p is not
-// behind. A directory that is behind is an old copy, and lacks writes that the node has acknowledged.
-func (k KnownProgress) DescribeLead(p Progress) string {
+// RollbackReason says in what way a data directory's progress p is behind the known progress k. It returns "" if p is
+// not behind. A directory that is behind is an old copy, and lacks writes that the node has acknowledged.
+func (k KnownProgress) RollbackReason(p Progress) string {
 	switch {
 	case k.Start > p.Start:
 		return fmt.Sprintf("the directory was last used with start number %d, but start %d was already seen", p.Start, k.Start)
@@ -115,7 +115,7 @@ func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) 
 	case h.GetStart() == prev.Start:
 		return ""
 	case past != nil:
-		if reason := prev.DescribeLead(Progress{past.GetStart(), past.GetLife(), past.GetMark(), past.GetEpoch()}); reason != "" {
+		if reason := prev.RollbackReason(Progress{past.GetStart(), past.GetLife(), past.GetMark(), past.GetEpoch()}); reason != "" {
 			return reason
 		}
 	}

@@ -31,8 +31,8 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 		{"the ring table is older", Progress{5, "e", 100, 6}, "epoch 6"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := progress.DescribeLead(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
-				t.Errorf("DescribeLead returned %q, want %q", got, tc.want)
+			if got := progress.RollbackReason(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
+				t.Errorf("RollbackReason returned %q, want %q", got, tc.want)
 			}
 		})
 	}
