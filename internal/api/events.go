@@ -21,8 +21,9 @@ type Events struct {
 	// Failed is called when the server aborts a request, or sends a 5xx that does not reveal the full cause. Failed
 	// also reports net/http's own log messages; for those, ctx is a background context.
 	Failed func(ctx context.Context, err error)
-	// Refused is called when a TLS handshake fails, for example because the client has no trusted certificate.
-	Refused func(client net.Addr, err error)
+	// TLSHandshakeFailed is called when a TLS handshake fails, for example because the client has no trusted
+	// certificate.
+	TLSHandshakeFailed func(client net.Addr, err error)
 	// Panicked is called when a handler panics. The client gets a 500, or its connection is closed.
 	Panicked func(ctx context.Context, cause any, stack []byte)
 }
@@ -104,9 +105,9 @@ func (e *Events) failed(ctx context.Context, err error) {
 	}
 }
 
-func (e *Events) refused(client net.Addr, err error) {
-	if e.Refused != nil {
-		e.Refused(client, err)
+func (e *Events) tlsHandshakeFailed(client net.Addr, err error) {
+	if e.TLSHandshakeFailed != nil {
+		e.TLSHandshakeFailed(client, err)
 	}
 }
 

@@ -62,7 +62,7 @@ func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Co
 		return secured
 	}
 	if ctx.Err() == nil && !security.IsProbeError(err) {
-		s.config.Events.refused(c.RemoteAddr(), err)
+		s.config.Events.tlsHandshakeFailed(c.RemoteAddr(), err)
 	}
 	c.aborted.Store(true)
 	c.Close()

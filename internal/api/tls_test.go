@@ -104,7 +104,7 @@ func TestTLSServesBothVersionsOfHTTP(t *testing.T) {
 func TestTLSKeepsOldVersionsAndPlainTextOut(t *testing.T) {
 	refused := make(chan error, 10)
 	c := withTLS(testConfig(&memKeys{}, newEventRecorder()))
-	c.Events.Refused = func(_ net.Addr, err error) { refused <- err }
+	c.Events.TLSHandshakeFailed = func(_ net.Addr, err error) { refused <- err }
 	address := startServer(t, c)
 	old := clientTLS()
 	old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11

@@ -53,7 +53,7 @@ func (o *Observer) Requests() api.Events {
 		}
 		ro.spanNames = append(ro.spanNames, spanNames)
 	}
-	return api.Events{Started: ro.started, Finished: ro.finished, Rejected: ro.rejected, Failed: ro.failed, Refused: ro.refused, Panicked: ro.panicked}
+	return api.Events{Started: ro.started, Finished: ro.finished, Rejected: ro.rejected, Failed: ro.failed, TLSHandshakeFailed: ro.tlsHandshakeFailed, Panicked: ro.panicked}
 }
 
 type requestObserver struct {
@@ -306,7 +306,7 @@ func (ro *requestObserver) failed(ctx context.Context, err error) {
 	ro.logger.Warn("http", "error", err)
 }
 
-func (ro *requestObserver) refused(client net.Addr, err error) {
+func (ro *requestObserver) tlsHandshakeFailed(client net.Addr, err error) {
 	if ro.handshakeLogLimiter.Allow() {
 		ro.logger.Warn("a client's TLS handshake failed", "address", client.String(), "error", err)
 	}
