@@ -4,9 +4,9 @@
 // function [Issue] creates such folders. OpenCertificates loads a folder, and Watch reloads it when the files change.
 // network.go implements TLS between nodes.
 //
-// The token file holds each token's hash and permissions, never its secret (tokenfile.go). Tokens.Find looks up a
-// client's token, and package api enforces the permissions. limiter.go keeps unauthenticated clients from using up a
-// port's connections.
+// The token file holds each token's hash and permissions, never its secret (token_format.go). Tokens.Find looks up a
+// client's token (token_lookup.go), and package api enforces the permissions. limiter.go keeps unauthenticated clients
+// from using up a port's connections.
 package security
 
 import (
