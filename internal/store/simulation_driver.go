@@ -15,6 +15,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
+// Only simulations and tests use this file; a running node never does. It is in package store because it drives the
+// store's unexported steps. It is not a test file because package testing/simulation imports it.
+
 // A Stepped is a Store for simulations, in which one goroutine decides what happens when. A Stepped splits the work of
 // Store.Run into steps, between which other events may occur. The simulation gets each step as a function and calls it
 // later. The step never runs if the simulated process ends first. Methods that would block take a callback instead, and
