@@ -28,28 +28,28 @@ type LeafID struct {
 	Partition, Leaf int
 }
 
-// An Inquiry asks for digests. Depth determines what the numbers in Places refer to, and which digests are returned:
+// A DigestRequest asks for digests. Depth determines what the numbers in Indexes refer to, and which digests are returned:
 //
-//   - 0: each place is a partition. The answer has one digest per partition.
-//   - 1: each place is a partition. The answer has one digest per group of leaves in that partition.
-//   - 2: each place is a group of leaves; group g of partition p has the number p*Fanout+g. The answer has one digest
+//   - 0: each index is a partition. The answer has one digest per partition.
+//   - 1: each index is a partition. The answer has one digest per group of leaves in that partition.
+//   - 2: each index is a group of leaves; group g of partition p has the number p*Fanout+g. The answer has one digest
 //     per leaf.
 //
-// If Places is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if the
+// If Indexes is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if the
 // partitions' replica sets have not changed since Epoch.
-type Inquiry struct {
-	Epoch  uint64 // highest epoch of the partitions' replica sets, as the requester knows them
-	Depth  int
-	Places []int
+type DigestRequest struct {
+	Epoch   uint64 // highest epoch of the partitions' replica sets, as the requester knows them
+	Depth   int
+	Indexes []int
 }
 
 // Fanout is the number of groups into which the leaves of a partition are divided.
 const Fanout = 16
 
-// Digests is the answer to an Inquiry.
+// Digests is the answer to a DigestRequest.
 type Digests struct {
-	Epoch  uint64   // Inquiry.Epoch if the responder accepts the Inquiry; otherwise the responder's table epoch
-	Values []uint64 // the digests, in the order of Inquiry.Places
+	Epoch  uint64   // DigestRequest.Epoch if the responder accepts the DigestRequest; otherwise the responder's table epoch
+	Values []uint64 // the digests, in the order of DigestRequest.Indexes
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
 	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if
 	// the responder is not catching up.
@@ -58,7 +58,7 @@ type Digests struct {
 	// computing the digests. Nodes of the first release do not set it.
 	Floor register.Time
 	// Moves lists the moving partitions that the responder will hold after the move. Obstacle is the reason, if known,
-	// why the responder has not caught up with some of them. Both fields are set only for an Inquiry without places.
+	// why the responder has not caught up with some of them. Both fields are set only for a DigestRequest without indexes.
 	Moves    []Move
 	Obstacle string
 }
@@ -71,18 +71,18 @@ type Move struct {
 	Keys      int64  // number of keys that the responder holds in the partition
 }
 
-// A Listing asks for the entries in some leaves of a partition. It may divide those entries into slices by key hash,
+// A ListRequest asks for the entries in some leaves of a partition. It may divide those entries into slices by key hash,
 // and ask for just one slice. A node lists the entries only if the partition's replica set has not changed since Epoch.
-type Listing struct {
+type ListRequest struct {
 	Epoch         uint64 // epoch of the partition's replica set, as the requester knows it
 	Partition     int
 	Leaves        []int
 	Slice, Slices uint32 // index of the wanted slice, and number of slices; Slices == 0 asks for all entries
 }
 
-// Entries is the answer to a Listing.
+// Entries is the answer to a ListRequest.
 type Entries struct {
-	Epoch    uint64 // Listing.Epoch if the responder accepts the Listing; otherwise the responder's table epoch
+	Epoch    uint64 // ListRequest.Epoch if the responder accepts the ListRequest; otherwise the responder's table epoch
 	List     []Entry
 	TooLarge bool // the entries do not fit in one answer: ask for fewer
 
@@ -93,16 +93,16 @@ type Entries struct {
 }
 
 // Halves splits a listing in two, each with half of the leaves. A single leaf is split by key hash instead.
-func (l Listing) Halves() [2]Listing {
+func (l ListRequest) Halves() [2]ListRequest {
 	a, b := l, l
 	if n := len(l.Leaves); n > 1 {
 		a.Leaves, b.Leaves = l.Leaves[:n/2], l.Leaves[n/2:]
-		return [2]Listing{a, b}
+		return [2]ListRequest{a, b}
 	}
 	slices := max(l.Slices, 1)
 	a.Slices, b.Slices = 2*slices, 2*slices
 	b.Slice += slices
-	return [2]Listing{a, b}
+	return [2]ListRequest{a, b}
 }
 
 // SliceShift is the number of low hash bits to skip when selecting a key's slice. A hash's lowest bits choose the leaf,
@@ -112,6 +112,6 @@ const SliceShift = 16
 
 // InSlice reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's
 // leaves.
-func (l Listing) InSlice(hash uint64) bool {
+func (l ListRequest) InSlice(hash uint64) bool {
 	return l.Slices == 0 || uint32(hash>>SliceShift)%l.Slices == l.Slice
 }

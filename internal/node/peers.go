@@ -43,13 +43,13 @@ func (l localHandler) Table() []byte {
 	return b
 }
 
-func (l localHandler) Digests(_ context.Context, from ring.NodeID, req inventory.Inquiry) (inventory.Digests, error) {
+func (l localHandler) Digests(_ context.Context, from ring.NodeID, req inventory.DigestRequest) (inventory.Digests, error) {
 	return l.node.digests(from, req), nil
 }
 
 // digests answers a node's request for this node's digests. For partitions that move to this node, the answer includes
 // the number of keys received so far.
-func (n *Node) digests(from ring.NodeID, req inventory.Inquiry) inventory.Digests {
+func (n *Node) digests(from ring.NodeID, req inventory.DigestRequest) inventory.Digests {
 	p := n.parts.Load()
 	d := p.repair.Digests(from, req)
 	for i := range d.Moves {
@@ -58,7 +58,7 @@ func (n *Node) digests(from ring.NodeID, req inventory.Inquiry) inventory.Digest
 	return d
 }
 
-func (l localHandler) List(ctx context.Context, req inventory.Listing) (inventory.Entries, error) {
+func (l localHandler) List(ctx context.Context, req inventory.ListRequest) (inventory.Entries, error) {
 	return l.node.parts.Load().repair.List(ctx, req)
 }
 
@@ -113,10 +113,10 @@ func (n *Node) repairPeerFor(id ring.NodeID) repair.Peer {
 	return repairPeer{observed, conn}
 }
 
-func (p repairPeer) Digests(ctx context.Context, req inventory.Inquiry) (inventory.Digests, error) {
+func (p repairPeer) Digests(ctx context.Context, req inventory.DigestRequest) (inventory.Digests, error) {
 	return p.conn.Digests(ctx, req)
 }
 
-func (p repairPeer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (p repairPeer) List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	return p.conn.List(ctx, l)
 }

@@ -53,13 +53,13 @@ func (n *Node) isLost(id ring.NodeID) bool {
 // askMoves asks the given node for the progress of the partitions that are moving to that node.
 func (n *Node) askMoves(ctx context.Context, node ring.NodeID) (inventory.Digests, error) {
 	if node == n.identity.Node {
-		return n.digests(node, inventory.Inquiry{}), nil
+		return n.digests(node, inventory.DigestRequest{}), nil
 	}
 	p := n.parts.Load().peers.To(node)
 	if p == nil {
 		return inventory.Digests{}, errors.New("the node is not a member")
 	}
-	return p.Digests(ctx, inventory.Inquiry{})
+	return p.Digests(ctx, inventory.DigestRequest{})
 }
 
 var errTableChanged = errors.New("the ring has changed meanwhile")

@@ -53,11 +53,11 @@ func (f *fakeEndpoint) Unstage(v register.Value) { f.args = append(f.args, v) }
 func (f *fakeEndpoint) State() peer.State        { return peer.State{Ready: true, Epoch: 3} }
 func (f *fakeEndpoint) Table() []byte            { return []byte("table") }
 
-func (f *fakeEndpoint) Digests(context.Context, ring.NodeID, inventory.Inquiry) (inventory.Digests, error) {
+func (f *fakeEndpoint) Digests(context.Context, ring.NodeID, inventory.DigestRequest) (inventory.Digests, error) {
 	return inventory.Digests{Epoch: 1}, f.err
 }
 
-func (f *fakeEndpoint) List(context.Context, inventory.Listing) (inventory.Entries, error) {
+func (f *fakeEndpoint) List(context.Context, inventory.ListRequest) (inventory.Entries, error) {
 	return inventory.Entries{Epoch: 1}, f.err
 }
 

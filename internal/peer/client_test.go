@@ -57,21 +57,21 @@ func TestOperationsRoundTrip(t *testing.T) {
 	if err != nil || string(table) != "a table" {
 		t.Error(table, err)
 	}
-	inquiry, listing := inventory.Inquiry{Epoch: 2, Places: []int{3}}, inventory.Listing{Epoch: 2, Partition: 3, Leaves: []int{4}}
+	req, listing := inventory.DigestRequest{Epoch: 2, Indexes: []int{3}}, inventory.ListRequest{Epoch: 2, Partition: 3, Leaves: []int{4}}
 	digests, entries := inventory.Digests{Epoch: 2, Values: []uint64{77}, Owed: 5, CatchingUpFor: time.Minute, Floor: 9}, inventory.Entries{Epoch: 2, List: []inventory.Entry{{Key: k, Ballot: stampAt(5, 2), Kind: register.Tombstone}}}
-	server.local.digests = func(from ring.NodeID, received inventory.Inquiry) (inventory.Digests, error) {
-		if diff := cmp.Diff(inquiry, received); diff != "" || from != 1 {
+	server.local.digests = func(from ring.NodeID, received inventory.DigestRequest) (inventory.Digests, error) {
+		if diff := cmp.Diff(req, received); diff != "" || from != 1 {
 			t.Error(from, diff)
 		}
 		return digests, nil
 	}
-	server.local.list = func(received inventory.Listing) (inventory.Entries, error) {
+	server.local.list = func(received inventory.ListRequest) (inventory.Entries, error) {
 		if diff := cmp.Diff(listing, received); diff != "" {
 			t.Error(diff)
 		}
 		return entries, nil
 	}
-	if got, err := peer.Digests(t.Context(), inquiry); err != nil || !cmp.Equal(digests, got) {
+	if got, err := peer.Digests(t.Context(), req); err != nil || !cmp.Equal(digests, got) {
 		t.Error(err, cmp.Diff(digests, got))
 	}
 	if got, err := peer.List(t.Context(), listing); err != nil || !cmp.Equal(entries, got) {

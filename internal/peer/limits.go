@@ -48,7 +48,7 @@ const (
 	streamWindow      = 256 << 10
 	digestsMax        = 16 << 10  // digests in one answer
 	entriesMax        = 8 << 10   // entries in one answer
-	leavesMax         = 4 << 10   // digest leaves in one inventory.Listing
+	leavesMax         = 4 << 10   // digest leaves in one inventory.ListRequest
 	unsentBytesMax    = 128 << 10 // bytes that may wait in the kernel to be sent
 	connectionWindow  = 4 << 20   // flow-control window of a whole connection
 )

@@ -95,13 +95,13 @@ func TestAnswersCarryNoValues(t *testing.T) {
 	}
 }
 
-func TestInquiriesAndListingsAreEncodedExactly(t *testing.T) {
-	inquiry := inventory.Inquiry{Epoch: 3, Depth: 2, Places: []int{0, 7, 1023}}
-	if got, err := decodeInquiry(roundTrip(t, &wire.Envelope{Inquiry: encodeInquiry(&inquiry)}).GetInquiry()); err != nil || !cmp.Equal(inquiry, got) {
-		t.Errorf("%v\n%s", err, cmp.Diff(inquiry, got))
+func TestDigestAndListRequestsAreEncodedExactly(t *testing.T) {
+	req := inventory.DigestRequest{Epoch: 3, Depth: 2, Indexes: []int{0, 7, 1023}}
+	if got, err := decodeDigestRequest(roundTrip(t, &wire.Envelope{Inquiry: encodeDigestRequest(&req)}).GetInquiry()); err != nil || !cmp.Equal(req, got) {
+		t.Errorf("%v\n%s", err, cmp.Diff(req, got))
 	}
-	listing := inventory.Listing{Epoch: 3, Partition: 7, Leaves: []int{0, 255}, Slice: 1, Slices: 4}
-	if got, err := decodeListing(roundTrip(t, &wire.Envelope{Listing: encodeListing(&listing)}).GetListing()); err != nil || !cmp.Equal(listing, got) {
+	listing := inventory.ListRequest{Epoch: 3, Partition: 7, Leaves: []int{0, 255}, Slice: 1, Slices: 4}
+	if got, err := decodeListRequest(roundTrip(t, &wire.Envelope{Listing: encodeListRequest(&listing)}).GetListing()); err != nil || !cmp.Equal(listing, got) {
 		t.Errorf("%v\n%s", err, cmp.Diff(listing, got))
 	}
 	entries := inventory.Entries{Epoch: 4, TooLarge: true, Suspect: true, Floor: 99, List: []inventory.Entry{
@@ -184,10 +184,10 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		"a negative value length":  errOf(decodeValue(&wire.Value{Length: -1})),
 		"an empty key":             errOf(decodeKey(nil)),
 		"an oversized key":         errOf(decodeKey(make([]byte, key.Max+1))),
-		"an oversized inquiry":     errOf(decodeInquiry(&wire.Inquiry{Places: make([]uint32, digestsMax+1)})),
+		"an oversized request":     errOf(decodeDigestRequest(&wire.Inquiry{Places: make([]uint32, digestsMax+1)})),
 		"no digests":               errOf(decodeDigests(nil)),
 		"too many digests":         errOf(decodeDigests(&wire.Digests{Values: make([]uint64, digestsMax+1)})),
-		"too many leaves":          errOf(decodeListing(&wire.Listing{Leaves: make([]uint32, leavesMax+1)})),
+		"too many leaves":          errOf(decodeListRequest(&wire.Listing{Leaves: make([]uint32, leavesMax+1)})),
 		"no entries":               errOf(decodeEntries(nil)),
 		"too many entries":         errOf(decodeEntries(&wire.Entries{Entries: make([]*wire.Entry, entriesMax+1)})),
 		"an entry without a key":   errOf(decodeEntries(&wire.Entries{Entries: []*wire.Entry{{}}})),
@@ -244,9 +244,9 @@ func FuzzEnvelope(f *testing.F) {
 			encodeFault(err)
 			_ = err.Error()
 		}
-		_, _ = decodeInquiry(e.GetInquiry())
+		_, _ = decodeDigestRequest(e.GetInquiry())
 		_, _ = decodeDigests(e.GetDigests())
-		_, _ = decodeListing(e.GetListing())
+		_, _ = decodeListRequest(e.GetListing())
 		_, _ = decodeEntries(e.GetEntries())
 		decodeReport(e.GetReport())
 		_, _ = decodeValue(e.GetUnstage())

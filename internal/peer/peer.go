@@ -83,8 +83,8 @@ type Local interface {
 	// Table returns the node's ring table in its encoded form.
 	Table() []byte
 	// Digests and List describe this node's copies to another node. Each answer fits in an envelope.
-	Digests(ctx context.Context, from ring.NodeID, inquiry inventory.Inquiry) (inventory.Digests, error)
-	List(ctx context.Context, l inventory.Listing) (inventory.Entries, error)
+	Digests(ctx context.Context, from ring.NodeID, req inventory.DigestRequest) (inventory.Digests, error)
+	List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error)
 }
 
 // Config is what New needs. All fields are required unless their comments say otherwise.

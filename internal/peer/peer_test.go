@@ -37,8 +37,8 @@ type fakeLocal struct {
 	execute func(ctx context.Context, k key.Key, o register.Order) register.Report
 	get     func(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	prompt  atomic.Bool
-	digests func(from ring.NodeID, inquiry inventory.Inquiry) (inventory.Digests, error)
-	list    func(l inventory.Listing) (inventory.Entries, error)
+	digests func(from ring.NodeID, req inventory.DigestRequest) (inventory.Digests, error)
+	list    func(l inventory.ListRequest) (inventory.Entries, error)
 	ready   atomic.Bool
 	epoch   atomic.Uint64
 	table   []byte
@@ -88,14 +88,14 @@ func (f *fakeLocal) Get(ctx context.Context, k key.Key) (register.Record, io.Rea
 
 func (f *fakeLocal) CanAnswerNow(key.Key, register.Message, bool) bool { return f.prompt.Load() }
 
-func (f *fakeLocal) Digests(_ context.Context, from ring.NodeID, inquiry inventory.Inquiry) (inventory.Digests, error) {
+func (f *fakeLocal) Digests(_ context.Context, from ring.NodeID, req inventory.DigestRequest) (inventory.Digests, error) {
 	if f.digests == nil {
 		return inventory.Digests{}, nil
 	}
-	return f.digests(from, inquiry)
+	return f.digests(from, req)
 }
 
-func (f *fakeLocal) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (f *fakeLocal) List(_ context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	if f.list == nil {
 		return inventory.Entries{}, nil
 	}

@@ -14,31 +14,31 @@ const (
 	entryBytesMax = 1 << 20 // total size of the keys in one listing
 )
 
-// Digests answers another node's Inquiry about this node's copies.
-func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
+// Digests answers another node's DigestRequest about this node's copies.
+func (r *Repairer) Digests(from ring.NodeID, i inventory.DigestRequest) inventory.Digests {
 	d := r.localDigests(i)
 	d.Floor = max(r.config.Clock.Floor(), 1) // never send 0: it means an old release without this field
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
-	if len(i.Places) == 0 {
+	if len(i.Indexes) == 0 {
 		d.Moves, d.Obstacle = r.moves.list(), r.moveError
 	}
 	return d
 }
 
-func (r *Repairer) localDigests(i inventory.Inquiry) inventory.Digests {
-	return AnswerInquiry(r.config.Table(), r.config.Store.Digest, i)
+func (r *Repairer) localDigests(i inventory.DigestRequest) inventory.Digests {
+	return ComputeDigests(r.config.Table(), r.config.Store.Digest, i)
 }
 
-// AnswerInquiry computes the digests that an Inquiry asks for. The digest callback returns the leaf hashes of a
+// ComputeDigests computes the digests that a DigestRequest asks for. The digest callback returns the leaf hashes of a
 // partition.
-func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.Inquiry) inventory.Digests {
+func ComputeDigests(t *ring.Table, digest func(part int) []uint64, i inventory.DigestRequest) inventory.Digests {
 	d := inventory.Digests{Epoch: i.Epoch}
-	for _, place := range i.Places {
-		part, group := place, 0
+	for _, index := range i.Indexes {
+		part, group := index, 0
 		if i.Depth == 2 {
-			part, group = place/inventory.Fanout, place%inventory.Fanout
+			part, group = index/inventory.Fanout, index%inventory.Fanout
 		}
 		if part < 0 || part >= len(t.Sets) {
 			continue
@@ -63,7 +63,7 @@ func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.In
 }
 
 // List serves another node's request to list this node's copies.
-func (r *Repairer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (r *Repairer) List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	select {
 	case r.listSemaphore <- struct{}{}:
 		defer func() { <-r.listSemaphore }()
@@ -76,8 +76,8 @@ func (r *Repairer) List(ctx context.Context, l inventory.Listing) (inventory.Ent
 // errTruncated ends a listing that has become too long.
 var errTruncated = errors.New("there are more entries than fit in one answer")
 
-// localEntries returns the entries that a Listing asks for.
-func (r *Repairer) localEntries(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
+// localEntries returns the entries that a ListRequest asks for.
+func (r *Repairer) localEntries(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	t := r.config.Table()
 	if l.Partition < 0 || l.Partition >= len(t.Sets) || !t.UnchangedSince(l.Partition, l.Epoch) {
 		return inventory.Entries{Epoch: t.Epoch}, nil

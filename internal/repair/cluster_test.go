@@ -310,7 +310,7 @@ func (l link) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekC
 	return l.Coordinator.Get(ctx, k)
 }
 
-func (l link) Digests(_ context.Context, i inventory.Inquiry) (inventory.Digests, error) {
+func (l link) Digests(_ context.Context, i inventory.DigestRequest) (inventory.Digests, error) {
 	if !l.Up() {
 		return inventory.Digests{}, errDown
 	}
@@ -318,7 +318,7 @@ func (l link) Digests(_ context.Context, i inventory.Inquiry) (inventory.Digests
 	return l.Repairer.Digests(l.from.id, i), nil
 }
 
-func (l link) List(ctx context.Context, listing inventory.Listing) (inventory.Entries, error) {
+func (l link) List(ctx context.Context, listing inventory.ListRequest) (inventory.Entries, error) {
 	if !l.Up() {
 		return inventory.Entries{}, errDown
 	}

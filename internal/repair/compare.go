@@ -72,7 +72,7 @@ func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up ma
 		if !isUp {
 			continue
 		}
-		d, err := r.peerDigests(ctx, node, inventory.Inquiry{})
+		d, err := r.peerDigests(ctx, node, inventory.DigestRequest{})
 		if err == nil {
 			hasHints = hasHints || d.Owed > 0
 			if node == roundPeer {
@@ -147,8 +147,8 @@ var errDigestCount = errors.New("the other node returned an unexpected number of
 
 // exchangeDigests gets the next digests from both nodes and passes them to c.
 func (r *Repairer) exchangeDigests(ctx context.Context, node ring.NodeID, c *Comparison) error {
-	i := c.Inquiry()
-	if len(i.Places) == 0 {
+	i := c.DigestRequest()
+	if len(i.Indexes) == 0 {
 		c.Compare(nil, nil, 0)
 		return nil
 	}
@@ -173,8 +173,8 @@ func (r *Repairer) exchangeDigests(ctx context.Context, node ring.NodeID, c *Com
 // MaxSetEpoch returns the highest epoch among the replica sets of the partitions in i. Digests are comparable only if
 // both nodes use the same replica sets. The ring may change during a round, so the nodes check that they agree on this
 // epoch.
-func MaxSetEpoch(t *ring.Table, i inventory.Inquiry) (epoch uint64) {
-	for _, part := range i.Places {
+func MaxSetEpoch(t *ring.Table, i inventory.DigestRequest) (epoch uint64) {
+	for _, part := range i.Indexes {
 		if i.Depth == 2 {
 			part /= inventory.Fanout
 		}
@@ -183,7 +183,7 @@ func MaxSetEpoch(t *ring.Table, i inventory.Inquiry) (epoch uint64) {
 	return epoch
 }
 
-func (r *Repairer) peerDigests(ctx context.Context, node ring.NodeID, i inventory.Inquiry) (inventory.Digests, error) {
+func (r *Repairer) peerDigests(ctx context.Context, node ring.NodeID, i inventory.DigestRequest) (inventory.Digests, error) {
 	peer := r.config.Peer(node)
 	if peer == nil {
 		return inventory.Digests{}, register.ErrUnreachable
@@ -195,7 +195,7 @@ func (r *Repairer) peerDigests(ctx context.Context, node ring.NodeID, i inventor
 
 // exchangeLists gets the next entries from both nodes and passes them to c.
 func (r *Repairer) exchangeLists(ctx context.Context, node ring.NodeID, c *Comparison) error {
-	l := c.Listing()
+	l := c.ListRequest()
 	l.Epoch = r.config.Table().Sets[l.Partition].Epoch
 	remote, err := r.peerEntries(ctx, node, l)
 	if err != nil {
@@ -215,7 +215,7 @@ func (r *Repairer) exchangeLists(ctx context.Context, node ring.NodeID, c *Compa
 	return nil
 }
 
-func (r *Repairer) peerEntries(ctx context.Context, node ring.NodeID, l inventory.Listing) (inventory.Entries, error) {
+func (r *Repairer) peerEntries(ctx context.Context, node ring.NodeID, l inventory.ListRequest) (inventory.Entries, error) {
 	peer := r.config.Peer(node)
 	if peer == nil {
 		return inventory.Entries{}, register.ErrUnreachable

@@ -16,11 +16,11 @@ type laggingPeer struct {
 	epoch uint64
 }
 
-func (l laggingPeer) Digests(_ context.Context, i inventory.Inquiry) (inventory.Digests, error) {
+func (l laggingPeer) Digests(_ context.Context, i inventory.DigestRequest) (inventory.Digests, error) {
 	if i.Epoch > l.epoch {
 		return inventory.Digests{Epoch: l.epoch}, nil
 	}
-	return inventory.Digests{Epoch: i.Epoch, Values: make([]uint64, len(i.Places))}, nil
+	return inventory.Digests{Epoch: i.Epoch, Values: make([]uint64, len(i.Indexes))}, nil
 }
 
 type emptyStore struct{ Store }

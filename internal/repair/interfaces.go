@@ -43,8 +43,8 @@ type Replica interface {
 type Peer interface {
 	Replica
 	Up() bool
-	Digests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error)
-	List(ctx context.Context, l inventory.Listing) (inventory.Entries, error)
+	Digests(ctx context.Context, req inventory.DigestRequest) (inventory.Digests, error)
+	List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error)
 }
 
 // Coordinator runs the Paxos rounds that repair needs.

@@ -21,10 +21,10 @@ type LeafRepair struct {
 	self        ring.NodeID
 	set         ring.Set
 	began       time.Time
-	listings    []inventory.Listing // pieces that are still to be repaired
-	union       *KeyUnion           // collects the listings of the current piece
-	keys        []key.Key           // keys to repair in the current piece
-	listed      bool                // all keys of the current piece are known
+	listings    []inventory.ListRequest // pieces that are still to be repaired
+	union       *KeyUnion               // collects the listings of the current piece
+	keys        []key.Key               // keys to repair in the current piece
+	listed      bool                    // all keys of the current piece are known
 	repaired    int
 	floor       register.Time // highest floor of the nodes that listed their keys; see Floor
 	floorRaised bool          // this node's floor has been raised to LeafRepair.floor
@@ -36,7 +36,7 @@ type LeafRepair struct {
 type LeafStep uint8
 
 const (
-	ListKeys   LeafStep = iota // send Listing() to every replica, call AddListing for each answer, then call Listed
+	ListKeys   LeafStep = iota // send ListRequest() to every replica, call AddListing for each answer, then call Listed
 	RepairKeys                 // repair Keys(), and call Repaired
 	RaiseFloor                 // durably raise this node's floor to Floor(), and call Raised
 	ClearLeaf                  // pass Began() to Store.ClearSuspect, and call Cleared
@@ -47,12 +47,12 @@ const (
 // before it asks any node for keys.
 func NewLeafRepair(s inventory.LeafID, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
 	l := &LeafRepair{self: self, set: set, began: now}
-	l.pushPieces(inventory.Listing{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
+	l.pushPieces(inventory.ListRequest{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
 	return l
 }
 
 // pushPieces puts pieces at the front of the queue.
-func (l *LeafRepair) pushPieces(pieces ...inventory.Listing) {
+func (l *LeafRepair) pushPieces(pieces ...inventory.ListRequest) {
 	l.listings = append(pieces, l.listings...)
 	l.listed = false
 	if len(l.listings) > 0 {
@@ -75,8 +75,8 @@ func (l *LeafRepair) Step() LeafStep {
 	return ClearLeaf
 }
 
-// Listing returns the request for the keys of the current piece.
-func (l *LeafRepair) Listing() inventory.Listing { return l.listings[0] }
+// ListRequest returns the request for the keys of the current piece.
+func (l *LeafRepair) ListRequest() inventory.ListRequest { return l.listings[0] }
 
 // AddListing records one node's listing.
 func (l *LeafRepair) AddListing(from ring.NodeID, e inventory.Entries) error {

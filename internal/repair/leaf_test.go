@@ -20,7 +20,7 @@ type oneKeyPeer struct {
 
 func (oneKeyPeer) Up() bool { return true }
 
-func (oneKeyPeer) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (oneKeyPeer) List(_ context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	return inventory.Entries{Epoch: l.Epoch, List: []inventory.Entry{{Key: "k"}}}, nil
 }
 
@@ -73,7 +73,7 @@ type purgedPeer struct {
 
 func (purgedPeer) Up() bool { return true }
 
-func (e purgedPeer) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (e purgedPeer) List(_ context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	return inventory.Entries{Epoch: l.Epoch, Floor: e.floor}, nil
 }
 
@@ -83,7 +83,7 @@ func TestListingCarriesTheFloor(t *testing.T) {
 	r := New(Config{
 		Node: 1, Store: oneKeyStore{}, Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 }, Clock: &fakeClock{floor: 7},
 	})
-	if e, err := r.List(t.Context(), inventory.Listing{Epoch: 4, Leaves: []int{0}}); err != nil || e.Floor != 7 || len(e.List) != 1 {
+	if e, err := r.List(t.Context(), inventory.ListRequest{Epoch: 4, Leaves: []int{0}}); err != nil || e.Floor != 7 || len(e.List) != 1 {
 		t.Errorf("List = %+v, %v; want one entry and floor 7", e, err)
 	}
 }

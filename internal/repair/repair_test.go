@@ -386,9 +386,9 @@ func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 		c.waitUntil(5*time.Second, "the first node has stored its own copy", func() bool { return string(c.nodes[0].localValue(t, "k")) == "value" })
 		p := partition("k")
 		for _, tc := range []struct {
-			epoch  uint64
-			places []int
-			values int
+			epoch   uint64
+			indexes []int
+			values  int
 		}{
 			{3, []int{0, 1, 2, 3}, 4},
 			{3, nil, 0},
@@ -399,16 +399,16 @@ func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 		} {
 			same := tc.epoch == 2 || tc.epoch == 3
 
-			d := c.nodes[0].Repairer.Digests(2, inventory.Inquiry{Epoch: tc.epoch, Places: tc.places})
+			d := c.nodes[0].Repairer.Digests(2, inventory.DigestRequest{Epoch: tc.epoch, Indexes: tc.indexes})
 			if (d.Epoch == tc.epoch) != same || len(d.Values) != tc.values {
-				t.Errorf("epoch %d, partitions %v: %+v", tc.epoch, tc.places, d)
+				t.Errorf("epoch %d, partitions %v: %+v", tc.epoch, tc.indexes, d)
 			}
-			e, err := c.nodes[0].Repairer.List(t.Context(), inventory.Listing{Epoch: tc.epoch, Partition: p, Leaves: []int{int(hash("k") % leaves)}})
+			e, err := c.nodes[0].Repairer.List(t.Context(), inventory.ListRequest{Epoch: tc.epoch, Partition: p, Leaves: []int{int(hash("k") % leaves)}})
 			if err != nil || (e.Epoch == tc.epoch) != same || (len(e.List) == 1) != same {
 				t.Errorf("epoch %d: %+v, %v", tc.epoch, e, err)
 			}
 		}
-		if e, err := c.nodes[0].Repairer.List(t.Context(), inventory.Listing{Epoch: 3, Partition: 1 << 40}); err != nil || len(e.List) > 0 {
+		if e, err := c.nodes[0].Repairer.List(t.Context(), inventory.ListRequest{Epoch: 3, Partition: 1 << 40}); err != nil || len(e.List) > 0 {
 			t.Errorf("List of a nonexistent partition = %+v, %v; want an empty list", e, err)
 		}
 	})

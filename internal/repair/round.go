@@ -23,7 +23,7 @@ type Comparison struct {
 	awaited       bool         // the wait for writes in flight is over
 	pendingParts  []int        // partitions that differ and are still to be examined
 	pendingGroups []int        // groups of leaves that differ and are still to be examined
-	listings      []inventory.Listing
+	listings      []inventory.ListRequest
 	keys          []key.Key // keys that are still to be examined
 	partOf        []int     // partOf[i] is the partition of keys[i]
 
@@ -39,9 +39,9 @@ type Comparison struct {
 type ComparisonStep uint8
 
 const (
-	AskDigests  ComparisonStep = iota // run Inquiry() on the peer, then locally, and call Compare
+	AskDigests  ComparisonStep = iota // run DigestRequest() on the peer, then locally, and call Compare
 	AwaitWrites                       // wait a moment for writes that are under way, and call Awaited
-	AskEntries                        // run Listing() on the peer, then locally, and call Listed
+	AskEntries                        // run ListRequest() on the peer, then locally, and call Listed
 	ExamineKeys                       // repair this node's copies of Keys(), and call Examined
 	ComparisonDone
 )
@@ -74,22 +74,22 @@ func (c *Comparison) Step() ComparisonStep {
 	return ComparisonDone
 }
 
-// Inquiry returns the next request for digests. Successive requests narrow down the differences: first to partitions,
+// DigestRequest returns the next request for digests. Successive requests narrow down the differences: first to partitions,
 // then to groups of leaves, then to single leaves.
-func (c *Comparison) Inquiry() inventory.Inquiry {
+func (c *Comparison) DigestRequest() inventory.DigestRequest {
 	switch {
 	case !c.begun:
-		return inventory.Inquiry{Places: c.parts}
+		return inventory.DigestRequest{Indexes: c.parts}
 	case len(c.pendingGroups) > 0:
-		return inventory.Inquiry{Depth: 2, Places: nextBatch(c.pendingGroups)}
+		return inventory.DigestRequest{Depth: 2, Indexes: nextBatch(c.pendingGroups)}
 	}
-	return inventory.Inquiry{Depth: 1, Places: nextBatch(c.pendingParts)}
+	return inventory.DigestRequest{Depth: 1, Indexes: nextBatch(c.pendingParts)}
 }
 
 // nextBatch returns the next batch to compare: at most the first digestBatchSize elements.
-func nextBatch(places []int) []int { return places[:min(len(places), digestBatchSize)] }
+func nextBatch(indexes []int) []int { return indexes[:min(len(indexes), digestBatchSize)] }
 
-// Compare compares both nodes' answers to Inquiry. The last argument is the other node's floor: that node may have
+// Compare compares both nodes' answers to DigestRequest. The last argument is the other node's floor: that node may have
 // purged tombstones up to this time. A floor of 0 means that the other node runs the first release of estorajed. After
 // sending its digests, such a node may still acknowledge writes from an earlier epoch. The digests do not cover those
 // writes. So a comparison with such a node never proves that this node's copies are complete.
@@ -158,13 +158,13 @@ func (c *Comparison) queueLeaf(part, leaf int) {
 		c.listings[n-1].Leaves = append(c.listings[n-1].Leaves, leaf)
 		return
 	}
-	c.listings = append(c.listings, inventory.Listing{Partition: part, Leaves: []int{leaf}})
+	c.listings = append(c.listings, inventory.ListRequest{Partition: part, Leaves: []int{leaf}})
 }
 
-// Listing returns the next request for entries.
-func (c *Comparison) Listing() inventory.Listing { return c.listings[0] }
+// ListRequest returns the next request for entries.
+func (c *Comparison) ListRequest() inventory.ListRequest { return c.listings[0] }
 
-// Listed compares both nodes' answers to Listing.
+// Listed compares both nodes' answers to ListRequest.
 func (c *Comparison) Listed(local, remote inventory.Entries) {
 	l := c.listings[0]
 	c.listings = c.listings[1:]

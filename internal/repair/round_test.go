@@ -29,7 +29,7 @@ func (fc fakeCopies) leaves(part int) []uint64 {
 	return l
 }
 
-func (fc fakeCopies) entries(l inventory.Listing, limit int) inventory.Entries {
+func (fc fakeCopies) entries(l inventory.ListRequest, limit int) inventory.Entries {
 	var e inventory.Entries
 	for n, ballot := range fc {
 		if partOf(n) == l.Partition && slices.Contains(l.Leaves, leafOf(n)) && l.InSlice(uint64(n/3/leavesPerPartition)<<inventory.SliceShift) {
@@ -47,8 +47,8 @@ func numberedKey(n int) key.Key { return key.Key(fmt.Sprintf("%06d", n)) }
 // runComparison runs a round. It returns the keys that were examined, and how often the round took each step.
 func runComparison(t *testing.T, c *Comparison, local, remote fakeCopies, limit int) (examined []key.Key, steps map[ComparisonStep]int) {
 	steps = map[ComparisonStep]int{}
-	values := func(s fakeCopies, depth int, places []int) (list []uint64) {
-		for _, place := range places {
+	values := func(s fakeCopies, depth int, indexes []int) (list []uint64) {
+		for _, place := range indexes {
 			switch depth {
 			case 0:
 				list = append(list, combineDigests(s.leaves(place)))
@@ -71,12 +71,12 @@ func runComparison(t *testing.T, c *Comparison, local, remote fakeCopies, limit 
 		steps[s]++
 		switch s {
 		case AskDigests:
-			i := c.Inquiry()
-			c.Compare(values(local, i.Depth, i.Places), values(remote, i.Depth, i.Places), 0)
+			i := c.DigestRequest()
+			c.Compare(values(local, i.Depth, i.Indexes), values(remote, i.Depth, i.Indexes), 0)
 		case AwaitWrites:
 			c.Awaited()
 		case AskEntries:
-			l := c.Listing()
+			l := c.ListRequest()
 			c.Listed(local.entries(l, limit), remote.entries(l, limit))
 		case ExamineKeys:
 			examined = append(examined, c.Keys()...)

@@ -141,7 +141,7 @@ func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.LeafID
 
 // listKeys collects the keys of a suspect leaf from this node and from the other replicas that are up.
 func (r *Repairer) listKeys(ctx context.Context, set ring.Set, l *LeafRepair) error {
-	local, err := r.localEntries(ctx, l.Listing())
+	local, err := r.localEntries(ctx, l.ListRequest())
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func (r *Repairer) listKeys(ctx context.Context, set ring.Set, l *LeafRepair) er
 		if node == r.config.Node || !r.isUp(node) {
 			continue
 		}
-		e, err := r.peerEntries(ctx, node, l.Listing())
+		e, err := r.peerEntries(ctx, node, l.ListRequest())
 		if err == nil {
 			err = l.AddListing(node, e)
 		}

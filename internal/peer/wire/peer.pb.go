@@ -945,7 +945,7 @@ func (x *Envelope) GetEntries() *Entries {
 	return nil
 }
 
-// An Inquiry asks for digests: hashes that summarize the responder's copies (inventory.Inquiry). Each partition's keys
+// An Inquiry asks for digests: hashes that summarize the responder's copies (inventory.DigestRequest). Each partition's keys
 // are divided into leaves, with one hash per leaf.
 //
 // The responder rejects the Inquiry if the replica set of a requested partition has changed since the given epoch. It
@@ -1174,7 +1174,7 @@ func (x *Move) GetKeys() uint64 {
 	return 0
 }
 
-// A Listing asks for one Entry per key in some leaves of a partition (inventory.Listing). It may divide those keys into
+// A Listing asks for one Entry per key in some leaves of a partition (inventory.ListRequest). It may divide those keys into
 // slices by their hash, and ask for just one slice. The responder checks the epoch as it does for an Inquiry.
 type Listing struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`

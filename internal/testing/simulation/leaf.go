@@ -84,7 +84,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 		}
 	}
 	w.scheduleOn(n, listTimeout, finish)
-	listing := l.Listing()
+	listing := l.ListRequest()
 	w.serveListing(n, listing, func(e inventory.Entries) {
 		if finished || l.AddListing(n.id, e) != nil {
 			return
@@ -136,7 +136,7 @@ func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 
 // serveListing makes a node list the keys in the requested leaves. If a file in these leaves was tampered with, the
 // node ignores requests to list them until a scrub has checked the file.
-func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory.Entries)) {
+func (w *world) serveListing(n *node, l inventory.ListRequest, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {
 			w.fetchTable(n)

@@ -212,13 +212,13 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, finished fu
 	}
 	switch c.Step() {
 	case repair.AskDigests:
-		inquiry := c.Inquiry()
-		inquiry.Epoch = repair.MaxSetEpoch(w.tableOf(n), inquiry)
+		req := c.DigestRequest()
+		req.Epoch = repair.MaxSetEpoch(w.tableOf(n), req)
 		w.send(n, other, func() {
-			remote := repair.AnswerInquiry(w.tableOf(other), other.store.Digest, inquiry)
+			remote := repair.ComputeDigests(w.tableOf(other), other.store.Digest, req)
 			remote.Floor = max(other.acceptor.Floor(), 1)
 			replyOnce(other, func() {
-				if local := repair.AnswerInquiry(w.tableOf(n), n.store.Digest, inquiry); !finished() && local.Epoch == inquiry.Epoch && remote.Epoch == inquiry.Epoch {
+				if local := repair.ComputeDigests(w.tableOf(n), n.store.Digest, req); !finished() && local.Epoch == req.Epoch && remote.Epoch == req.Epoch {
 					c.Compare(local.Values, remote.Values, remote.Floor)
 					next()
 				}
@@ -230,7 +230,7 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, finished fu
 			next()
 		})
 	case repair.AskEntries:
-		l := c.Listing()
+		l := c.ListRequest()
 		l.Epoch = w.tableOf(n).Sets[l.Partition].Epoch
 		w.send(n, other, func() {
 			w.serveListing(other, l, func(remote inventory.Entries) {

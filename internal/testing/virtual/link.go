@@ -263,13 +263,13 @@ func (l link) Unstage(v register.Value) {
 }
 
 // Digests implements repair.Peer.
-func (l link) Digests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error) {
-	got, _, err := exchange(ctx, l, true, func(_ context.Context, s *session) inventory.Digests { return s.to.repair.Digests(l.from.id, inquiry) }, nil)
+func (l link) Digests(ctx context.Context, req inventory.DigestRequest) (inventory.Digests, error) {
+	got, _, err := exchange(ctx, l, true, func(_ context.Context, s *session) inventory.Digests { return s.to.repair.Digests(l.from.id, req) }, nil)
 	return got, err
 }
 
 // List implements repair.Peer.
-func (l link) List(ctx context.Context, listing inventory.Listing) (inventory.Entries, error) {
+func (l link) List(ctx context.Context, listing inventory.ListRequest) (inventory.Entries, error) {
 	got, _, err := exchange(ctx, l, true, func(ctx context.Context, s *session) response[inventory.Entries] {
 		e, err := s.to.repair.List(ctx, listing)
 		return response[inventory.Entries]{e, err}

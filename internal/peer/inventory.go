@@ -21,14 +21,14 @@ import (
 // Digests returns digests of the peer's copies. A large ring has more partitions than fit into one request, so Digests
 // may send several requests. The peer rejects a request by answering with a different epoch. Digests then returns only
 // that answer, and no error.
-func (p *Peer) Digests(ctx context.Context, inquiry inventory.Inquiry) (all inventory.Digests, _ error) {
-	if len(inquiry.Places) <= digestsMax {
-		return p.requestDigests(ctx, inquiry)
+func (p *Peer) Digests(ctx context.Context, req inventory.DigestRequest) (all inventory.Digests, _ error) {
+	if len(req.Indexes) <= digestsMax {
+		return p.requestDigests(ctx, req)
 	}
 	var floors []register.Time
-	for places := range slices.Chunk(inquiry.Places, digestsMax) {
-		d, err := p.requestDigests(ctx, inventory.Inquiry{Epoch: inquiry.Epoch, Depth: inquiry.Depth, Places: places})
-		if err != nil || d.Epoch != inquiry.Epoch {
+	for indexes := range slices.Chunk(req.Indexes, digestsMax) {
+		d, err := p.requestDigests(ctx, inventory.DigestRequest{Epoch: req.Epoch, Depth: req.Depth, Indexes: indexes})
+		if err != nil || d.Epoch != req.Epoch {
 			return d, err
 		}
 		d.Values = append(all.Values, d.Values...)
@@ -43,8 +43,8 @@ func (p *Peer) Digests(ctx context.Context, inquiry inventory.Inquiry) (all inve
 	return all, nil
 }
 
-func (p *Peer) requestDigests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error) {
-	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeInquiry(&inquiry)})
+func (p *Peer) requestDigests(ctx context.Context, req inventory.DigestRequest) (inventory.Digests, error) {
+	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeDigestRequest(&req)})
 	if err != nil {
 		return inventory.Digests{}, fmt.Errorf("requesting digests from %v: %w", p.node, err)
 	}
@@ -56,8 +56,8 @@ func (p *Peer) requestDigests(ctx context.Context, inquiry inventory.Inquiry) (i
 }
 
 // List returns one entry for each key on the peer that matches the listing request l.
-func (p *Peer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
-	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_LIST, Listing: encodeListing(&l)})
+func (p *Peer) List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error) {
+	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_LIST, Listing: encodeListRequest(&l)})
 	if err != nil {
 		return inventory.Entries{}, fmt.Errorf("listing keys at %v: %w", p.node, err)
 	}
@@ -69,11 +69,11 @@ func (p *Peer) List(ctx context.Context, l inventory.Listing) (inventory.Entries
 }
 
 func (op *inboundOperation) digests() (*wire.Envelope, error) {
-	inquiry, err := decodeInquiry(op.envelope.GetInquiry())
+	req, err := decodeDigestRequest(op.envelope.GetInquiry())
 	if err != nil {
 		return nil, err
 	}
-	d, err := op.peers.config.Local.Digests(op.ctx, op.caller(), inquiry)
+	d, err := op.peers.config.Local.Digests(op.ctx, op.caller(), req)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (op *inboundOperation) digests() (*wire.Envelope, error) {
 }
 
 func (op *inboundOperation) list() (*wire.Envelope, error) {
-	l, err := decodeListing(op.envelope.GetListing())
+	l, err := decodeListRequest(op.envelope.GetListing())
 	if err != nil {
 		return nil, err
 	}
@@ -92,15 +92,15 @@ func (op *inboundOperation) list() (*wire.Envelope, error) {
 	return &wire.Envelope{Entries: encodeEntries(&e)}, nil
 }
 
-func encodeInquiry(i *inventory.Inquiry) *wire.Inquiry {
-	return &wire.Inquiry{Epoch: i.Epoch, Depth: uint32(i.Depth), Places: toUint32s(i.Places)}
+func encodeDigestRequest(i *inventory.DigestRequest) *wire.Inquiry {
+	return &wire.Inquiry{Epoch: i.Epoch, Depth: uint32(i.Depth), Places: toUint32s(i.Indexes)}
 }
 
-func decodeInquiry(w *wire.Inquiry) (inventory.Inquiry, error) {
+func decodeDigestRequest(w *wire.Inquiry) (inventory.DigestRequest, error) {
 	if len(w.GetPlaces()) > digestsMax {
-		return inventory.Inquiry{}, malformed("the inquiry asks for more digests than fit in one answer")
+		return inventory.DigestRequest{}, malformed("the request asks for more digests than fit in one answer")
 	}
-	return inventory.Inquiry{Epoch: w.GetEpoch(), Depth: int(w.GetDepth()), Places: toInts(w.GetPlaces())}, nil
+	return inventory.DigestRequest{Epoch: w.GetEpoch(), Depth: int(w.GetDepth()), Indexes: toInts(w.GetPlaces())}, nil
 }
 
 func encodeDigests(d *inventory.Digests) *wire.Digests {
@@ -135,15 +135,15 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 // countMax caps the numbers received from other nodes, so that type conversions do not overflow.
 const countMax = 1 << 31
 
-func encodeListing(l *inventory.Listing) *wire.Listing {
+func encodeListRequest(l *inventory.ListRequest) *wire.Listing {
 	return &wire.Listing{Epoch: l.Epoch, Partition: uint32(l.Partition), Leaves: toUint32s(l.Leaves), Slice: l.Slice, Slices: l.Slices}
 }
 
-func decodeListing(w *wire.Listing) (inventory.Listing, error) {
+func decodeListRequest(w *wire.Listing) (inventory.ListRequest, error) {
 	if len(w.GetLeaves()) > leavesMax {
-		return inventory.Listing{}, malformed("the request lists more leaves than a partition has")
+		return inventory.ListRequest{}, malformed("the request lists more leaves than a partition has")
 	}
-	return inventory.Listing{
+	return inventory.ListRequest{
 		Epoch: w.GetEpoch(), Partition: int(w.GetPartition()), Leaves: toInts(w.GetLeaves()), Slice: w.GetSlice(), Slices: w.GetSlices(),
 	}, nil
 }
