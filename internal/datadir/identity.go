@@ -36,7 +36,7 @@ type Identity struct {
 	Start         uint64      `json:"start"`    // incarnation number: how many times the node was started
 	IncarnationID string      `json:"life"`     // the latest incarnation's random ID: 32 hexadecimal digits
 	Served        Served      `json:"served"`   // the last incarnation that took part in the cluster
-	LaidOut       bool        `json:"laid_out"` // the store was initialized, so missing files mean data loss
+	Initialized   bool        `json:"laid_out"` // the store was initialized, so missing files mean data loss
 	// HashSeed is the cluster-wide seed for hashing keys. It is random, so that outsiders cannot craft keys that all
 	// fall into one partition.
 	HashSeed   uint64 `json:"hash_seed"`
@@ -82,7 +82,7 @@ func (d *Dir) RecordStart(s Settings) error {
 		d.Identity = newIdentity(s)
 	}
 	id := d.Identity
-	if id.Node == 0 && !id.LaidOut { // the node has joined no cluster yet, so its settings may still change
+	if id.Node == 0 && !id.Initialized { // the node has joined no cluster yet, so its settings may still change
 		id.Partitions, id.Replicas, id.MaxVoters = s.Partitions, s.Replicas, s.MaxVoters
 		// etcd's files also contain the name, so the name is fixed once these files exist.
 		if _, err := os.Stat(filepath.Join(d.Path, EtcdFolder)); errors.Is(err, fs.ErrNotExist) {
@@ -149,12 +149,12 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 	return d.writeIdentity()
 }
 
-// MarkLaidOut durably records that the store has been initialized. Errors: *Error.
-func (d *Dir) MarkLaidOut() error {
-	if d.Identity.LaidOut {
+// MarkInitialized durably records that the store has been initialized. Errors: *Error.
+func (d *Dir) MarkInitialized() error {
+	if d.Identity.Initialized {
 		return nil
 	}
-	d.Identity.LaidOut = true
+	d.Identity.Initialized = true
 	return d.writeIdentity()
 }
 

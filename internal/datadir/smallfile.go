@@ -39,7 +39,7 @@ func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err == nil, err
 	}
-	if name == ViewFile && d.Identity.LaidOut {
+	if name == ViewFile && d.Identity.Initialized {
 		return false, d.missingFileError(name)
 	}
 	d.removeStaleCopy(name)

@@ -23,7 +23,7 @@ func newJoinedDir(t *testing.T) (dir string, _ view) {
 	d := openWithStarts(t, t.TempDir(), 1)
 	defer d.Close()
 	v := view{Members: []string{"n1"}}
-	if err := errors.Join(d.Join("a", 1, 1), d.MarkLaidOut(), d.Save(ViewFile, &v)); err != nil {
+	if err := errors.Join(d.Join("a", 1, 1), d.MarkInitialized(), d.Save(ViewFile, &v)); err != nil {
 		t.Fatal(err)
 	}
 	return d.Path, v

@@ -78,7 +78,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	n.view.Store(view)
 	o, p := n.observer, &parts{}
 	p.store, err = store.Open(store.Config{
-		FS: n.fs, SyncEach: n.fs.SyncEach(), Existing: n.identity.LaidOut, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
+		FS: n.fs, SyncEach: n.fs.SyncEach(), Existing: n.identity.Initialized, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
 	})
 	if errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w: give the user running estorajed read and write access to everything in the directory (chown -R)", err)
@@ -86,7 +86,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	if err != nil {
 		return n.config.Directory.Errorf("cannot be recovered: %s", err.Error())
 	}
-	if err := n.config.Directory.MarkLaidOut(); err != nil {
+	if err := n.config.Directory.MarkInitialized(); err != nil {
 		return err
 	}
 	p.replica = replica.New(replica.Config{
