@@ -73,7 +73,7 @@ func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 		}
 	}
 	for _, sl := range s.m.slots {
-		if it := sl.durable; it != nil && it.Kind != journal.Mark && it.Part == part && it.Gen == a.gen && wanted(leafOf(it.hash)) {
+		if it := sl.durable; it != nil && it.Kind != journal.MarkDamaged && it.Part == part && it.Gen == a.gen && wanted(leafOf(it.hash)) {
 			a.shares[it.hash] = shareOf(it.hash, journal.PriorOf(&it.Rec), true)
 		}
 	}
@@ -256,7 +256,7 @@ func (a *audit) observe(it *item) {
 			a.touched = append(a.touched, it.Key)
 		}
 		a.hasNewer[it.hash] = true
-		if it.Kind == journal.Mark && it.Prior.Ballot.IsZero() && a.shares[it.hash].overridesFile {
+		if it.Kind == journal.MarkDamaged && it.Prior.Ballot.IsZero() && a.shares[it.hash].overridesFile {
 			a.inconclusive[leafOf(it.hash)] = true // without a ballot, the damaged copy's share cannot be computed
 		}
 		if !a.shares[it.hash].overridesFile {

@@ -154,7 +154,7 @@ func (s *Store) invalidate(it *item) {
 		a.observe(it)
 	}
 	switch it.Kind {
-	case journal.Put, journal.Staged, journal.Purge, journal.Mark:
+	case journal.Put, journal.Staged, journal.Purge, journal.MarkDamaged:
 		st := s.stripe(it.hash)
 		st.seq++
 		st.lastHead = nil

@@ -98,7 +98,7 @@ func (s *Store) recordDamage(ctx context.Context, k key.Key, write func(context.
 		}
 		return nil
 	}
-	mark := &item{Entry: journal.Entry{Kind: journal.Mark, Key: k, Part: part, Damaged: true}, hash: hash, ctx: ctx}
+	mark := &item{Entry: journal.Entry{Kind: journal.MarkDamaged, Key: k, Part: part, Damaged: true}, hash: hash, ctx: ctx}
 	mark.check = func() error {
 		if err := checkNeeded(); err != nil || len(s.m.state.trust.marks) < maxMarks {
 			return err

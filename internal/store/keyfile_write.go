@@ -24,7 +24,7 @@ func (s *Store) writeFile(job fileJob) error {
 
 func (s *Store) runFileJob(job fileJob) error {
 	it := job.item
-	if it.Kind == journal.Purge || it.Kind == journal.Mark {
+	if it.Kind == journal.Purge || it.Kind == journal.MarkDamaged {
 		return s.unlink(job)
 	}
 	if it.recovered {

@@ -130,7 +130,7 @@ func newMachine(l limits, s snapshot) *machine {
 // record.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
-	case journal.Put, journal.Staged, journal.Purge, journal.Mark:
+	case journal.Put, journal.Staged, journal.Purge, journal.MarkDamaged:
 		s := m.slots[it.Key]
 		if s == nil {
 			s = &slot{}
@@ -138,7 +138,7 @@ func (m *machine) submit(it *item) {
 		}
 		it.Gen = m.gens[it.Part]
 		switch {
-		case s.last != nil && s.last.Gen == it.Gen && s.last.Kind == journal.Mark:
+		case s.last != nil && s.last.Gen == it.Gen && s.last.Kind == journal.MarkDamaged:
 			it.Prior, it.Damaged = s.last.Prior, true
 		case s.last != nil && s.last.Gen == it.Gen:
 			it.Prior, it.Damaged = journal.PriorOf(&s.last.Rec), false
@@ -200,7 +200,7 @@ func (m *machine) makeVisible(it *item) {
 	if !m.state.trust.knowsShare(it) { // the old copy's contribution to the digest is unknown
 		m.addSuspect(it.Part, leafOf(it.hash), it.segment)
 	}
-	if it.Kind == journal.Mark {
+	if it.Kind == journal.MarkDamaged {
 		m.state.trust.mark(it)
 	} else {
 		m.state.trust.restore(it)
@@ -281,7 +281,7 @@ func (m *machine) addSuspect(part, leaf int, segment uint64) {
 func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	t := make(trustedShares)
 	for _, s := range m.slots {
-		if it := s.durable; it != nil && it.Kind != journal.Mark && it.Part == part && leafOf(it.hash) == leaf {
+		if it := s.durable; it != nil && it.Kind != journal.MarkDamaged && it.Part == part && leafOf(it.hash) == leaf {
 			t[it.hash] = recordHash(it.hash, it.Rec.Ballot)
 		}
 	}

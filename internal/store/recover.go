@@ -167,7 +167,7 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 		purge := e.Kind == journal.Purge
 		switch {
 		case s.durable == nil:
-		case e.Kind == journal.Mark: // a damage mark always applies, whatever the ballot of the durable record
+		case e.Kind == journal.MarkDamaged: // a damage mark always applies, whatever the ballot of the durable record
 		case purge && !e.Damaged && !e.Prior.Ballot.IsZero() && s.durable.Rec.Ballot != e.Prior.Ballot:
 			return // the purge targeted an older record
 		case !purge && !s.durable.Rec.Ballot.Less(e.Rec.Ballot):

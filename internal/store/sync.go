@@ -35,7 +35,7 @@ type writtenRecord struct {
 
 // add notes that the item's file was written or removed.
 func (r *recentWrites) add(it *item) {
-	if it.Kind == journal.Purge || it.Kind == journal.Mark {
+	if it.Kind == journal.Purge || it.Kind == journal.MarkDamaged {
 		delete(r.sinceSync, it.hash)
 		delete(r.beforeSync, it.hash)
 		return

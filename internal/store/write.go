@@ -116,7 +116,7 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 	for {
 		seq, err := uint64(0), error(nil)
 		switch {
-		case it.Kind == journal.Mark:
+		case it.Kind == journal.MarkDamaged:
 			seq, err = s.confirmDamage(it)
 		case it.HasKey():
 			seq, err = s.loadPrior(ctx, it)
@@ -275,7 +275,7 @@ func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Sta
 			return errNothingToPurge
 		}
 		if ballot.IsZero() {
-			if pending := s.m.isPending(k) && s.m.slots[k].last.Kind != journal.Mark; pending || !it.Damaged {
+			if pending := s.m.isPending(k) && s.m.slots[k].last.Kind != journal.MarkDamaged; pending || !it.Damaged {
 				return errNotDamaged // not errNothingToPurge, which Clear would report as success
 			}
 			return nil

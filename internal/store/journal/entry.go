@@ -15,12 +15,12 @@ import (
 type Kind byte
 
 const (
-	Put     Kind = 1 // a record, followed by the bytes of its value, if any
-	Staged  Kind = 2 // a record whose value is in a synced file in the staging folder
-	Discard Kind = 3 // discards the partition's records; later records carry the new generation number Gen
-	Ceiling Kind = 4 // raises the ceiling: this node promises and accepts only ballots below that time
-	Purge   Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
-	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
+	Put         Kind = 1 // a record, followed by the bytes of its value, if any
+	Staged      Kind = 2 // a record whose value is in a synced file in the staging folder
+	Discard     Kind = 3 // discards the partition's records; later records carry the new generation number Gen
+	Ceiling     Kind = 4 // raises the ceiling: this node promises and accepts only ballots below that time
+	Purge       Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
+	MarkDamaged Kind = 6 // the key's copy, described by Prior, is damaged
 	// Recheck makes some keys of a suspect leaf untrusted again, because their files changed after repair.
 	Recheck Kind = 9
 	// Suspect records that a digest leaf does not match the key files that it covers. (No kind has the number 7. An
@@ -49,7 +49,7 @@ type Entry struct {
 
 // HasKey reports whether the entry is about one key.
 func (e *Entry) HasKey() bool {
-	return e.Kind == Put || e.Kind == Staged || e.Kind == Purge || e.Kind == Mark
+	return e.Kind == Put || e.Kind == Staged || e.Kind == Purge || e.Kind == MarkDamaged
 }
 
 func (e *Entry) append(b []byte) []byte {
@@ -82,7 +82,7 @@ func (e *Entry) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(e.Key)))
 	b = append(b, e.Key...)
 	b = e.Prior.Append(b, e.Damaged)
-	if e.Kind == Purge || e.Kind == Mark {
+	if e.Kind == Purge || e.Kind == MarkDamaged {
 		return b
 	}
 	b = e.Rec.AppendFields(b)
@@ -119,7 +119,7 @@ func decode(b []byte) (e Entry, rest []byte, err error) {
 		}
 		e.Ceiling = register.Time(binary.LittleEndian.Uint64(b))
 		return e, b[8:], nil
-	case Put, Staged, Discard, Purge, Mark, Suspect, ClearSuspect, Recheck:
+	case Put, Staged, Discard, Purge, MarkDamaged, Suspect, ClearSuspect, Recheck:
 	default:
 		return Entry{}, nil, fmt.Errorf("%w: kind %d", errMalformed, e.Kind)
 	}
@@ -187,7 +187,7 @@ func (e Entry) decodeRecord(b []byte) (Entry, []byte, error) {
 	if e.Prior, e.Damaged, b, err = DecodePrior(b); err != nil {
 		return Entry{}, nil, err
 	}
-	if e.Kind == Purge || e.Kind == Mark {
+	if e.Kind == Purge || e.Kind == MarkDamaged {
 		return e, b, nil
 	}
 	if e.Rec, b, err = register.DecodeFields(b); err != nil {
