@@ -85,9 +85,9 @@ func damagedPromise(b int) Answer {
 	return Answer{Reply: Promised, Damaged: true, Bound: bal(b, 1), Floor: 5}
 }
 
-func soundPromise(r Record) Answer { return Answer{Reply: Promised, Record: r, Floor: 5} }
+func intactPromise(r Record) Answer { return Answer{Reply: Promised, Record: r, Floor: 5} }
 
-// Promises from damaged copies count when too few sound (undamaged) copies promise. If a sound copy is above the bounds
+// Promises from damaged copies count when too few intact copies promise. If an intact copy is above the bounds
 // of all damaged copies, it holds the newest state. Otherwise the newest state is unknown.
 func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 	value, tombstone, silent := makeRecord(Data, 0x21, 0x20, 0x10), makeRecord(Tombstone, 0x21, 0x20, 0x10), Answer{}
@@ -100,19 +100,19 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 		want        string
 		wantHistory []HistoryEntry
 	}{
-		{"sound copies are preferred", put, first, []Answer{damagedPromise(0x30), soundPromise(value), soundPromise(value)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
-		{"the write waits for sound copies", put, first, []Answer{damagedPromise(0x30), soundPromise(value)}, "undecided", nil},
-		{"a damaged copy and a possibly older sound copy", put, first, []Answer{damagedPromise(0x30), soundPromise(value), silent}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x30, 1)}}},
+		{"intact copies are preferred", put, first, []Answer{damagedPromise(0x30), intactPromise(value), intactPromise(value)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
+		{"the write waits for intact copies", put, first, []Answer{damagedPromise(0x30), intactPromise(value)}, "undecided", nil},
+		{"a damaged copy and a possibly older intact copy", put, first, []Answer{damagedPromise(0x30), intactPromise(value), silent}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x30, 1)}}},
 		{"two damaged copies", put, first, []Answer{damagedPromise(0x30), damagedPromise(0x31)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x31, 1)}}},
 		{"a delete writes a tombstone", del, first, []Answer{damagedPromise(0x30), damagedPromise(0x31)}, "propose tombstone 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x31, 1)}}},
-		{"a delete where there may be a value", del, first, []Answer{damagedPromise(0x30), soundPromise(tombstone), silent}, "propose tombstone 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x30, 1)}}},
-		{"the sound copy is newer", put, first, []Answer{damagedPromise(0x20), soundPromise(tombstone), silent}, "propose value 50-9 then done 50-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
-		{"a delete only proposes a newer sound tombstone again", del, first, []Answer{damagedPromise(0x20), soundPromise(tombstone), silent}, "propose tombstone 20-1 then done 20-1", []HistoryEntry{{bal(0x10, 1), bal(0xf, 1)}}},
+		{"a delete where there may be a value", del, first, []Answer{damagedPromise(0x30), intactPromise(tombstone), silent}, "propose tombstone 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x30, 1)}}},
+		{"the intact copy is newer", put, first, []Answer{damagedPromise(0x20), intactPromise(tombstone), silent}, "propose value 50-9 then done 50-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
+		{"a delete only proposes a newer intact tombstone again", del, first, []Answer{damagedPromise(0x20), intactPromise(tombstone), silent}, "propose tombstone 20-1 then done 20-1", []HistoryEntry{{bal(0x10, 1), bal(0xf, 1)}}},
 		{"one damaged copy is not a majority", put, first, []Answer{damagedPromise(0x30), silent, silent}, "no quorum for partition 0: 0 of 3 replicas answered; nothing was written: the node cannot be reached", nil},
-		{"a damaged copy without a bound does not count", put, first, []Answer{{Reply: Promised, Damaged: true}, soundPromise(value), silent}, "no quorum for partition 0: 1 of 3 replicas answered; nothing was written: the node cannot be reached", nil},
+		{"a damaged copy without a bound does not count", put, first, []Answer{{Reply: Promised, Damaged: true}, intactPromise(value), silent}, "no quorum for partition 0: 1 of 3 replicas answered; nothing was written: the node cannot be reached", nil},
 		{"the lost record may be an earlier coordinator's attempt", put, takeover, []Answer{damagedPromise(0x45), damagedPromise(0x30)}, "unknown", nil},
-		{"an earlier attempt is found, but a lost record may have replaced it", put, takeover, []Answer{damagedPromise(0x46), soundPromise(ownRecord(Data, 0x45, 0x45, 0x20)), silent}, "unknown", nil},
-		{"an earlier attempt above the bound is completed", put, takeover, []Answer{damagedPromise(0x44), soundPromise(ownRecord(Data, 0x45, 0x45, 0x20)), silent}, "propose value 45-9 then replaced 45-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}}},
+		{"an earlier attempt is found, but a lost record may have replaced it", put, takeover, []Answer{damagedPromise(0x46), intactPromise(ownRecord(Data, 0x45, 0x45, 0x20)), silent}, "unknown", nil},
+		{"an earlier attempt above the bound is completed", put, takeover, []Answer{damagedPromise(0x44), intactPromise(ownRecord(Data, 0x45, 0x45, 0x20)), silent}, "propose value 45-9 then replaced 45-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}}},
 		{"the lost records are older than the operation", put, takeover, []Answer{damagedPromise(0x26), damagedPromise(0x27)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x27, 1)}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -136,16 +136,16 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 	}
 }
 
-// A blind write waits for sound copies until the round times out. After that, any majority of promises is enough, even
+// A blind write waits for intact copies until the round times out. After that, any majority of promises is enough, even
 // if it includes damaged copies.
 func TestBlindWriteWaitsForIntactCopies(t *testing.T) {
 	o := NewWrite(put, Value{}, Assignment{Operation: bal(40, 9)})
 	o.Begin(threeReplicas, bal(0x50, 9))
 	round := o.Outbox()[0].Round
 	o.Deliver(1, round, damagedPromise(0x30))
-	o.Deliver(2, round, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10)))
+	o.Deliver(2, round, intactPromise(makeRecord(Data, 0x21, 0x20, 0x10)))
 	if o.Phase() != Prepare {
-		t.Fatalf("the write moved on to %v; want it to wait while a sound majority is possible", o.Phase())
+		t.Fatalf("the write moved on to %v; want it to wait while an intact majority is possible", o.Phase())
 	}
 	o.Timeout()
 	if !o.IsOverwriting() || o.Quorums() != 1 {
@@ -155,17 +155,17 @@ func TestBlindWriteWaitsForIntactCopies(t *testing.T) {
 	o.Begin(ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}, bal(0x50, 9))
 	o.Deliver(1, round, damagedPromise(0x30))
 	o.Deliver(2, round, Answer{Reply: Refused, Bound: bal(0x60, 1)})
-	o.Deliver(3, round, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10)))
+	o.Deliver(3, round, intactPromise(makeRecord(Data, 0x21, 0x20, 0x10)))
 	o.Deliver(4, round, damagedPromise(0x31))
 	if o.Timeout(); o.Phase() != 0 || o.IsOverwriting() {
-		t.Errorf("the write moved on to %v after the timeout; want a retry, because a sound copy refused", o.Phase())
+		t.Errorf("the write moved on to %v after the timeout; want a retry, because an intact copy refused", o.Phase())
 	}
 }
 
-// A sound copy that refused one ballot may still promise a higher one. So the write retries instead of relying on
+// An intact copy that refused one ballot may still promise a higher one. So the write retries instead of relying on
 // damaged copies.
 func TestRefusingIntactCopyIsAskedAgain(t *testing.T) {
-	refused, value := Answer{Reply: Refused, Bound: bal(0x60, 1)}, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10))
+	refused, value := Answer{Reply: Refused, Bound: bal(0x60, 1)}, intactPromise(makeRecord(Data, 0x21, 0x20, 0x10))
 	for name, seen := range map[string][]Answer{
 		"refusal comes last":             {damagedPromise(0x30), value, refused},
 		"refusal comes first":            {refused, damagedPromise(0x30), value},
@@ -227,7 +227,7 @@ func TestBlindWriteFindsItsEarlierAttempt(t *testing.T) {
 			round = o.Outbox()[0].Round
 			o.Fail(3, round, ErrUnreachable)
 			o.Deliver(1, round, damagedPromise(tc.bound))
-			o.Deliver(2, round, soundPromise(tc.seen))
+			o.Deliver(2, round, intactPromise(tc.seen))
 			if got := acceptAndDescribe(o); got != tc.want {
 				t.Errorf("%s, want %s", got, tc.want)
 			}

@@ -34,7 +34,7 @@
 //   - A tombstone is the record of a delete. It is proven once every replica is known to hold it. Only a proven
 //     tombstone may be purged, that is, removed from the disks.
 //   - To mend a damaged copy is to replace it with the result of a Paxos round among the other replicas. An undamaged
-//     copy is called sound.
+//     copy is called intact.
 //
 // # Takeover
 //
@@ -184,7 +184,7 @@
 //
 // # Blind writes
 //
-// Sometimes so many copies are damaged that the sound ones do not form a majority. Then nobody can tell what was
+// Sometimes so many copies are damaged that the intact ones do not form a majority. Then nobody can tell what was
 // acknowledged, and no operation that depends on the old state gets an answer. But an unconditional put or delete does
 // not depend on the old state, so it may replace whatever was there. Such a write is called blind.
 //
@@ -203,7 +203,7 @@
 //   - It has promised the higher ballot before the blind record arrived. Then it refuses the blind record.
 //   - It is damaged again. Then it reports a bound at least as high as the blind record's ballot.
 //
-// A round that has promises from damaged replicas continues in one of two ways. If the ballot of a sound copy lies
+// A round that has promises from damaged replicas continues in one of two ways. If the ballot of an intact copy lies
 // above all reported bounds, that copy is the newest record of the majority, and the round continues as usual.
 // Otherwise the newest record is probably lost, and the round writes blindly. The history of a blind record has a
 // single entry: the highest bound, with no operation. Every replaced state has a version at or below that bound. This
@@ -211,7 +211,7 @@
 //
 //   - No acknowledged write is lost, except those that the blind write replaces anyway. The blind write is ordered
 //     after the old state, whether or not that state is known. An earlier write may still succeed, if its accepts are
-//     on their way to the sound replicas. That write is then ordered right before the blind one.
+//     on their way to the intact replicas. That write is then ordered right before the blind one.
 //   - Other writes are applied at most once. Suppose that all attempts of a write W used ballots at or below the bound.
 //     The blind write may or may not have replaced W. The coordinator of W cannot tell which, because the history
 //     reaches back only to the bound. So it reports an unknown outcome. If an attempt of W used a ballot above the
@@ -226,8 +226,8 @@
 //     bound is at least the tombstone's ballot. No round builds on a record older than the tombstone, or settles such a
 //     record. A blind delete leaves a tombstone, which needs the same proof.
 //
-// Sound copies are preferred. Promises from damaged replicas are used only if the sound replicas cannot form a
-// majority, or if the round times out before they form one. A damaged copy that accepts a new record is sound from
+// Intact copies are preferred. Promises from damaged replicas are used only if the intact replicas cannot form a
+// majority, or if the round times out before they form one. A damaged copy that accepts a new record is intact from
 // then on, and the outcome of any mend in progress is discarded (Acceptor.mends). Mends use no promises from damaged
 // replicas, since a mend must find an existing state.
 package register
