@@ -1,7 +1,9 @@
 package repair
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -137,8 +139,7 @@ func (r *Repairer) verifyLoop(ctx context.Context) {
 		c := NewComparison(parts, nil)
 		err := r.runRound(ctx, node, c)
 		if err == nil {
-			err = c.firstErr
-			r.recordComparison(ctx, node, t, c)
+			err = cmp.Or(r.recordComparison(ctx, node, t, c), c.firstErr)
 		}
 		r.mu.Lock()
 		r.moveError = ""
@@ -149,17 +150,22 @@ func (r *Repairer) verifyLoop(ctx context.Context) {
 	}
 }
 
-// recordComparison records the result of a comparison that began when t was the ring table.
-func (r *Repairer) recordComparison(ctx context.Context, node ring.NodeID, t *ring.Table, c *Comparison) {
+// recordComparison records the result of a comparison that began when t was the ring table. It first raises
+// this node's floor to the peer's floor. If that fails, it records nothing.
+func (r *Repairer) recordComparison(ctx context.Context, node ring.NodeID, t *ring.Table, c *Comparison) error {
 	parts, floor := c.Complete()
-	if len(parts) == 0 || r.config.Clock.RaiseFloor(ctx, floor) != nil {
-		return
+	if len(parts) == 0 {
+		return nil
+	}
+	if err := r.config.Clock.RaiseFloor(ctx, floor); err != nil {
+		return fmt.Errorf("cannot save the time up to which deleted keys were purged: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, part := range parts {
 		r.moves.Compared(node, part, t.Sets[part].Epoch)
 	}
+	return nil
 }
 
 // Complete reports whether this node's copies of a moving partition are complete. It also returns the epoch of the

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -55,13 +57,15 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 	}
 }
 
-// A floorClock is a fake Clock that implements only RaiseFloor. A node's floor is the time at or below which it refuses
-// ballots.
+// A floorClock is a fake Clock that implements only Floor and RaiseFloor. A node's floor is the time at or below which
+// it refuses ballots.
 type floorClock struct {
 	Clock
 	floor register.Time
 	err   error
 }
+
+func (c *floorClock) Floor() register.Time { return c.floor }
 
 func (c *floorClock) RaiseFloor(_ context.Context, floor register.Time) error {
 	if c.err == nil {
@@ -84,11 +88,40 @@ func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 		r.moves.UpdateMoves(table)
 		c := NewComparison([]int{1}, nil)
 		c.Compare([]uint64{3}, []uint64{3}, tc.floor)
-		r.recordComparison(t.Context(), 1, table, c)
+		if err := r.recordComparison(t.Context(), 1, table, c); !errors.Is(err, tc.err) {
+			t.Errorf("peer's floor %d: got error %v, want %v", tc.floor, err, tc.err)
+		}
 		if _, complete := r.Complete(1); complete != tc.complete || complete && clock.floor != tc.floor {
 			t.Errorf("peer's floor %d, RaiseFloor error %v: got complete %v and floor %d; want complete exactly if the floor was adopted", tc.floor, tc.err, complete, clock.floor)
 		}
 	}
+}
+
+// An emptyPeer is a fake Peer that holds no keys. It answers only requests for the digests of whole partitions.
+type emptyPeer struct{ Peer }
+
+func (emptyPeer) Up() bool { return true }
+
+func (emptyPeer) Digests(_ context.Context, req inventory.DigestRequest) (inventory.Digests, error) {
+	return inventory.Digests{Epoch: req.Epoch, Values: make([]uint64, len(req.Indexes)), Floor: 5}, nil
+}
+
+// A move cannot finish until the joining node has adopted the floor. 'estorajed status' shows the node's obstacle.
+func TestNodeThatCannotRaiseItsFloorSaysWhy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		table := movingTable(7, []ring.NodeID{1}, []ring.NodeID{2})
+		r := New(Config{
+			Node: 2, Store: emptyStore{}, Clock: &floorClock{err: errors.New("the disk is full")},
+			Peer: func(ring.NodeID) Peer { return emptyPeer{} }, Table: func() *ring.Table { return table },
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), 10*pollInterval+pollInterval/2) // ends between two comparisons
+		defer cancel()
+		r.verifyLoop(ctx)
+		d := r.Digests(1, inventory.DigestRequest{})
+		if len(d.Moves) != 1 || d.Moves[0].Complete || !strings.Contains(d.Obstacle, "the disk is full") {
+			t.Errorf("the moves are %+v, and the obstacle is %q; want one incomplete move, and the disk's error", d.Moves, d.Obstacle)
+		}
+	})
 }
 
 // A partition must not count as complete while the node may still lack some of its keys.
