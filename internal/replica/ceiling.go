@@ -9,6 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+// The ceiling is a time that is kept on disk. This node promises and generates only ballots below the ceiling.
 const (
 	ceilingLead         = 6 * time.Second  // how far ahead of the clock a new ceiling is set
 	minCeilingLead      = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
@@ -16,9 +17,8 @@ const (
 	raiseCeilingTimeout = 10 * time.Second // timeout when Run raises the ceiling
 )
 
-// Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock; the ceiling is the
-// durable upper bound on this node's ballots. Run also raises the floor (see Floor), and removes the tombstones that
-// are ready to be purged.
+// Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock, raises the floor (see
+// Floor), and removes the tombstones that are ready to be purged.
 //
 // The replica also works without Run, but requests then wait for each new ceiling, old promises stay in memory longer,
 // and tombstones are never removed.
@@ -54,9 +54,9 @@ func (r *Replica) tick(ctx context.Context) {
 	_ = r.raiseCeiling(ctx, now.Add(minCeilingLead), false) // errors go to Events.CeilingRaised; requests retry on demand
 }
 
-// Stamp generates a new stamp for this node. The result lies above the given time, and above every stamp that this node
-// has generated or received. The call blocks until the durable ceiling lies above the result. Errors:
-// *register.SkewError; those of the store or ctx.
+// Stamp generates a new stamp: a unique timestamp from this node's hybrid clock. The result lies above the given time,
+// and above every stamp that this node has generated or received. The call blocks until the durable ceiling lies above
+// the result. Errors: *register.SkewError; those of the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
 	r.markActive()
 	r.mu.Lock()
@@ -99,9 +99,9 @@ func (r *Replica) Floor() register.Time {
 	return r.acceptor.Floor()
 }
 
-// RaiseFloor raises this replica's floor to the given floor, which comes from another node. After a restart, the floor
-// begins at the ceiling. If the ceiling were below the new floor, a restart would lower the floor again. So RaiseFloor
-// first persists a ceiling above the new floor. Errors: *register.SkewError; those of the store or ctx.
+// RaiseFloor raises this replica's floor to another node's floor. The new floor must survive a restart, and a restart
+// sets the floor to the ceiling. So RaiseFloor first persists a ceiling above the new floor. Errors:
+// *register.SkewError; those of the store or ctx.
 func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 	if err := r.Merge(floor); err != nil {
 		return err
@@ -116,7 +116,8 @@ func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 }
 
 // raiseCeiling persists a ceiling above t. Callers run one at a time. Each new ceiling includes a margin of
-// ceilingLead. So a waiting caller usually finds that the previous caller has raised the ceiling far enough.
+// ceilingLead. So a waiting caller usually finds that the previous caller has raised the ceiling far enough. onDemand
+// is true if a request waits for the result.
 func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bool) error {
 	select {
 	case r.ceilingSem <- struct{}{}:

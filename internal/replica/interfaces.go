@@ -21,17 +21,21 @@ type Store interface {
 	// unknown or absent. inMemory predicts whether Head can answer without reading the disk. If withValue is set, the
 	// prediction is for Read instead.
 	Peek(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
-	// Stage reads a value from body, so that a later write can use it. Values of up to
-	// register.InlineMax are returned inline. Longer ones are written to disk under id and synced. size is the expected
-	// length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, those of body (wrapped with %w).
+	// Stage reads a value from body and holds it for a later Put. Values of up to register.InlineMax are returned
+	// inline. Longer ones are written to disk under id and synced. size is the expected length, or -1 if unknown.
+	// Errors: register.ErrFull, register.ErrFailed, those of body (wrapped with %w).
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	// Unstage drops a staged value. It does nothing if the value is inline or was accepted.
 	Unstage(v register.Value)
-	// Put makes rec the only record of k. It returns when rec is on stable storage. The caller ensures that the
-	// ballots of each key increase. If rec's value is neither inline nor staged, Put reuses the local copy's bytes. In
-	// that case, the local copy's Version must equal rec.Version. If the versions differ, Put returns a
-	// *register.NotWrittenError that wraps register.ErrNoBytes. The caller passes the epoch in which the replica set
-	// accepted the record. Put refuses the record if the partition's copies were discarded in a later epoch.
+	// Put makes rec the only record of k. It returns when rec is on stable storage. The caller ensures that the ballots
+	// of each key increase.
+	//
+	// A record may come without its value's bytes: they are neither inline nor staged. Put then reuses the bytes of the
+	// local copy, which must have the same Version. Otherwise Put returns a *register.NotWrittenError that wraps
+	// register.ErrNoBytes.
+	//
+	// epoch is the epoch of the key's replica set when the record was accepted. Put refuses the record if this node
+	// discarded the key's partition in a later epoch.
 	//
 	// Once the record is queued, Put ignores the cancellation of ctx. The following errors guarantee that nothing was
 	// written: register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. After any other error, such as
@@ -54,7 +58,7 @@ type Store interface {
 // goroutine that handles the request, outside the replica's lock, and must be quick.
 type Events struct {
 	// Refused is called when the replica refuses a prepare, accept or learn message. Either the replica has seen a
-	// higher ballot, or the request is too old (see Replica.Floor).
+	// higher ballot, or the request is too old (see Status.Floor). A retry needs a ballot above lowerBound.
 	Refused func(ctx context.Context, phase register.Phase, lowerBound register.Stamp)
 	// Stale is called when a message's epoch differs from this node's epoch for the key.
 	Stale func(ctx context.Context, localEpoch, msgEpoch uint64)
@@ -71,9 +75,9 @@ type Events struct {
 type Status struct {
 	Clock    register.Time // hybrid time now
 	Ahead    time.Duration // how far the hybrid clock is ahead of the wall clock
-	Floor    register.Time
-	Ceiling  register.Time
-	Proven   int // tombstones that all replicas have confirmed and that await purging
-	Promises int // keys for which the acceptor keeps state in memory, such as a promise
-	Waiting  int // requests that are queued behind another request for the same key
+	Floor    register.Time // the replica refuses all ballots at or below this time
+	Ceiling  register.Time // see Store.Ceiling
+	Proven   int           // tombstones that all replicas have confirmed and that await purging
+	Promises int           // keys for which the acceptor keeps state in memory, such as a promise
+	Waiting  int           // requests that are queued behind another request for the same key
 }

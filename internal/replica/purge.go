@@ -15,7 +15,8 @@ const (
 	purgeWorkers = 64      // tombstones removed at the same time; they share syncs
 )
 
-// purge removes the tombstones that are ready to be purged (see register.Acceptor.DueUnlinks).
+// purge removes up to purgesMax tombstones that every replica has confirmed and that are due for removal (see
+// register.Acceptor.DueUnlinks).
 func (r *Replica) purge(ctx context.Context) {
 	defer r.purging.Store(false)
 	r.mu.Lock()
@@ -45,12 +46,12 @@ func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 		r.failRequest(k, q)
 		return
 	}
-	// The error can be dropped, because the store has already reported it. After an error, the tombstone stays until
+	// The error is dropped, because the store reports its own failures. After an error, the tombstone stays until
 	// package repair confirms again that every replica holds it.
 	_ = r.process(ctx, k, q, nil, nil)
 }
 
-// reportStored handles the result of a store operation. It calls q.Stored if err is nil. It returns err without any
+// reportStored tells q that its store operation succeeded, if err is nil. It returns err without any
 // *register.UnknownError wrapper.
 func reportStored(q *register.Request, err error) error {
 	if err == nil {
@@ -62,8 +63,8 @@ func reportStored(q *register.Request, err error) error {
 var errMendOutdated = errors.New("the copy was overwritten and damaged again during the repair, so the repair's result is outdated")
 
 // Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas. When
-// Mend returns nil, the result is stored. Mend does nothing if the copy is not damaged. It returns an
-// error if the round or the store fails.
+// Mend returns nil, the result is stored. Mend does nothing if the copy is not damaged. It returns an error if the
+// round or the store fails.
 func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error {
 	r.markActive()
 	q := r.acceptor.Begin(string(k), register.Message{Phase: register.Mend})

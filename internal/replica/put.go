@@ -58,8 +58,8 @@ func unwrapUnknown(err error) error {
 }
 
 // putFetched fetches a record's value from another replica and stores the record. noBytesErr is the store's error about
-// the missing value. The key stays locked at this replica during the fetch, but coordinators can get promises from
-// other replicas meanwhile.
+// the missing value. The key stays locked at this replica during the fetch. Meanwhile, other writes can still reach a
+// quorum among the remaining replicas.
 func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, noBytesErr error) error {
 	rec, err := *q.Message.Record, noBytesErr
 	for _, from := range q.Message.Sources {
@@ -111,7 +111,7 @@ func (r *Replica) fetchValue(ctx context.Context, from ring.NodeID, k key.Key, r
 var errValueMismatch = errors.New("the fetched bytes do not match the record")
 
 // receiveValue reads the bytes of rec's value. It reads up to one byte more than the expected length, to detect a body
-// that is too long. A long value is staged with a new stamp as its name, so no two staged values ever share a name.
+// that is too long. A long value is staged: written to disk under a unique name, for a later Put.
 func (r *Replica) receiveValue(ctx context.Context, rec *register.Record, body io.Reader) (register.Value, error) {
 	body = io.LimitReader(body, rec.Value.Length+1)
 	if rec.Value.Length > register.InlineMax {

@@ -2,18 +2,18 @@
 //
 // Each key is a register that several replicas hold (package register). This package implements one such replica. It
 // applies the rules of register.Acceptor to each message from a local or remote coordinator, and carries out the
-// resulting steps on the store. A replica's answers reflect only durable state. All rules are in package register: who
-// may promise or accept what, and which request must wait. That package needs no goroutines, real clock or real disk,
-// so a simulation can run the same rules.
+// resulting steps on the store. A replica's answers reflect only durable state. Package register decides what may be
+// promised or accepted, and which request must wait. It needs no goroutines, real clock or real disk, so a simulation
+// can run the same rules.
 //
 // A message may carry a record without the value's bytes. Usually the local copy already has that record's version, and
 // therefore its bytes. If not, the replica fetches the bytes from another replica that has the version, verifies them
 // and stores them.
 //
-// The package also keeps the node's hybrid clock, because the clock and the acceptor share the ceiling. The ceiling is
-// a time that is kept on disk. The node promises and generates only ballots below the ceiling. Run keeps the ceiling a
-// few seconds ahead of the clock, so that requests rarely wait for a higher ceiling. A node without requests does not
-// raise the ceiling, and so writes nothing.
+// The ceiling is a time that is kept on disk. The node promises and generates only ballots below the ceiling. Ballots
+// come from the node's hybrid clock, so this package keeps that clock too. Run keeps the ceiling a few seconds ahead of
+// the clock, so that requests rarely wait for a higher ceiling. A node without requests does not raise the ceiling, and
+// so writes nothing.
 //
 // The floor is the time at or below which the replica refuses all ballots. A key's turn is a per-key lock that
 // serializes the requests for that key.
@@ -61,7 +61,7 @@ type Replica struct {
 	wall         func() time.Time
 	events       Events
 
-	active     atomic.Bool   // the ceiling was used since Run last checked
+	active     atomic.Bool   // set by each request; Run raises the ceiling only if it is set, and then clears it
 	ceilingSem chan struct{} // held by the goroutine that raises the ceiling; capacity 1
 	purging    atomic.Bool   // tombstones are being removed
 
@@ -69,7 +69,7 @@ type Replica struct {
 	clock    register.Clock
 	acceptor *register.Acceptor
 	turns    map[key.Key]chan struct{} // a channel for each key with waiters; closed when the key's turn is released
-	waiting  int                       // at most waitingMax
+	waiting  int                       // requests that wait for a turn; at most waitingMax
 }
 
 // New makes the replica of a node that has just started: its clock and floor begin at the durable ceiling.
@@ -104,9 +104,9 @@ func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (regis
 	return r.ask(ctx, k, m, nil)
 }
 
-// Open answers a Look message, as Ask does. If the record in the answer is Present, Open also returns its value as
-// body. The caller closes body. The guarantees of Ask hold: the record is durable, and Answer.Floor is read after the
-// record.
+// Open answers a Look message (a read that promises nothing), as Ask does. If the record in the answer is Present, Open
+// also returns its value as body. The caller closes body. As with Ask, the record is durable, and the replica reads
+// Answer.Floor only after it has read the record.
 func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error) {
 	a, err = r.ask(ctx, k, m, &body)
 	return a, body, err
@@ -116,7 +116,7 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 // goroutine of its own. The result is true only if the record is in memory. If withValue is set, the value must be in
 // memory too. For a Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
 func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
-	if m.Phase > register.Prepare || m.Evidence != 0 { // a Survey's Look may have to raise the ceiling first
+	if m.Phase > register.Prepare || m.Evidence != 0 { // a Look with Evidence may have to raise the ceiling first
 		return false
 	}
 	if _, inMemory := r.store.Peek(k, withValue); !inMemory || m.Phase == register.Look {
@@ -153,9 +153,8 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
-	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied
-	// the partition before this record was stored. They would then lack the record, so the answer must not count
-	// towards a quorum.
+	// The request may have waited, and the key's replicas may have changed meanwhile. A new replica that copied the
+	// partition before this record was stored lacks the record. So the answer must not count towards a quorum.
 	if localEpoch := r.epoch(k); localEpoch != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()
@@ -307,7 +306,8 @@ func (r *Replica) reportUnreadable(q *register.Request) bool {
 	return q.Unreadable()
 }
 
-// Forget drops the cached record state of keys that the store has discarded.
+// Forget drops what the acceptor has cached about the records of keys that the store has discarded. Promises for those
+// keys stay binding.
 func (r *Replica) Forget(discarded func(k key.Key) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -320,8 +320,8 @@ func (r *Replica) Read(ctx context.Context, k key.Key) (rec register.Record, bod
 	return r.store.Read(ctx, k)
 }
 
-// Stage reads a value's bytes from body before the write starts. The id must be a new stamp. The write later refers to
-// the bytes by that id. size is the expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed,
+// Stage reads a value's bytes from body and holds them for a later write. The write refers to the bytes by id, which
+// must be a new stamp. size is the expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed,
 // those of body.
 func (r *Replica) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	return r.store.Stage(ctx, id, body, size)

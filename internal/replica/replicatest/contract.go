@@ -48,7 +48,8 @@ func (s *suite) stamp() register.Stamp {
 	return register.Stamp{Time: s.clock, Node: 1}
 }
 
-// record makes the next version of a record, with its value staged.
+// record makes a record that is newer than all earlier ones. It passes a Data record's value to Store.Stage, so that
+// the record is ready for Put.
 func (s *suite) record(kind register.Kind, value string) register.Record {
 	s.Helper()
 	r := register.Record{
@@ -169,7 +170,7 @@ func (s *suite) testUnstage() {
 	s.store.Unstage(register.Value{})
 	r := s.record(register.Data, long)
 	s.put("k", r)
-	s.store.Unstage(r.Value) // the value was accepted, so this does nothing
+	s.store.Unstage(r.Value) // Put has taken the value, so this does nothing
 	s.expect("k", r, long)
 }
 

@@ -61,7 +61,7 @@ func (s *Store) Violations() []string {
 	return s.violations
 }
 
-// Staged returns the number of staged values that were neither accepted nor unstaged.
+// Staged returns how many long values from Stage still wait for a Put or an Unstage.
 func (s *Store) Staged() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -119,8 +119,8 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return s.copies[k].record, nil
 }
 
-// Peek implements replica.Store. Callers assume that reading an in-memory key does not block, but the Before hook can
-// block. So if that hook is set, Peek reports that the key is not in memory.
+// Peek implements replica.Store. If the Before hook is set, Peek reports that the key is not in memory. The hook can
+// block, and callers assume that a read from memory never does.
 func (s *Store) Peek(k key.Key, _ bool) (register.Stamp, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,8 +9,7 @@ import (
 const allocConns = 32
 
 // measureAllocs compares how many objects a request allocates in the daemon and in the bare server (a minimal HTTP
-// server used as the baseline). Reading a server's allocation counter causes allocations, too. They are negligible
-// compared with those of several seconds of load.
+// server used as the baseline). Reading a server's allocation counter also allocates, but far less than the load does.
 func (b *bench) measureAllocs(ctx context.Context) error {
 	bare, err := b.startBare(ctx, sharedKeys)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A caller sends one request after the other through a blocking client library. Each caller corresponds to one
-// connection in the default, raw-socket load generator (see load.go).
+// A caller sends one request after the other through a blocking client library. It stands for one of a load's Conns
+// connections.
 type caller struct {
 	load
 	send      func(ctx context.Context, key string) error

@@ -16,15 +16,15 @@ type operation struct {
 	title          string
 	method         string
 	eventual       bool
-	etcdRoundTrips float64 // mean per request; derived from etcd's design, not measured
+	etcdRoundTrips float64 // mean round trips between etcd members per request; derived, not measured
 }
 
 // operations returns the kinds of request to measure.
 //
 // The round trips for etcd are derived as follows. Two thirds of the clients talk to a follower, which forwards puts
 // and linearizable reads to the leader. Forwarding costs one round trip. The leader then needs one round trip to its
-// followers, for a put as well as for a linearizable read. Concurrent reads share the leader's round trip (Raft,
-// section 6.4).
+// followers, for a put as well as for a linearizable read. Concurrent reads share that round trip (Raft, section 6.4),
+// but each of them waits for it.
 func operations() []operation {
 	const forwardedShare = float64(numNodes-1) / numNodes
 	return []operation{
@@ -71,8 +71,7 @@ func (b *bench) measureCluster(ctx context.Context) error {
 	return collector.report()
 }
 
-// startCluster starts three nodes with default settings, apart from the flags that form the cluster and any extra flags
-// given.
+// startCluster starts three nodes with default tuning, and passes extraFlags to each.
 func (b *bench) startCluster(ctx context.Context, s *side, ports harness.Ports, collectorURL string, extraFlags ...string) error {
 	s.targetSettings = load{Port: ports.API, Hosts: numNodes}
 	return b.launch(ctx, s, "/_ready", sharedKeys, b.defaultCommand(ports, collectorURL, extraFlags...))

@@ -92,9 +92,9 @@ func (b *bench) compareWithBare(ctx context.Context, l load, bare *bareServer, d
 
 // A rounds value collects one server's results over all rounds of a measurement.
 type rounds struct {
-	rates, p50s, p99s, busy []float64 // one element per round; latencies are in microseconds
+	rates, p50s, p99s, busy []float64 // one element per round; see result for the meanings; latencies are in µs
 	requests                int       // total of all rounds
-	syncs                   float64
+	syncs                   float64   // journal syncs, total of all rounds
 }
 
 // add records one round. Its arguments are the results of bench.runLoad. If err is not nil, add records nothing and

@@ -18,14 +18,14 @@ type cpuComparison struct {
 // sources of error:
 //
 //   - The machine's speed drifts. So only measurements from the same round are compared.
-//   - A checkpoint is expensive, and is triggered by the amount written. All sides get the same number of requests, so
+//   - A node runs an expensive checkpoint after a fixed amount of writes. All sides get equally many requests, so
 //     they reach their checkpoints in the same rounds.
-//   - Key files are written after the responses are sent, so this work outlasts the load. Therefore a side is charged
+//   - A node writes its per-key files after it has responded, so this work outlasts the load. A side is thus charged
 //     for all its CPU time until its next load starts.
 //
-// A side also uses some CPU time while it merely waits for its next load. That time is subtracted. Otherwise it would
-// add the same amount to every side, and so pull all ratios towards 1. The parameter idle is the idle CPU use in
-// milliseconds per second; see idleCost.
+// A side also uses CPU time while it waits for its next load. compareCPU subtracts this time, because adding the same
+// amount to every side would pull all ratios towards 1. The parameter idle gives this CPU use in milliseconds per
+// second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
@@ -41,7 +41,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idl
 
 	order := rand.Perm(len(sides)) // the same in all rounds, so that all sides rest equally long between their loads
 	usedBefore, loadEnded := make([]float64, len(sides)), make([]time.Time, len(sides))
-	for round := range rounds + 1 { // the extra round only ends the measurement of the round before it
+	for round := range rounds + 1 { // a round's cost is known only when the next round starts
 		for _, i := range order {
 			used, err := sides[i].cpuMillis()
 			if err != nil {
@@ -89,7 +89,7 @@ func idleCost(ctx context.Context, s *side) (float64, error) {
 // formatRatio formats a side's cost relative to the baseline, over one or more repetitions of a comparison. It shows:
 //
 //   - The median ratio of all rounds. The median ignores outliers.
-//   - The lowest and the highest median of a single repetition, if there are several. They show the noise.
+//   - With several repetitions, the range of their medians. The range shows the noise.
 //   - The ratio of the total costs. Unlike the median, it includes real costs that occur in only a few rounds.
 func formatRatio(side int, repetitions ...cpuComparison) string {
 	var ratios, medians []float64

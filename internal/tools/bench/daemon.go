@@ -19,7 +19,7 @@ import (
 const (
 	readyTimeout = 2 * time.Minute // generous: even with a million keys, a start should take only seconds
 	stopTimeout  = 2 * time.Minute
-	fillConns    = 64
+	fillConns    = 64          // connections that write the initial keys
 	loadSlack    = time.Minute // how far a load may overrun its Duration before it is killed
 	loadTimeout  = time.Hour   // timeout for a load with a Count but no Duration
 )

@@ -41,7 +41,7 @@ func serveEtcd(args []string) error {
 	return <-e.Err()
 }
 
-// startEtcd starts three etcd members.
+// startEtcd starts three etcd members as the servers of s, and writes the initial keys.
 func (b *bench) startEtcd(ctx context.Context, s *side) error {
 	ports, err := harness.FreePorts()
 	if err != nil {

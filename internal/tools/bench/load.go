@@ -21,27 +21,27 @@ import (
 // sends the next request, until Duration has elapsed or Count requests have been sent.
 type load struct {
 	Port          int
-	Hosts         int    // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
-	Etcd          bool   // the servers are etcd members; the method POST stands for etcd's Put
-	SeparateConns bool   // give each goroutine its own connection to etcd
-	Plain         bool   // use Go's HTTP client, without TLS
-	CA            string // path of a CA certificate; if set, use Go's HTTP client with TLS
-	Method        string // GET or POST
-	Eventual      bool   // GETs are eventually consistent
-	Conns         int
+	Hosts         int           // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
+	Etcd          bool          // the servers are etcd members; the method POST stands for etcd's Put
+	SeparateConns bool          // with Etcd: open Conns connections, instead of one per member
+	Plain         bool          // use Go's HTTP client without TLS, instead of raw sockets
+	CA            string        // path of a CA certificate; if set, use Go's HTTP client with TLS
+	Method        string        // GET or POST
+	Eventual      bool          // GETs are eventually consistent
+	Conns         int           // concurrent connections; with Etcd, concurrent callers
 	Keys          int           // if set, key numbers are drawn at random from [0, Keys)
 	First         int           // if Keys is 0, the key numbers are First, First+1, ...
 	Count         int           // number of requests; 0 means as many as fit into Duration
 	Duration      time.Duration // duration of the load; 0 means until Count is reached
 	ValueSize     int           // value size in bytes, sent by a POST and expected by a GET
 	AllLatencies  bool          // return every latency in result.All
-	Shed          bool          // tolerate refusals due to overload, and send the next request at once
+	Shed          bool          // count overload responses in result.Shed, instead of failing
 }
 
 // A result is what the generator measured. If any response has an unexpected status, the generator returns an error
 // instead.
 type result struct {
-	Requests int
+	Requests int // requests that succeeded
 	Shed     int // requests that were refused for overload; not counted in Requests
 	Elapsed  time.Duration
 	P50, P99 time.Duration

@@ -19,7 +19,7 @@ const (
 
 const (
 	manyKeysConns      = 128
-	restarts           = 3                // how often each kind of restart is timed; the median is reported
+	restarts           = 3                // timed restarts of each kind (clean, after a kill); the median is reported
 	killAfter          = 5 * time.Second  // how long the load lasts before the kill
 	randomReadDuration = 20 * time.Second // how long random reads last before memory is measured again
 )

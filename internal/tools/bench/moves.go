@@ -50,8 +50,8 @@ func events() []event {
 }
 
 // measureMoves measures client latency while partitions move. A cluster with many keys is compared with one that has
-// almost nothing to move. Both clusters pay for starting the fourth node's process, so the difference between them is
-// the cost of copying.
+// almost nothing to move. Starting the fourth node slows both clusters alike, so the remaining difference is the cost
+// of copying keys.
 func (b *bench) measureMoves(ctx context.Context) error {
 	var movers []mover
 	for _, keys := range []int{largeClusterKeys, hotKeys} {
@@ -127,8 +127,8 @@ func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err 
 	return m, stop, nil
 }
 
-// measureEvent starts an event and keeps the cluster under load until the event is over, but at least for minDuration.
-// It returns the p99 of each method in ms, and how long the load lasted.
+// measureEvent starts an event and puts the cluster under load. The load lasts until the event is over and minDuration
+// has passed. It returns the p99 of each method in ms, and how long the load lasted.
 func (m mover) measureEvent(ctx context.Context, e event, minDuration time.Duration) (p99s map[string]float64, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
@@ -197,8 +197,8 @@ func (m mover) checkRemoved() error {
 	return nil
 }
 
-// checkRebalanced returns nil if no partition is left to move and checkNode accepts the fourth node's ID and partition
-// count. The ID is 0 if the cluster has no fourth node.
+// checkRebalanced returns nil if all partitions have moved and checkNode returns true. checkNode gets the fourth node's
+// ID and its number of partitions. The ID is 0 if the cluster has no fourth node.
 func (m mover) checkRebalanced(checkNode func(id, partitions int) bool) error {
 	resp, err := http.Get(nodeURL(0, m.targetSettings.Port) + "/_cluster_status")
 	if err != nil {

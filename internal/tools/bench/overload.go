@@ -13,16 +13,15 @@ const (
 	goodputTarget       = 0.8              // fraction of the peak rate that must remain under overload
 	minOverloadDuration = 10 * time.Second // minimum duration of an overload; allows time for all clients to connect
 	recoveryDuration    = 2 * time.Second  // how long recovery is measured after an overload
-	optimalConns        = 128              // with this many connections, three nodes sharing one core are near their peak rate
+	optimalConns        = 128              // connections at which three nodes on one core are near their peak rate
 )
 
-// overloadConns returns the connection counts that overload the cluster. With the larger count, more requests arrive at
-// a time than the nodes admit.
+// overloadConns returns the connection counts that overload the cluster. The larger count exceeds the nodes' limit on
+// concurrent requests, so they refuse some.
 func overloadConns() []int { return []int{10 * optimalConns, 75 * optimalConns} }
 
 // measureOverloads overloads three nodes, and measures the throughput and latency of the requests that they still
-// admit. An overload has at least ten times optimalConns clients, each with one connection. A refused client tries
-// again at once.
+// admit. Each client has one connection. A refused client tries again at once.
 func (b *bench) measureOverloads(ctx context.Context) error {
 	s, stop, err := b.startWatchedCluster(ctx, "overload")
 	if err != nil {
@@ -41,8 +40,8 @@ func (b *bench) measureOverloads(ctx context.Context) error {
 	return nil
 }
 
-// measureOverload measures one row of the table. Each round runs the optimal load, then the overload, and then the
-// optimal load again.
+// measureOverload measures one row of the table. Each round runs three loads: with optimalConns connections, with
+// conns, and with optimalConns again.
 func (b *bench) measureOverload(ctx context.Context, s *side, method string, conns int) error {
 	optimalLoad := s.withTarget(load{Method: method, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration})
 	heavyLoad, recoveryLoad := optimalLoad, optimalLoad

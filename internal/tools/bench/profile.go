@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	profileLoadDuration = 5 * time.Second // how long each load lasts
-	profileTimeout      = 10 * time.Second
+	profileLoadDuration = 5 * time.Second  // how long each load lasts
+	profileTimeout      = 10 * time.Second // how long a node may take to write its profile
 )
 
 // recordProfile makes three nodes write CPU profiles while they serve the same operations as in the 'cluster'
@@ -34,7 +34,7 @@ func (b *bench) recordProfile(ctx context.Context) error {
 		for _, conns := range []int{optimalConns / 4, optimalConns} {
 			l := s.withTarget(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: profileLoadDuration})
 			if op.method == http.MethodPost {
-				l.Duration *= 2 // writes need more time: there are fewer per second, and they run more code
+				l.Duration *= 2 // a longer sample, because writes are slower and run more code
 			}
 			if _, err := b.runLoad(ctx, l); err != nil {
 				return err

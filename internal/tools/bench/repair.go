@@ -14,7 +14,7 @@ import (
 const (
 	catchUpKeys    = 100_000 // keys that exist before a node goes away
 	missedWrites   = 10_000  // writes that the node misses
-	lightConns     = 8       // enough to keep the servers busy, but few enough that no request has to queue
+	lightConns     = 8       // connections that keep the servers busy without making requests queue
 	catchUpTimeout = 2 * time.Minute
 )
 
@@ -43,8 +43,7 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 }
 
 // measureRejoin is the benchmark for one HTTP method, and prints one row of the table. In each round the third node
-// restarts twice: the first time it has missed nothing, and the second time it has missed many writes (see
-// missedWrites).
+// restarts twice: first at once, and then after it has missed many writes.
 func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error {
 	var baselineP99s, restartP99s, repairP99s, ratiosToBaseline, ratiosToRestart, took []float64
 	lightLoad := s.withTarget(load{Method: method, Conns: lightConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: 2 * b.duration})

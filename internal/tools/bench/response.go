@@ -13,8 +13,8 @@ const statusOffset = len("HTTP/1.1 ")
 // size.
 const anyMethod = ""
 
-// isOverloadResponse reports whether buf holds the start of an overload response: 429 or 503 with Retry-After. While
-// the header is incomplete, isOverloadResponse assumes that Retry-After will come.
+// isOverloadResponse reports whether buf holds the start of an overload response: 429 or 503 with Retry-After. A 429 or
+// 503 whose header is still incomplete also counts, because Retry-After may yet arrive.
 func isOverloadResponse(buf []byte) bool {
 	if len(buf) < statusOffset+3 || string(buf[statusOffset:statusOffset+3]) != "429" && string(buf[statusOffset:statusOffset+3]) != "503" {
 		return false

@@ -36,8 +36,8 @@ func initialCluster(port int) string {
 // metrics that report their resource use ("costs").
 type side struct {
 	name           string
-	targetSettings load // only the connection settings are set; side.withTarget copies them into other loads
-	costSeries     [numCostKinds][]series
+	targetSettings load                   // how to reach the servers; side.withTarget copies this into each load
+	costSeries     [numCostKinds][]series // the metrics to add up for each kind of cost
 	servers        []server
 	command        func(i int, name, dir string) []string // returns the command that starts the i-th server
 }
@@ -56,7 +56,7 @@ const (
 	cpuMillis = iota
 	allocations
 	peerBytes  // bytes sent from node to node
-	syncs      // syncs of journals
+	syncs      // syncs of the write-ahead log
 	roundTrips // round trips between nodes, to reach a quorum or to forward a request
 	numCostKinds
 )

@@ -20,7 +20,7 @@ const (
 	syncWriters = 64
 	syncWrites  = 20_000
 	syncDelay   = 5 * time.Millisecond // added to each sync
-	syncTarget  = 0.1                  // upper limit for syncs per acknowledged write when syncs are delayed
+	syncTarget  = 0.1                  // upper limit for syncs per acknowledged write, with syncDelay added
 )
 
 // measureSyncs counts the daemon's sync system calls with strace. It runs once at the disk's real speed, and once with

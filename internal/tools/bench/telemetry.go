@@ -17,7 +17,8 @@ import (
 // The first is built without telemetry, the second samples no traces, and the third samples all traces.
 //
 // Two clusters of the same build can differ in speed by a few percent, and the difference lasts as long as they run. To
-// average out that difference, the measurement is repeated with new clusters. The rounds of all repetitions are pooled.
+// average out that difference, the measurement is repeated with new clusters. Each repetition has many rounds, in which
+// every side is loaded once. The table combines the rounds of all repetitions.
 func (b *bench) measureTelemetry(ctx context.Context) error {
 	dir, err := b.makeFolder("unobserved")
 	if err != nil {
@@ -108,7 +109,7 @@ func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results [][
 	for i, op := range operations() {
 		rounds, duration := readRounds, b.duration/8
 		if op.method == http.MethodPost {
-			rounds, duration = writeRounds, b.duration/2 // writes are slower, so they need longer rounds to amortize connection setup
+			rounds, duration = writeRounds, b.duration/2 // longer, so that enough writes share the cost of connecting
 		}
 		c, err := b.compareCPU(ctx, op, sides, idle, rounds, duration)
 		if err != nil {
@@ -119,7 +120,8 @@ func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results [][
 	return errors.Join(sides[0].checkUnobserved(), sides[2].checkSpans())
 }
 
-// checkUnobserved fails if the baseline has counted its requests. Telemetry would then look cheaper than it is.
+// checkUnobserved fails if the side that was built without telemetry has counted requests. That side is the baseline,
+// so any telemetry in it would make telemetry look cheaper than it is.
 func (s *side) checkUnobserved() error {
 	for _, name := range []string{"estorajed_http_requests_total", "estorajed_store_ops_total", "estorajed_peer_messages_total"} {
 		n, err := scrapeMetric(s.servers[0].metricsURL, name, "")

@@ -48,7 +48,7 @@ func (b *bench) measureTLS(ctx context.Context) error {
 			s.targetSettings.CA = filepath.Join(certDir, "ca.crt")
 			plainCommand := command
 			command = func(i int, name, dir string) []string {
-				// Use -tls=optional, because this tool reads the nodes' state over plain HTTP.
+				// With -tls=optional, the nodes also accept plain HTTP, which this tool uses to check readiness.
 				return append(plainCommand(i, name, dir), "-tls=optional", "-certs="+filepath.Join(certDir, name),
 					"-initialCluster="+strings.ReplaceAll(initialCluster(ports.EtcdPeer), "http://", "https://"))
 			}

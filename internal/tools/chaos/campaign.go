@@ -28,13 +28,13 @@ const (
 	directClients   = 1 // hot-key clients connected directly to each node
 	balancerClients = 5 // hot-key clients connected to the balancer
 	ledgerClients   = 3
-	ledgerKeys      = 5000 // limit per ledger client, because the final check reads every key from every node
-	clientPause     = 50 * time.Millisecond
-	clientBackoff   = time.Second
+	ledgerKeys      = 5000                  // limit per ledger client; keeps the final check short
+	clientPause     = 50 * time.Millisecond // longest pause between two requests of a hot-key client
+	clientBackoff   = time.Second           // longest pause after a failed request
 	ledgerPause     = 100 * time.Millisecond
 	clientTimeout   = 10 * time.Second
-	// stepPause is the pause between two steps. It lets the nodes write their journaled records to key files. An idle
-	// node does this within a second.
+	// stepPause is the pause between two steps. It lets the nodes copy recent writes from the journal to the per-key
+	// files. An idle node does this within a second.
 	stepPause = 1200 * time.Millisecond
 )
 
@@ -44,10 +44,10 @@ const (
 	recoveryTimeout  = time.Minute      // from the end of a fault until every node reports a healthy cluster
 	maxOutage        = 20 * time.Second // how long a key may be unavailable during a fault that must be tolerated
 	readTimeout      = time.Minute      // to read the keys of one step at one node
-	repairTimeout    = 5 * time.Minute  // from the end of the last fault until all damage is found by a scrub and repaired
+	repairTimeout    = 5 * time.Minute  // from the end of the last fault until all damaged files are repaired
 	auditTimeout     = 10 * time.Minute // to read all keys at one node
-	// A campaign with a requested duration of at least minFullCampaign must inject all required faults (see
-	// schedule.incomplete). It runs longer than requested if necessary.
+	// If the requested duration is at least minFullCampaign, the run continues until it has injected all required
+	// faults (see schedule.incomplete).
 	minFullCampaign = 2 * time.Minute
 )
 
@@ -210,7 +210,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 		return violationf("%s: at least one key went %s without a successful request", s, formatSeconds(worst))
 	}
 	finished := stepHistory{n, history, c.requests}
-	c.histories = append(c.histories, stepHistory{n, history, nil}) // omit c.requests: a long campaign has too many requests to keep
+	c.histories = append(c.histories, stepHistory{n, history, nil}) // a long run cannot keep all requests
 	if err := c.readHotKeys(ctx, finished); err != nil {
 		return err
 	}

@@ -29,10 +29,11 @@ type keyFile struct {
 }
 
 // keepDamageAtOneNode makes sure that only one node has damaged files at a time. While a node has unrepaired damage,
-// any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable,
-// even if no key is damaged at both. One missing file makes a node distrust its copies of all keys in the same digest
-// leaf. So two nodes that lose different files of one leaf distrust the same keys. With only one trusted copy out of
-// three, those keys cannot be served.
+// the faults filesDamaged and diskLost are redirected to that node.
+//
+// Damage at two nodes could make keys unavailable, even if no key is damaged at both. A node detects missing files with
+// one digest per group of keys. If one file is missing, the node distrusts its copies of the whole group. If two nodes
+// distrust the same group, its keys have only one trusted copy out of three and cannot be served.
 func (t *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := t.damage.lastNode; (f.kind == filesDamaged || f.kind == diskLost) && last != noNode && f.nodes[0] != last && t.checkAllRepaired(ctx) != nil {
@@ -94,8 +95,8 @@ func (t *targets) countOtherCopies(m *member, f keyFile) (n int) {
 	return n
 }
 
-// filesOfKey returns all value and tombstone files of one key in a data directory. The key is identified by fileName,
-// which may name any of the key's files on any node.
+// filesOfKey returns all value and tombstone files of one key in a data directory. fileName identifies the key: it is
+// the name of one of the key's files, on any node.
 func filesOfKey(dataPath, fileName string) (names []string, err error) {
 	// The name of a partition's folder ends in ".g" and a generation number. Match any generation, because the numbers
 	// differ between nodes.

@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A damageLog records which key files this tool has damaged so far.
+// A damageLog records which key files this tool has damaged so far. A key file is a node's copy of one key.
 type damageLog struct {
 	lastNode int // the node whose files were damaged last
 	files    map[fileLocation]*fileDamage
@@ -69,13 +69,13 @@ func (l *damageLog) nodes() []int {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// maxScrubDuration is how long a scrub may take to read everything.
+// maxScrubDuration is how long a scrub may take. A scrub is a node's background check of all its files.
 const maxScrubDuration = 3 * time.Minute
 
-// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition. When
-// this tool deletes a key file, the digest leaf that covers the key no longer matches the files on disk. Writing the
-// key again does not fix the mismatch, and only a scrub detects it. Damage is therefore treated as undetected until
-// maxScrubDuration has passed.
+// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition. A
+// node keeps a digest for each group of keys. When this tool deletes a key file, the group's digest no longer matches
+// the files. The mismatch remains even if the key is written again, and only a scrub detects it. Damage is therefore
+// treated as undetected until maxScrubDuration has passed.
 func (l *damageLog) undetectedElsewhere(node int, name string) bool {
 	for loc, d := range l.files {
 		if loc.node != node && partitionOf(loc.name) == partitionOf(name) && time.Since(d.damagedAt) < maxScrubDuration {

@@ -16,7 +16,7 @@ import (
 )
 
 // A fault without an effect proves nothing. So before this tool ends a fault, it checks that the fault has taken
-// effect. If there is no effect, the bug is in this tool, not in the product.
+// effect. A missing effect counts as a failure of this tool, not of the product.
 
 const (
 	effectTimeout  = 5 * time.Second // how long to wait for a fault's effect

@@ -18,9 +18,9 @@ const (
 	stopTimeout          = 30 * time.Second // from SIGTERM to the exit
 	refuseTimeout        = 30 * time.Second // for a node to refuse a data directory that was tampered with
 	balancerStartTimeout = 30 * time.Second // from Caddy's start until it answers
-	freezeTimeout        = 10 * time.Second
-	removeTimeout        = time.Minute     // for a removed node to hand over its partitions and exit
-	rollbackAge          = 2 * time.Second // how long a node runs between the backup and the rollback of its directory
+	freezeTimeout        = 10 * time.Second // to suspend the nodes' processes before a power cut
+	removeTimeout        = time.Minute      // for a removed node to hand over its partitions and exit
+	rollbackAge          = 2 * time.Second  // how long a node runs between the backup and the rollback of its directory
 )
 
 // The targets struct holds everything that faults act on.
@@ -231,8 +231,8 @@ func (t *targets) rollBackDataDir(ctx context.Context, m *member) error {
 }
 
 // restartIfAsked restarts a node if its /_cluster_status says "start the node again". That can happen when the node's
-// etcd ran out of space and did not shut down completely. The status may at first say only that etcd is not running. In
-// that case, restartIfAsked waits until either etcd recovers or the node asks for a restart.
+// etcd ran out of space and did not shut down completely. While the status says only that etcd is not running,
+// restartIfAsked waits. Either etcd recovers, or the node asks for a restart.
 func (t *targets) restartIfAsked(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()

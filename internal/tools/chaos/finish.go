@@ -10,7 +10,7 @@ import (
 )
 
 // runFinalChecks makes the final checks: all damage is repaired, every key can be read through every node, and every
-// key file is intact.
+// key file (a node's copy of one key) is intact.
 func (c *campaign) runFinalChecks(ctx context.Context) error {
 	if err := c.awaitRecovery(ctx); err != nil {
 		return err
@@ -65,6 +65,7 @@ func (c *campaign) runFinalChecks(ctx context.Context) error {
 	return c.verifyKeyFiles()
 }
 
+// audit reads the rarely written keys through node m, and compares them with the acknowledged writes.
 func (c *campaign) audit(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()

@@ -101,8 +101,8 @@ func (m *member) checkHealthy(ctx context.Context, nodes int) error {
 	return nil
 }
 
-// checkCopiesEqual returns nil if every pair of nodes has compared copies since the last write and found no difference.
-// Otherwise the error lists the remaining pairs.
+// checkCopiesEqual returns nil if every pair of nodes has compared its copies since the clients' last write, and found
+// them equal. Otherwise the error lists the pairs that have not.
 func (c *campaign) checkCopiesEqual(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

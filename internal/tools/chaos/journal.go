@@ -14,21 +14,24 @@ import (
 )
 
 // A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost.
-// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut. The
-// node then drops the batch. The other nodes detect the loss, because they remember how far the node's journal had
-// advanced. A flipped bit can also be harmless: it may lie in the padding after an entry, or in a segment that a
-// checkpoint has made obsolete.
+//
+// The journal is written in batches. Damage to the last batch looks like a write torn by a power cut, so the node drops
+// that batch. The other nodes detect the loss, because they remember how far the node's journal had advanced.
+//
+// A flipped bit can also be harmless: it may lie in the padding after an entry, or in a segment that a checkpoint has
+// made obsolete.
 
 // A journalDamage records how this tool last damaged a journal, and how nodes have reacted to such damage.
 type journalDamage struct {
 	desc            string // describes the most recent damage
-	refused, served int    // how often a node with a damaged journal refused to start, and how often it served
+	refused, served int    // starts with a damaged journal, by outcome
 }
 
-// damageJournal kills a node and flips a bit of its journal. Half of the time, the bit is in the last batch. The whole
-// data directory is backed up before the flip, because the restart can also change files outside the journal. For
-// example, a node that has lost its last batch deletes the staged values that the batch referred to. By the time its
-// peers tell it not to serve requests, those values are gone.
+// damageJournal kills a node and flips a bit of its journal. Half of the time, the bit is in the last batch.
+//
+// damageJournal first backs up the whole data directory, because even a refused start can change files outside the
+// journal. For example, a node that drops its last batch deletes the value files that the batch referred to. Only
+// afterwards do its peers tell it not to serve.
 func (t *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()

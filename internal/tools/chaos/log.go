@@ -24,9 +24,8 @@ func (m *member) newLogLines() (string, error) {
 	return string(b), err
 }
 
-// unexpectedLines returns the log lines that fail the campaign. A line with a forbidden word is always unexpected. If
-// errorsAllowed is false, lines at level "error" are unexpected too. The exception is an error about a file or folder
-// that this tool damaged on purpose.
+// unexpectedLines returns the log lines that make the run fail: lines with a forbidden word, and lines at level
+// "error". An error is expected if errorsAllowed is set, or if it names a file or folder that this tool damaged.
 func unexpectedLines(log string, errorsAllowed bool, wasDamaged func(name string) bool) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimSpace(line)

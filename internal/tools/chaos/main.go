@@ -2,12 +2,13 @@
 // fault that the product promises to survive, and some that are worse.
 //
 // A run, called a campaign, is a series of steps generated from a random seed. In each step, clients write, read and
-// delete keys at every node and through Caddy. A fault lasts for a few seconds, after which the cluster must become
-// healthy again. Each step has its own keys, and Porcupine checks that their history is linearizable.
+// delete keys at every node and through the load balancer, Caddy. A fault lasts for a few seconds, after which the
+// cluster must become healthy again. Each step has its own keys, and Porcupine checks that their history is
+// linearizable.
 //
 // Other keys last for the whole campaign, and are written once or rarely. At the end, these keys are read from every
 // node and compared with the acknowledged writes. By then all damaged files must have been repaired, and every key file
-// is verified.
+// (a node's copy of one key) is verified.
 //
 // Most steps inject faults that the product promises to tolerate, so the cluster must keep answering. The other steps,
 // marked 'beyond' in the report, inject worse faults. During such a step the cluster may refuse requests, but must not
@@ -90,8 +91,8 @@ func parseFlags(args []string) (o options, err error) {
 	return o, nil
 }
 
-// run is the whole program. It runs twice: first outside the campaign's namespaces, then in a child process inside
-// them.
+// run is the whole program, for two processes. The parent stays outside the campaign's namespaces, and starts the child
+// inside them.
 func run(ctx context.Context, args []string, out io.Writer) (code int, err error) {
 	o, err := parseFlags(args[1:])
 	if err != nil {

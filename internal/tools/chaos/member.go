@@ -36,7 +36,8 @@ func newMembers(binary, dir string, n int) ([]*member, error) {
 		hosts = append(hosts, hostName(i))
 	}
 	ports := harness.Ports{API: 8000, Peer: 9000, EtcdClient: 2379, EtcdPeer: 2380}
-	// The scrub period is only one minute, so that scrubbing and repair are active during every fault.
+	// A scrub checks all of a node's files. It repeats every minute here, so that scrubs and repairs overlap with every
+	// fault.
 	cluster := harness.NewClusterAt(hosts, ports, binary, dir, "-log-format=json", "-drain-delay=1s", "-scrub-period=1m", "-partitions=128")
 	var members []*member
 	for i, d := range cluster.Nodes {
@@ -123,7 +124,7 @@ func (m *member) runSubcommand(ctx context.Context, subcommand string) error {
 }
 
 // join starts the node with -add, so that it joins as a new member with an empty data directory. Later starts omit the
-// flag, because the fault 'directory wiped' expects the node to refuse an empty directory.
+// flag, because a node with -add accepts an empty directory. The fault 'directory wiped' expects a refusal.
 func (m *member) join() error {
 	flags := m.Flags
 	defer func() { m.Flags = flags }()
@@ -132,8 +133,8 @@ func (m *member) join() error {
 }
 
 // startWithTamperedDir starts the node with a data directory that was tampered with, and reports whether the node
-// serves. A node that does not serve must exit with a one-line reason; anything else is a violation. dirState describes
-// the tampering, for error messages.
+// serves. A node that does not serve must exit with exitBadDataDir and a one-line reason. Otherwise the error is a
+// [violation]. dirState describes the tampering, for error messages.
 func (m *member) startWithTamperedDir(ctx context.Context, dirState string) (serves bool, err error) {
 	logStart := len(m.Log())
 	if err := m.Launch(); err != nil {

@@ -59,8 +59,7 @@ func runInNamespaces(args []string) (int, error) {
 	return child.ProcessState.ExitCode(), nil
 }
 
-// nodeIP returns the IP address of node i, counting from 0. The balancer and the clients are outside of the nodes'
-// namespaces.
+// nodeIP returns the IP address of node i, counting from 0.
 func nodeIP(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
 // hostName returns the host name of node i.
@@ -83,6 +82,7 @@ func mountHostsFile(nodes int) error {
 	return nil
 }
 
+// bridgeAddr is the address from which the clients and the load balancer reach the nodes.
 const bridgeAddr = "10.0.0.254/24"
 
 // networkNamespace returns the name of a node's network namespace.

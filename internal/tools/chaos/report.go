@@ -12,17 +12,17 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A clientRequest is a request that a client sent during a step.
+// A clientRequest is a request that a client sent during a step (one injection of faults, and the recovery).
 type clientRequest struct {
 	harness.Request
 	unaffected bool // sent to a server (a node or the balancer) that the fault did not affect
 }
 
-// longestOutage returns the longest time within [from, to] that any one key went without a successful request. A failed
+// longestOutage returns the longest time within [from, to] for which some key had no successful request. A failed
 // precondition (412) counts as a success. Requests to servers that the fault affected are ignored. The clients keep
 // sending requests for every key, so a long gap means that the key was unavailable.
 func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
-	lastSuccess := map[string]time.Time{} // a key and its replacements share one entry, named by path.Dir(key)
+	lastSuccess := map[string]time.Time{} // by path.Dir(key); see below
 	var longest time.Duration
 	recordGap := func(keyDir string, until time.Time) {
 		began := from
@@ -57,7 +57,7 @@ func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
 // A faultStats summarizes all steps that injected the same kinds of fault.
 type faultStats struct {
 	count        int
-	safetyOnly   bool
+	safetyOnly   bool          // the cluster may refuse requests during this fault; it only must not give wrong answers
 	outageDuring time.Duration // the longest time without success during the fault
 	outageAfter  time.Duration // the longest time without success from the end of the fault to the end of the step
 	recovery     time.Duration // the longest time from the end of the fault until every node reported a healthy cluster

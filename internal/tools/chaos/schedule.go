@@ -13,8 +13,8 @@ import (
 // A faultKind identifies a type of fault by the name that the report shows.
 type faultKind string
 
-// Kinds of fault that the product must tolerate. The cluster can still answer every request, because each key loses at
-// most one of its replicas.
+// Kinds of fault that the product must tolerate. The cluster stays available, because each key loses at most one of its
+// replicas.
 const (
 	killed            faultKind = "kill -9"
 	restarted         faultKind = "restart"
@@ -54,8 +54,8 @@ func toleratedKinds() []faultKind {
 	return append(commonKinds(), restarted, outboundCut, linkCut, oneWayCut, powerCut, rolledBack, journalFlipped, restartedWithSkew, diskLost, drained, removed, balancerKilled)
 }
 
-// commonKinds returns the subset of toleratedKinds that a campaign injects first. A campaign of at least
-// minFullCampaign must include them (see schedule.incomplete).
+// commonKinds returns the subset of toleratedKinds that a campaign (one run of this tool) injects first. A campaign
+// that lasts minFullCampaign or longer must inject them all (see schedule.incomplete).
 func commonKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, diskFull, syncFailed, filesDamaged, wiped, skewed}
 }
@@ -128,7 +128,7 @@ func (s step) String() string {
 	return text
 }
 
-// affectedNodes returns the nodes that may fail requests during the step, if clients bypass the balancer.
+// affectedNodes returns the nodes whose direct clients may see failures during the step.
 func (s step) affectedNodes() (list []int) {
 	for _, f := range s.faults {
 		if f.kind != skewed && f.kind != filesDamaged && f.kind != drained && f.kind != oneWayCut && f.kind != linkCut {
@@ -157,7 +157,7 @@ type schedule struct {
 	only  string        // if not empty: the name of each step must contain this text
 	part  rotation.Part // restricts the deck to a subset; the zero value means the whole deck
 	deck  []func() step
-	dealt int
+	dealt int // steps that next has returned
 }
 
 func newSchedule(seed uint64, nodes int, only string, part rotation.Part) *schedule {
@@ -180,8 +180,9 @@ func (s *schedule) next() step {
 	return st
 }
 
-// incomplete reports whether any required step has not been dealt yet. By default, the steps with the common kinds
-// are required. If s.part is set, all steps of that subset are required. If s.only is set, no step is required.
+// incomplete reports whether a required step is still to be dealt. By default, the steps with the common kinds are
+// required. If s.part selects a subset of the deck, the whole subset is required. If s.only is set, no step is
+// required.
 func (s *schedule) incomplete() bool {
 	commonSteps, otherSteps := s.steps()
 	required := len(commonSteps)

@@ -52,9 +52,11 @@ func nodeAddresses(dataDir, firstAddr string) ([]string, error) {
 }
 
 // moveDataDir moves a cluster's data folder to a new location. It returns an error if the cluster is running.
-// The old location is inside the data folder of the standalone node that `make run` starts.
+//
+// The old location lies in the data folder of the standalone node that `make run` starts. A regular file at that
+// location belongs to the standalone node, and is left alone.
 func moveDataDir(from, to string) error {
-	if info, err := os.Stat(from); err != nil || !info.IsDir() { // a regular file at this path belongs to the standalone node
+	if info, err := os.Stat(from); err != nil || !info.IsDir() {
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {

@@ -25,7 +25,7 @@ import (
 const (
 	nodes        = 3
 	startTimeout = time.Minute
-	stopTimeout  = time.Minute // a stopping node drains requests for 3 s, then writes its pending key files
+	stopTimeout  = time.Minute // a stopping node drains requests for 3 s, then flushes its pending writes
 )
 
 func main() {
