@@ -3,9 +3,8 @@
 // Packages are tested in parallel, each in its own process. Another process could therefore take a free port before the
 // daemon starts, or while it restarts. To prevent that, a process claims each port, and holds the claim until it exits.
 // The claim is a UDP socket with the same port number, which does not disturb TCP listeners. All ports lie below the
-// ephemeral range, which the kernel uses for outgoing connections (32768 and up). So a client never gets one of these
-// ports as its source port. A client with such a source port could keep the daemon from listening, or could connect to
-// itself when dialing the daemon.
+// ephemeral range, which the kernel uses for outgoing connections (32768 and up). Otherwise a client could get a
+// daemon's port as its source port. That could keep the daemon from listening, or connect the client to itself.
 package freeport
 
 import (

@@ -104,9 +104,8 @@ func (r Response) TraceID() string {
 	return fields[1]
 }
 
-// NothingChanged reports whether the answer to a failed write says that nothing was changed. Tests then check that this
-// is true. The result is false for an 'outcome unknown' answer, even if that answer quotes 'nothing was changed' from
-// one replica's error.
+// NothingChanged reports whether the answer to a failed write says that nothing was changed. An 'outcome unknown'
+// answer does not count, although it may quote these words from one replica's error.
 func (r Response) NothingChanged() bool {
 	return bytes.Contains(r.Body, []byte("; nothing was ")) && !bytes.Contains(r.Body, []byte("outcome unknown"))
 }

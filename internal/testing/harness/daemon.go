@@ -6,9 +6,9 @@
 //
 // Clients check the product's guarantees in two ways. First, if a key has a single writer, that writer keeps a ledger
 // of acknowledged writes (see [KeyLedger]). After a crash, a read of the key must return the last acknowledged write or
-// the one that was in flight. Unlike a linearizability check, this check does not have to search for a valid order of
-// operations. It finds every lost write, every torn value, and every key that reappears after a delete. A LedgerClient
-// keeps such ledgers, and continues after failed requests.
+// the one that was in flight. This check is cheap, because it needs no search for a valid order of operations. It finds
+// every lost write, every torn value, and every key that reappears after a delete. A LedgerClient keeps such ledgers,
+// and continues after failed requests.
 //
 // Second, several clients read and write the same keys (see [HistoryClient]). A Recorder collects their requests and
 // answers, and the porcupine library checks that this history is linearizable.
@@ -119,14 +119,14 @@ func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa
 const (
 	minPollInterval = 5 * time.Millisecond // Await's initial pause between two attempts
 	maxPollInterval = 50 * time.Millisecond
-	// Each pause lasts 1/pollDivisor of the time that Await has waited so far, within the limits above. Await may
-	// notice a success one pause late, which adds about 2 % to a measured duration.
+	// Each pause lasts 1/pollDivisor of the time that Await has waited so far, within the limits above. A test that
+	// times something with Await therefore measures up to about 2 % too much.
 	pollDivisor = 50
 )
 
-// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the error of the last attempt
-// that finished in time. If even the first attempt finished too late, Await returns that attempt's error. The pauses
-// grow over time, because each attempt uses CPU time on the nodes.
+// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the last error from before
+// that moment, or else the error of the first attempt. The pauses grow over time, because each attempt uses CPU time on
+// the nodes.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
 	var lastErr error

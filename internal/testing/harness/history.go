@@ -267,7 +267,7 @@ func (c *HistoryClient) recordResponse(op *history.Operation, resp Response, err
 }
 
 const (
-	checkTimeout     = 2 * time.Minute // porcupine either finishes in seconds or practically never
+	checkTimeout     = 2 * time.Minute // porcupine either finishes in seconds or runs almost forever
 	visualizeTimeout = 20 * time.Second
 )
 
@@ -291,7 +291,7 @@ func CheckLinearizable(ops []porcupine.Operation, dir string) error {
 	return fmt.Errorf("%w; see %s", err, file.Name())
 }
 
-// The kinds of operations in a writer's workload. Mix gives their proportions.
+// The kinds of operations for clients that are the only writer of their keys. Mix gives their proportions.
 const (
 	OpPutSmall = iota // up to SmallMax bytes
 	OpPutLarge        // too large to be stored in the journal

@@ -34,8 +34,8 @@ type KeyLedger struct {
 	Tried uint64 // sequence number of the last write that was tried
 	Acked state  // the newest state that was acknowledged or read
 	ETag  string // the ETag that belongs to Acked; "" if unknown
-	// openWrites holds the writes whose outcome is unknown, called open writes. Each may still take effect while the
-	// daemon runs.
+	// openWrites holds the writes whose outcome is unknown, called open writes. Each may still take effect for as long
+	// as the daemon that received it runs.
 	openWrites   []state
 	recentEvents []string // the last events, for error messages
 }

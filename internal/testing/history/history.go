@@ -93,9 +93,9 @@ func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	next = o.Value // 0 for a delete
 	switch o.Result {
 	case Done:
-		// A delete may succeed even if the key has no value. A coordinator that takes over a delete cannot safely
-		// answer 'nothing there', because the earlier attempt might still take effect. So the coordinator may write a
-		// tombstone and report success instead.
+		// A delete may succeed even if the key has no value. This happens when one node takes over the delete from
+		// another. The second node cannot answer 'nothing there', because the first node's attempt might still take
+		// effect. So it may write a tombstone and report success instead.
 		return holds && (current == 0 || !o.Created) && (current != 0 || !o.Replaced), next
 	case Absent:
 		return holds && current == 0, current

@@ -105,7 +105,8 @@ func conditions(expr string) ([]string, error) {
 	return parts, nil
 }
 
-// operands returns the operands of the operators 'and', 'or' and 'unless'. For absent(x) it returns x.
+// operands splits an expression at the operators 'and', 'or' and 'unless'. A part that contains absent(x) is replaced
+// by x.
 func operands(tree parser.Expr) []parser.Expr {
 	switch node := tree.(type) {
 	case *parser.ParenExpr:

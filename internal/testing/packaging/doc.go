@@ -3,5 +3,5 @@
 // `make test-package` runs the test.
 //
 // The machines are Debian root file systems that systemd-nspawn boots, with systemd as PID 1. The test runs in network,
-// mount and PID namespaces of its own. So it leaves nothing behind on the host.
+// mount and PID namespaces of its own, so it leaves nothing behind on the host.
 package packaging

@@ -8,10 +8,10 @@ import "time"
 
 // Limits of one absence.
 const (
-	absenceMin    = 14 * 24 * time.Hour  // on the wall clocks
-	absenceMax    = 400 * 24 * time.Hour // on the wall clocks
+	absenceMin    = 14 * 24 * time.Hour  // shortest absence, as the wall clocks show it
+	absenceMax    = 400 * 24 * time.Hour // longest absence, as the wall clocks show it
 	maxClockJumps = 4
-	awayMin       = 300 * time.Millisecond // in simulated time
+	awayMin       = 300 * time.Millisecond // shortest absence in simulated time
 	awayMax       = 2 * time.Second
 	clockLagMax   = 50 * time.Millisecond // the longest delay before a node's clock follows a jump
 )
@@ -54,9 +54,8 @@ func (w *world) beginAbsence(n *node, crashes, clockStops bool) {
 	}
 }
 
-// skipTime advances the wall clocks by d, while simulated time stands still. Each node's clock jumps after a short
-// random delay. So some clocks jump before others. Until its own clock jumps, a node may receive timestamps that look
-// too far in the future.
+// skipTime advances the wall clocks by d, while simulated time stands still. Each node's clock jumps after its own
+// short random delay. Until then, the timestamps of other nodes may look too far in the future to it.
 func (w *world) skipTime(d time.Duration) {
 	w.skipped += d
 	w.logf("wall clocks skip %v", d)

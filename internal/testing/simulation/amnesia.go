@@ -18,8 +18,8 @@ func (w *world) takeImage(n *node) {
 	}
 }
 
-// replaceDisk may give a crashed node an empty disk, or an older image of its own disk. It does so only if every key
-// keeps a majority of its copies.
+// replaceDisk may give a crashed node an empty disk, or an older image of its own disk. It does so only if a majority
+// of each key's copies stays intact.
 func (w *world) replaceDisk(n *node) {
 	if !w.chance(w.profile.wipeRate) {
 		return
@@ -44,10 +44,10 @@ func (w *world) replaceDisk(n *node) {
 	n.image = diskImage{}
 }
 
-// excludeIfOutdated reports whether a starting node must be kept out of the cluster. A node counts its starts, and both
-// its disk and its peers record that number. If the peers know a higher number than the disk does, the disk may lack
-// writes that the node has acknowledged. With such an outdated disk, the node must not rejoin under its old ID. It
-// could only join as a new member.
+// excludeIfOutdated reports whether a starting node must be kept out of the cluster. A node counts its starts. Both its
+// disk and its peers record the count, called the incarnation number. If the peers know a higher number than the disk
+// does, the disk may lack writes that the node has acknowledged. With such an outdated disk, the node must not rejoin
+// under its old ID. It could only join as a new member.
 func (w *world) excludeIfOutdated(n *node) bool {
 	if n.diskIncarnation >= n.incarnation {
 		return false

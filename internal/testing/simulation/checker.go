@@ -35,9 +35,9 @@ type checker struct {
 	newestReturned register.Stamp                    // the newest version returned to any client
 	knownVersions  []register.Stamp                  // the versions of all values that clients have seen; If-Match picks from these
 	values         []string                          // contents by value number; number 0 means no value
-	versions       map[int32]register.Stamp          // by value number: the version returned with the value
+	versions       map[int32]register.Stamp          // by value number: the version that clients saw with the value
 	damaged        uint16                            // bitmask of the nodes whose copy was damaged
-	noEffect       map[register.Stamp]string         // by operation: the reason given for a 'no effect' answer
+	noEffect       map[register.Stamp]string         // by operation ID: why its client was told that it had no effect
 	blindWrites    map[register.Stamp]bool           // versions that replaced a state that could not be read
 }
 
@@ -187,8 +187,8 @@ func (w *world) checkStoreValue(n *node, c *checker, r *register.Record, bytes [
 	}
 }
 
-// noteProof notes that a replica accepted a tombstone as proven. The tombstone may now be purged, so a later answer of
-// 'no record' may really mean this tombstone.
+// noteProof notes that a replica has learned that all replicas hold a tombstone. The tombstone may now be purged, so a
+// later answer of 'no record' may really mean this tombstone.
 func (w *world) noteProof(n *node, c *checker, req *register.Request, a *register.Answer) {
 	if req.Message.Phase != register.Purge || a.Reply != register.Accepted {
 		return
@@ -203,8 +203,8 @@ func (w *world) noteProof(n *node, c *checker, req *register.Request, a *registe
 }
 
 // realParent returns the version of a record's real predecessor. A write that found no record may in fact follow a
-// purged tombstone. Such a write stores the replicas' floor in place of a predecessor. All purged tombstones lie at or
-// below that floor. For such a write, realParent returns the newest proven tombstone at or below the floor.
+// purged tombstone. In place of a predecessor, such a write stores the replicas' floor: the time up to which they may
+// have purged tombstones. realParent then returns the newest proven tombstone at or below the floor.
 func (c *checker) realParent(r *register.Record) (version register.Stamp) {
 	if v := namedParent(r); !v.IsZero() || len(r.History) == 0 {
 		return v
@@ -315,8 +315,8 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 //
 // A blind write cannot name its real predecessor, so overwritten fills in that link. Among newVersion and its
 // ancestors, it finds the earliest blind write whose version is above the ballot. It then makes oldVersion that write's
-// predecessor in c.parent. The write's former predecessor must stay in the chain, as an ancestor of oldVersion. If that
-// is impossible, or if there is no such blind write, the result is false.
+// predecessor in c.parent. The result is false if there is no such blind write. It is also false if the new link would
+// drop the write's former predecessor from the chain.
 func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp
 	for ; !newVersion.IsZero(); newVersion = c.parent[newVersion] {

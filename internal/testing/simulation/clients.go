@@ -74,7 +74,7 @@ func (w *world) beginOp(n *node, op *clientOp) {
 	w.startWrite(n, op, change, content)
 }
 
-// pickIfMatch picks the version for If-Match: usually the newest that any client knows.
+// pickIfMatch picks the version for If-Match: usually the one that clients learned of most recently.
 func (w *world) pickIfMatch(op *clientOp) register.Tags {
 	c := op.checker
 	if len(c.knownVersions) == 0 || w.percent(5) {
@@ -166,7 +166,8 @@ func (w *world) finishAppliedWrite(e *entryWrite, r register.Report) {
 		return
 	}
 	w.checkReturned(c, op.newestSeen, op.version, op.kind.String())
-	op.replaced, op.replacedKnown = r.Outcome.Replaced, e.delegation.Assignments() == 1 && !c.blindWrites[op.version] // op.replaced is unreliable after a takeover, or if the old value was unreadable
+	// Outcome.Replaced is unreliable if a second coordinator took over, or if the old value was unreadable.
+	op.replaced, op.replacedKnown = r.Outcome.Replaced, e.delegation.Assignments() == 1 && !c.blindWrites[op.version]
 	if op.kind != del && op.kind != delIfMatch {
 		w.noteVersion(op, op.version, op.value)
 	}

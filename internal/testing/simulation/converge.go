@@ -8,8 +8,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// This file checks that the cluster converges after the faults. Scrubs and repairs continue until no leaf is suspect,
-// no copy is damaged, and all copies are equal.
+// This file checks that the cluster converges after the faults. Scrubs (checks of all key files) and repairs continue
+// until all copies are equal and undamaged, and no leaf is suspect. A leaf is a group of keys with one hash in the
+// partition's digest. It is suspect if that hash does not match the key files.
 
 const (
 	convergeTimeout  = 5 * time.Minute

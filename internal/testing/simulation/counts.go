@@ -21,9 +21,9 @@ type Counts struct {
 	Conflicts, Settles, Stale, CeilingRaises, Fetches, Staged int
 	Moves                                                     int
 	Proofs, Purges, Mends                                     int
-	// MajorityDamaged counts the injected corruptions that left a key without a majority of intact copies. Overwrites
-	// counts proposals to replace an unreadable state. Rewrites counts the unreadable keys that were rewritten after
-	// fault injection ended.
+	// MajorityDamaged counts the injected corruptions that left a key without a majority of intact copies. Such a key
+	// is unreadable. Overwrites counts the proposals to write over an unreadable key. Rewrites counts the unreadable
+	// keys that were rewritten after fault injection ended.
 	MajorityDamaged, Overwrites, Rewrites                  int
 	Scrubs, Slices, Listings, Cleared, RefusedClearings    int
 	Repairs, Updates, DamagedReads, Checkpoints, DiskCalls int
@@ -32,8 +32,8 @@ type Counts struct {
 
 func (c *Counts) addFault(f fault) { c.faults[f]++ }
 
-// addAnswer counts the answer to a final read in FinalReads. It counts any other answer in Late if the client has
-// already disconnected.
+// addAnswer counts an answer to a client. Reads made after the faults count as FinalReads. Other answers count as Late
+// if the client has already disconnected.
 func (c *Counts) addAnswer(w *world, op *clientOp) {
 	if op.final {
 		c.FinalReads++

@@ -10,9 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A handOverID identifies a hand-over: one attempt to forward a write to a coordinator. The coordinator acts on each
-// hand-over at most once. After a restart, it ignores all hand-overs that were sent before the restart.
-type handOverID struct {
+// An assignmentID identifies an assignment: one attempt to put a coordinator in charge of a write. The coordinator acts
+// on each assignment at most once. After a restart, it ignores all assignments that were sent before the restart.
+type assignmentID struct {
 	operation   register.Stamp
 	assignment  int
 	incarnation int
@@ -98,8 +98,8 @@ func (e *entryWrite) stage(content string) {
 }
 
 // begin starts the delegation, which offers the write to one coordinator after another until the deadline. If the entry
-// node is a replica, it sometimes starts with an optimistic round. That is, it coordinates the write itself for one
-// round, even if other nodes are writing the key.
+// node is a replica, it sometimes starts with an optimistic round. It then coordinates the write itself for one Paxos
+// round, at the risk of a conflict with other coordinators.
 func (e *entryWrite) begin() {
 	e.delegation = register.NewDelegation(e.id)
 	e.scheduleOn(e.n, e.deadline-e.now, e.expire)
@@ -158,7 +158,7 @@ func (e *entryWrite) delegate() {
 		e.coordinateLocally(false)
 		return
 	}
-	e.handOverTo(to)
+	e.assignTo(to)
 }
 
 // chooseCoordinator picks the next coordinator: usually the first replica that seems to be up and was not tried yet.
@@ -192,7 +192,7 @@ func (e *entryWrite) coordinateLocally(optimistic bool) {
 	}, func() { e.handleReport(number, register.Report{Err: register.ErrOverload}) })
 }
 
-func (e *entryWrite) handOverTo(to *node) {
+func (e *entryWrite) assignTo(to *node) {
 	timeout := e.randBetween(e.world.profile.handOverTimeout/2, e.world.profile.handOverTimeout)
 	if e.world.profile.maxAssignments == 1 {
 		timeout = operationTimeout // there is no other coordinator to try
@@ -200,11 +200,11 @@ func (e *entryWrite) handOverTo(to *node) {
 	now := e.n.clock.Time(e.wallClock(e.n))
 	number, assignment := e.delegation.BeginAssignment(register.LastBallot(now.Add(timeout)))
 	order := register.Order{Assignment: assignment, Change: e.change, Value: e.value, Clock: now}
-	id := handOverID{e.id, number, to.incarnation}
+	id := assignmentID{e.id, number, to.incarnation}
 	e.logf("%v hands %v to %v, assignment %d, highest allowed ballot %v, accept already sent: %v", e.n.id, e.id, to.id, number, assignment.MaxBallot.Time, assignment.SentBefore)
 	reply := e.replyTo(e.n)
 	report := func(r register.Report) { reply(to, func() { e.handleReport(number, r) }) }
-	e.send(e.n, to, func() { e.beginHandedOver(to, e.checker, id, order, report) }, func() {
+	e.send(e.n, to, func() { e.beginAssignment(to, e.checker, id, order, report) }, func() {
 		e.handleReport(number, register.Report{Err: errUnreachable})
 	})
 	e.scheduleOn(e.n, timeout, func() {
@@ -240,10 +240,10 @@ func (e *entryWrite) finish() {
 	e.finishWrite(e, e.delegation.Report())
 }
 
-// beginHandedOver starts a write that another node handed over. It ignores a duplicate of the same hand-over.
-func (w *world) beginHandedOver(n *node, c *checker, id handOverID, order register.Order, report func(register.Report)) {
+// beginAssignment starts a write that another node has assigned to n. It ignores a duplicate of the same assignment.
+func (w *world) beginAssignment(n *node, c *checker, id assignmentID, order register.Order, report func(register.Report)) {
 	if id.incarnation != n.incarnation || n.begunHandOvers[id] {
-		w.counts.addFault(handOverRepeated)
+		w.counts.addFault(assignmentRepeated)
 		return
 	}
 	n.begunHandOvers[id] = true

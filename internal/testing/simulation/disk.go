@@ -44,7 +44,8 @@ func (w *world) runBatch(n *node) {
 	})
 }
 
-// scheduleBackground schedules background work: writeback of key files, checkpoints and cleanup (Sweep).
+// scheduleBackground schedules background work: writing journaled records to their key files, taking checkpoints, and
+// removing obsolete files.
 func (w *world) scheduleBackground(n *node) {
 	if n.jobs.backgroundScheduled {
 		return

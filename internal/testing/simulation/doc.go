@@ -8,13 +8,13 @@
 //   - in repair: repair.CopyRepair, LeafRepair, PurgeRetries, Comparison and Verification
 //   - in the ring: ring.Advance
 //
-// The simulation supplies the environment: time, network, disks (store/disktest) and crashes. Small drivers, called
-// runners, execute the steps that the product's code asks for. They replace the goroutines of packages coordinator,
-// replica and repair. All randomness comes from one generator, so a seed identifies a run and reproduces its failure.
+// The simulation supplies the environment: time, network, disks (store/disktest) and crashes. Small drivers execute the
+// steps that the product's code asks for. They replace the goroutines of packages coordinator, replica and repair. All
+// randomness comes from one generator, so a seed identifies a run and reproduces its failure.
 //
 // Clients put, delete and read, with and without conditions. They record each operation's start time and result. At the
-// end all faults stop, every node is asked for every key, and each key's history must be linearizable (porcupine). In
-// addition, a checker for each key (checker.go) inspects all nodes and tests these invariants at each step:
+// end all faults stop, every node is asked for every key, and each key's history must be linearizable. In addition, a
+// checker for each key (checker.go) inspects all nodes and tests these invariants at each step:
 //
 //   - All records with the same version have the same content.
 //   - Nothing that was chosen (stored durably by a quorum) is lost.
@@ -27,9 +27,10 @@
 //
 // Key files may also vanish, or revert to an older state, without the node's knowledge (tamper.go). The product
 // guarantees nothing about such keys until a scrub (a background check of all key files) has covered them. A real node
-// would still answer requests for these keys, but the simulated node holds the requests back until that scrub. The
-// scrub marks the keys' digest leaves as suspect. repair.LeafRepair then repairs the keys and clears the marks
-// (leaf.go). A run with such tampering ends when no leaf is suspect and all digests are equal (converge.go).
+// would still answer requests for these keys, but the simulated node holds the requests back until that scrub. Keys are
+// grouped into leaves, each with one hash in its partition's digest. The scrub marks a leaf as suspect if its hash does
+// not match its files. repair.LeafRepair then repairs the leaf's keys and clears the mark (leaf.go). A run with such
+// tampering ends when no leaf is suspect and all digests are equal (converge.go).
 //
 // A key may have more damaged copies than the cluster can tolerate. The key is then unreadable until a blind write
 // replaces it. A blind write is an unconditional write that proceeds without knowing the previous state. The checker

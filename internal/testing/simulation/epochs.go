@@ -7,9 +7,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The ring's table says which nodes hold which partition. The simulation publishes tables with new epochs, and nodes
-// receive them after a delay. In most runs a new epoch keeps the same replicas. In a real cluster, that happens when a
-// move is rolled back. See moves.go for runs in which the replicas change.
+// The ring's table says which nodes hold which partition. Its version number is called the epoch. The simulation
+// publishes new tables, and nodes receive them after a delay. In most runs a new table changes only epochs and no
+// replicas, as when a real cluster rolls back a partition move. See moves.go for runs in which the replicas change.
 
 // firstTable makes the table with which a run begins.
 func (w *world) firstTable() *ring.Table {
@@ -99,8 +99,8 @@ func (w *world) tableOf(n *node) *ring.Table { return w.tables[n.tableEpoch-1] }
 // setOf returns the replicas of a key according to a node's table.
 func (w *world) setOf(n *node, c *checker) ring.Set { return w.tableOf(n).Sets[c.part] }
 
-// epochOf returns node n's current epoch for a partition, or 0 if n is not serving the partition. It mirrors
-// Node.epoch in package node.
+// epochOf returns node n's current epoch for a partition, or 0 if n is not serving the partition. The result is never
+// below the epoch in which n last discarded its copies of the partition. epochOf mirrors Node.epoch in package node.
 func (w *world) epochOf(n *node, part int) uint64 {
 	if n.joining[part] {
 		return 0

@@ -23,7 +23,7 @@ const (
 	crashInProposal
 	stallInProposal
 	skewRefused
-	handOverRepeated
+	assignmentRepeated
 	epochChanged
 	diskFull
 	syncFailed
@@ -175,9 +175,11 @@ func (w *world) jumpClock(n *node) fault {
 }
 
 // damageCopy damages a copy of a key on disk. Usually a majority of the copies stays intact, but some runs damage a
-// majority. Runs with tampering (tamper.go) never do, for the following reason. Damage can make the key's whole leaf
-// suspect, and a leaf is trusted again only once all its keys are repaired. So one key beyond repair would leave the
-// leaf's other keys untrusted forever.
+// majority, which puts the key beyond repair.
+//
+// Runs with tampering (tamper.go) never damage a majority. Damage can make a node distrust a whole leaf (a group of
+// keys that share one digest hash) until all its keys are repaired. So one key beyond repair would leave the leaf's
+// other keys untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
 	tolerable := w.canLoseLeaf(n, c)
 	if !tolerable && (w.profile.tamperRate > 0 || !w.chance(w.profile.majorityDamageRate)) {
@@ -186,7 +188,7 @@ func (w *world) damageCopy(n *node, c *checker) {
 	for _, path := range w.keyFilePaths(n, c) {
 		if n.disk.Corrupt(path, -1-w.rng.Int64N(400)) {
 			c.damaged |= 1 << n.id
-			n.maybeSuspect[n.store.Leaf(c.key)] = true // the digest may no longer reflect what this copy held
+			n.maybeSuspect[n.store.Leaf(c.key)] = true // the node may now distrust the whole leaf
 			w.counts.addFault(copyDamaged)
 			w.counts.MajorityDamaged += boolToInt(!tolerable)
 			w.logf("%v: %s is damaged", n.id, path)

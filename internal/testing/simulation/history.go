@@ -109,11 +109,11 @@ func (w *world) checkHistory() {
 //
 // A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
 // too slow. To narrow the search, historyOf finds out what became of each unanswered write, using the checker's
-// sequence of chosen states.
+// sequence of chosen states (those that a quorum has stored durably).
 //
 // An unanswered write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw.
 // If the write was chosen, its call and return times are both set to the earliest moment at which it can have taken
-// effect. That moment is the latest start time among the write and all operations that saw an earlier state.
+// effect. At that moment the write has started, and so has every operation that saw an earlier state.
 func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	earliest := w.earliestEffectTimes(c)
 	for i, op := range w.history {
@@ -134,8 +134,8 @@ func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	return ops
 }
 
-// clockScale is the factor by which the clients' clock is scaled for porcupine. A key goes through fewer than
-// clockScale states in one run, so each state can get its own time between two ticks.
+// clockScale multiplies the clients' logical clock for porcupine, to make room between two ticks. A key goes through
+// fewer than clockScale states in one run, so each state can get its own time in that gap.
 const clockScale = 1 << 12
 
 // earliestEffectTimes maps each chosen write to the earliest moment at which it may have taken effect.

@@ -10,9 +10,10 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// This file drives repair.LeafRepair, which repairs suspect leaves. The last step clears the leaf: it removes the
-// suspect mark, so the node trusts the leaf again. A node may stall between the steps, so a later step may act on
-// outdated information.
+// This file drives repair.LeafRepair, which repairs suspect leaves. A leaf is a group of keys with one hash in the
+// partition's digest. If that hash does not match the key files, the node marks the leaf as suspect and distrusts its
+// keys. The repair's last step clears the leaf: it removes the mark. A node may stall between the steps, so a later
+// step may act on outdated information.
 
 const (
 	entriesMax        = 3                // maximum number of entries in one listing
@@ -119,9 +120,9 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 // forgetLostCopies tells the invariant checkers that a node has lost its untrusted copies in a suspect leaf. It skips
 // the copies that are marked as damaged.
 //
-// The node had acknowledged the lost copies. By the time the leaf is ready for repair, all operations that relied on
-// these acknowledgements have ended. From then on, a lost copy must not count towards a quorum, even if other nodes
-// later store the same record.
+// The node had acknowledged the lost copies, and writes in flight may have counted these acknowledgements. The store
+// delays a leaf's repair until such writes have ended. From then on, a lost copy must not count towards a quorum, even
+// if other nodes later store the same record.
 func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -134,8 +135,8 @@ func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	}
 }
 
-// serveListing makes a node list the keys in the requested leaves. If a file in these leaves was tampered with, the
-// node ignores requests to list them until a scrub has checked the file.
+// serveListing makes a node list the keys in the requested leaves. If the run has tampered with a file in these leaves,
+// the node does not answer until a scrub (a check of all key files) has covered that file.
 func (w *world) serveListing(n *node, l inventory.ListRequest, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {

@@ -16,8 +16,8 @@ import (
 // a node has caught up. The functions below execute these decisions, as packages node and repair do.
 
 const (
-	maxTables          = 60                     // limit on the number of tables while faults are injected
-	reportTimeout      = 300 * time.Millisecond // the longest wait for the nodes' progress reports
+	maxTables          = 60                     // moves pause at this many ring tables, until the faults end
+	reportTimeout      = 300 * time.Millisecond // the longest wait for nodes to report whether they have caught up
 	maxConcurrentMoves = 4                      // maximum number of concurrent moves per node
 )
 
@@ -73,8 +73,8 @@ func (w *world) advanceRing(n *node) {
 }
 
 // checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. It checks that a majority of
-// s.Next holds the newest chosen record of each key. It also checks that each new holder has discarded its copies from
-// before the move.
+// s.Next holds each key's newest chosen record (one that a quorum has stored durably). It also checks that each new
+// holder has discarded its copies from before the move.
 func (w *world) checkMoveCompletion(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {

@@ -24,7 +24,7 @@ type node struct {
 	up              bool
 	incarnation     int           // grows with each start
 	clockOffset     time.Duration // how far its wall clock is off
-	skipped         time.Duration // time added to its wall clock to simulate the months in which some node was away
+	skipped         time.Duration // how far its wall clock has jumped ahead to simulate long outages
 	skewed          bool          // its clock jumped so far ahead that other nodes reject its timestamps
 	disk            *disktest.Disk
 	image           diskImage                   // an earlier state of its disk
@@ -33,11 +33,11 @@ type node struct {
 	fullUntil       time.Duration               // its disk has no room until then
 	slowUntil       time.Duration               // its messages and syncs are slow until then
 	diskTable       int                         // the epoch of the ring table on its disk
-	purged          map[*checker]register.Stamp // tombstones that it purged; kept across restarts
-	removing        map[*checker]register.Stamp // by key: the ballot of the last copy that it began to purge or clear
+	purged          map[*checker]register.Stamp // by key: the ballot of the last tombstone that it purged
+	removing        map[*checker]register.Stamp // by key: the ballot of the last record that it began to remove
 	readFailed      map[string]bool             // files whose read has failed once
-	unscrubbed      map[*checker]bool           // keys whose files were tampered with and not scrubbed since
-	maybeSuspect    map[inventory.LeafID]bool   // leaves that may be suspect here
+	unscrubbed      map[*checker]bool           // keys with tampered files that no scrub (file check) has seen yet
+	maybeSuspect    map[inventory.LeafID]bool   // leaves (groups of keys) that its store may distrust
 	oldFiles        map[*checker]oldFile        // files that world.tamper may put back
 	clearing        map[inventory.LeafID]bool   // leaves whose Store.ClearSuspect call has not returned yet
 	away            bool                        // it reaches no node, and no node reaches it
@@ -54,14 +54,14 @@ type node struct {
 	store          *store.Stepped
 	jobs           storeJobs
 	raisingCeiling bool
-	ceilingWaiters []raise               // callers that wait for a higher ceiling; see type raise
+	ceilingWaiters []raise               // callers that wait for a higher bound on stamps; see type raise
 	awaitingTurn   map[*checker][]func() // requests that wait for a key's turn (its lock)
 	turns          map[*checker]*turn    // by key: the lock and queue of the writes that this node coordinates
 	lineage        *coordinator.Lineage
-	begunHandOvers map[handOverID]bool // forwarded writes that it has already started
-	tableEpoch     int                 // the epoch of the ring table that it uses
-	fetchingTable  bool                // it is fetching a newer table
-	joining        [partCount]bool     // by partition: it is joining the partition, and gives no answers yet
+	begunHandOvers map[assignmentID]bool // writes assigned by other nodes that it has already started
+	tableEpoch     int                   // the epoch of the ring table that it uses
+	fetchingTable  bool                  // it is fetching a newer table
+	joining        [partCount]bool       // by partition: it is joining the partition, and gives no answers yet
 	verification   repair.Verification
 	verifying      bool
 	answeredEpoch  [partCount]uint64           // by partition: newest epoch it answered in; kept across restarts
@@ -75,8 +75,8 @@ type node struct {
 	purgeRetries   repair.PurgeRetries
 }
 
-// A raise is a pending request to lift the node's ceiling above raise.time. The ceiling is a durable upper
-// bound on the stamps that the node issues, promises or accepts.
+// A raise is a pending request to lift the node's ceiling above a given time. The ceiling is a durable upper bound on
+// the stamps that the node issues, promises or accepts.
 type raise struct {
 	time   register.Time
 	onDone func(error)
@@ -128,7 +128,7 @@ func (w *world) start(n *node) {
 	n.clock, n.acceptor = register.NewClock(n.id, ceiling), register.NewAcceptor(ceiling)
 	n.jobs, n.raisingCeiling, n.ceilingWaiters = storeJobs{}, false, nil
 	n.lineage = &coordinator.Lineage{}
-	n.awaitingTurn, n.turns, n.begunHandOvers = make(map[*checker][]func()), make(map[*checker]*turn), make(map[handOverID]bool)
+	n.awaitingTurn, n.turns, n.begunHandOvers = make(map[*checker][]func()), make(map[*checker]*turn), make(map[assignmentID]bool)
 	n.tableEpoch, n.fetchingTable, n.joining = n.diskTable, false, [partCount]bool{}
 	n.verification, n.verifying = repair.NewVerification(n.id), false
 	w.noteDiscards(n)
@@ -226,7 +226,7 @@ func (w *world) diskError(n *node, op, name string) error {
 }
 
 // readError makes the read of a key file fail once. The store may then take the copy for damaged, so the checker counts
-// the copy as damaged too. A key needs a majority of intact copies, so readError affects only a minority of them.
+// the copy as damaged too. readError injects no failure that would leave a key without a majority of intact copies.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tamperRate > 0 || n.readFailed[name] {
@@ -241,7 +241,8 @@ func (w *world) readError(n *node, name string) error {
 	return syscall.EIO
 }
 
-// periodicWork raises a node's ceiling and floor. It also removes the tombstones that are ready to be purged.
+// periodicWork raises a node's ceiling, and its floor (the time up to which it refuses all ballots). It also removes
+// the tombstones that are ready to be purged.
 func (w *world) periodicWork(n *node) {
 	now := n.clock.Time(w.wallClock(n))
 	n.acceptor.Tick(now)

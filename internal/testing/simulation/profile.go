@@ -30,7 +30,7 @@ type profile struct {
 	// A node raises its ceiling (the durable upper bound on its ballots) to its current time plus ceilingAhead.
 	ceilingAhead   time.Duration
 	segmentEntries int64 // entries in a journal segment
-	// stageRate is the rate of values that are staged at the replicas instead of being sent with the accept.
+	// stageRate is the rate of values that are uploaded to the replicas in advance, instead of with the accept message.
 	stageRate int
 	// maxAssignments is the maximum number of coordinators that one write is offered to. randomCoordinatorPct is the
 	// chance, in percent, that a random node is picked as coordinator instead of the first live replica.
@@ -48,8 +48,8 @@ type profile struct {
 	// between two repairs of damaged copies. A value of 0 disables that activity.
 	purgeInterval, mendInterval time.Duration
 	repairStallRate             int // rate of repairs and purges that stall before they act
-	// floorLag is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor.
-	// The lag is at most register.PromiseWindow, and a value of 0 selects that maximum.
+	// A node refuses ballots at or below a time called its floor. floorLag is how far the floor lags behind the node's
+	// clock. The lag is at most register.PromiseWindow, and a value of 0 selects that maximum.
 	floorLag      time.Duration
 	wipeRate      int           // chance that a crashed node's disk is wiped or rolled back
 	moveInterval  time.Duration // average time between two steps of partition moves; 0 disables moves
@@ -58,7 +58,7 @@ type profile struct {
 	// tamperRate is the chance that a key's file vanishes or reverts soon after a write. It is also the chance that a
 	// crashed node's files are tampered with.
 	tamperRate         int
-	leaves             int // number of digest leaves that the keys share; if 0, each key has its own
+	leaves             int // number of digest hashes (leaves) that a partition's keys share; if 0, one per key
 	damageRate         int // chance, every 30 ms, that a copy is damaged
 	majorityDamageRate int // chance of allowing damage that leaves a key without a majority of intact copies
 	diskErrorRate      int // rate of failing disk calls
@@ -192,7 +192,7 @@ var profiles = []struct {
 		p.kinds, p.faultInterval = kindMixes[r.IntN(len(kindMixes))], pick[time.Duration](r, 0, 200)*ms
 		p.faultMix = []fault{stallNode, crashNode, cutLink, slowNode}
 	}},
-	// Key files vanish or revert. Scrubs detect that, and the suspect leaves are repaired.
+	// Key files vanish or revert. Background checks detect that, and the affected keys are repaired.
 	{"scrub", func(r *rand.Rand, p *profile) {
 		ms := time.Millisecond
 		p.tamperRate, p.leaves, p.mendInterval, p.repairStallRate, p.damageRate = pick(r, 60, 200, 500), pick(r, 1, 1, 2, 8), 300*ms, pick(r, 0, 150, 400), pick(r, 0, 0, 20)

@@ -165,7 +165,7 @@ func (p *proposer) sendMessage(m register.Message) {
 }
 
 // stripForWire strips an answer down to what is sent over the network. The value's bytes are always removed. The answer
-// to a Look keeps only the record's ballot, version and kind.
+// to a Look (a query that asks for no promise) keeps only the record's ballot, version and kind.
 func stripForWire(m *register.Message, a *register.Answer) {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if m.Phase == register.Look {
@@ -179,8 +179,8 @@ func (p *proposer) deliver(m register.Message, a register.Answer, err error) {
 	}
 	if err == nil && a.Reply == register.Refused {
 		p.counts.Conflicts++
-		// The next ballot must exceed a.Bound, so advance the clock to that time. If the time is too far ahead, Merge
-		// fails, and the refusal is treated as an error.
+		// The replica refuses ballots up to a.Bound. Ballots come from the clock, so advance the clock to that time. If
+		// the time is too far ahead, Merge fails, and the refusal is treated as an error.
 		err = p.n.clock.Merge(a.Bound.Time, p.wallClock(p.n))
 	}
 	if a.Reply == register.Stale && a.Epoch > p.replicaSet().Epoch {

@@ -123,7 +123,7 @@ func (w *world) noteMended(n *node, c *checker) {
 	c.damaged &^= 1 << n.id
 }
 
-// mendAll starts to mend each copy that the run has damaged, even if the copy's node has not noticed the damage. It
+// mendAll starts to replace each copy that the run has damaged, even if the copy's node has not noticed the damage. It
 // skips nodes that are down.
 func (w *world) mendAll() {
 	for _, c := range w.checkers {

@@ -14,7 +14,7 @@ const (
 	forwardTimeout  = 2 * time.Second // time limit for one forwarded read
 )
 
-// A readResult is the result of a read. The field ok is false if the read failed.
+// A readResult is the result of a read. If the read failed, ok is false.
 type readResult struct {
 	version register.Stamp
 	present bool
@@ -64,7 +64,8 @@ func (w *world) forwardRead(n *node, c *checker, attempts int, onDone func(readR
 
 // coordinateRead coordinates a read at a replica.
 func (w *world) coordinateRead(n *node, c *checker, attempts int, onDone func(readResult)) {
-	if register.HasSingleReplica(w.setOf(n, c)) && w.setOf(n, c).Current[0] == n.id { // with a single replica, every durable record is chosen
+	// A single replica is its own quorum, so it can answer from its own copy.
+	if register.HasSingleReplica(w.setOf(n, c)) && w.setOf(n, c).Current[0] == n.id {
 		bytes, rec, err := w.readBytes(n, c)
 		if n.disk.Crashed() {
 			return

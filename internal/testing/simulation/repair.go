@@ -10,11 +10,11 @@ import (
 )
 
 // This file executes the decisions of package repair. It brings copies up to date, and purges tombstones that all
-// replicas hold. Each job may stall between gathering information and acting on it.
+// replicas hold. A repair or purge may stall between gathering information and acting on it.
 //
 // The simulation picks the copies to repair at random. The product finds them through hints (notes about missed writes)
-// and comparison rounds. Hints and rounds affect only how soon a copy is repaired, so they are tested in package
-// virtual and not here.
+// and through periodic comparisons between replicas. Both affect only how soon a copy is repaired, so they are tested
+// in package virtual and not here.
 
 const (
 	backgroundMax = 150              // maximum number of background jobs of each kind in one run
@@ -97,7 +97,7 @@ func (w *world) repairRandomCopy(n *node) {
 }
 
 // repairCopy makes node n update the given holder's copy of a key. In the product, a node repairs its own copy after a
-// comparison round, and another node's copy after a hint.
+// comparison, and another node's copy after a hint.
 func (w *world) repairCopy(n *node, c *checker, holder ring.NodeID) {
 	w.counts.Repairs++
 	last := holder

@@ -44,7 +44,8 @@ func (w *world) handleMessage(n *node, c *checker, m register.Message, reply fun
 	})
 }
 
-// answerStale reports whether a message's epoch differs from the node's epoch for the key. If so, it replies Stale.
+// answerStale replies Stale if sender and receiver know different epochs (versions) of the key's replica set. It
+// reports whether it has replied.
 func (w *world) answerStale(n *node, c *checker, epoch uint64, reply func(register.Answer, error)) bool {
 	have := w.epochOf(n, c.part)
 	w.checkEpoch(n, c.part, have)
@@ -114,7 +115,7 @@ func ballotOf(m *register.Message) register.Stamp {
 	return m.Ballot
 }
 
-// wakeWaiters retries the requests that are waiting for a key's turn.
+// wakeWaiters retries the requests that are waiting for a key's lock.
 func (w *world) wakeWaiters(n *node, c *checker) {
 	waiting := n.awaitingTurn[c]
 	delete(n.awaitingTurn, c)
@@ -164,8 +165,8 @@ func (w *world) loadRecord(n *node, c *checker, req *register.Request, reply fun
 	w.failRequest(n, c, req, &register.NotWrittenError{Cause: err}, reply)
 }
 
-// storeRecord gives a record to the store. If the value's bytes are missing at this node, storeRecord fetches them and
-// tries again.
+// storeRecord gives a record to the store. If this node lacks the value's bytes, storeRecord fetches them from another
+// replica and tries again.
 func (w *world) storeRecord(n *node, c *checker, req *register.Request, rec register.Record, reply func(register.Answer, error)) {
 	w.checkSubmitted(n, c, &rec)
 	n.store.Put(c.key, req.Message.Epoch, rec, func(err error) {

@@ -13,9 +13,11 @@ import (
 )
 
 // Tampering removes key files at a node, or replaces them with older versions. The product guarantees nothing about
-// such a key until a scrub (a background check of all key files) has covered its leaf. Until then, requests for the key
-// wait at the simulated node (see node.unscrubbed and node.awaitingScrub). After the scrub, the node must not present
-// the missing or outdated copy as valid.
+// such a key until a scrub (a background check of all key files) has checked it. Until then, requests for the key wait
+// at the simulated node. After the scrub, the node must not present the missing or outdated copy as valid.
+//
+// A scrub compares one hash per group of keys, called a leaf. It cannot tell which file of the leaf has changed, so it
+// marks the whole leaf as suspect. The node then distrusts all of the leaf's keys.
 
 // An oldFile is an earlier version of a key file.
 type oldFile struct {
@@ -167,8 +169,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// A record's staged bytes may have been lost. The store notices the loss only when it writes the key file. Until
-	// then, rely on n.maybeSuspect instead of asking the store.
+	// Do not ask the store before it has written the key file. Only then does it notice if the value's staged bytes
+	// (uploaded ahead of the record) are lost.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}
@@ -205,8 +207,8 @@ func (w *world) scrub(n *node) {
 		return
 	}
 	n.scrubbing, n.scrubAgain = true, false
-	// startBallots holds the ballot of each tampered key at the moment when the scrub reaches the key's partition. A
-	// key that is written after that moment has to wait for the next scrub.
+	// startBallots holds the ballot of each tampered key at the moment when the scrub reaches the key's partition. If
+	// the key is written again after that moment, it stays unscrubbed until the next scrub.
 	var startBallots map[*checker]register.Stamp
 	w.runTask(n, n.store.Scrub(func(part int) {
 		startBallots = make(map[*checker]register.Stamp)

@@ -41,7 +41,7 @@ func (w *world) rewrite(c *checker, deadline time.Duration, onDone func()) {
 	op := w.newOp(49, c, pick(w.rng, put, put, del), nil)
 	op.onDone = func() {
 		switch {
-		case op.result == done: // 'absent' is not enough: a delete that finds no value may leave damaged copies on disk
+		case op.result == done: // retry a delete that found no value: it may have left damaged copies on disk
 			onDone()
 		case w.now > deadline:
 			w.fail("%s cannot be rewritten although all faults are over: %v", c.key, op)

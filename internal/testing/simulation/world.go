@@ -16,8 +16,8 @@ const (
 	maxSimTime       = 400 * time.Hour  // limit of simulated time
 	finalReadTimeout = 30 * time.Second // time limit for a read once faults have ended
 	workInterval     = 1 * time.Second  // interval of a node's periodic work
-	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. periodicWork raises
-	// the ceiling when it is less than ceilingLead ahead of the clock. Package replica raises its ceiling early, too.
+	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. Like the product,
+	// periodicWork raises the ceiling early: as soon as it is less than ceilingLead ahead of the clock.
 	ceilingLead   = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
 	startUnixTime = 1_000_000_000 // start of simulated time, in Unix seconds
@@ -30,7 +30,7 @@ type world struct {
 	rng       *rand.Rand
 	profile   profile
 	now       time.Duration
-	skipped   time.Duration // wall-clock time skipped while nodes were away; see absence.go
+	skipped   time.Duration // how far the wall clocks have jumped ahead to simulate long outages; see absence.go
 	queue     eventQueue
 	nodes     []*node       // node number i is nodes[i-1]
 	checkers  []*checker    // one per key
@@ -186,9 +186,8 @@ func (w *world) describe() string {
 	return fmt.Sprintf("profile %q, %d nodes, %d keys (%d of them cold), partitions at %v\n%+v", p.name, p.nodes, p.keys+p.coldKeys, p.coldKeys, w.tables[0].Sets, *p)
 }
 
-// schedulePeriodicWork schedules on every node the periodic work that Replica.Run does in the product. Each node raises
-// its ceiling before the clock reaches it. The node also raises its floor, and refuses all ballots at or below the
-// floor.
+// schedulePeriodicWork schedules on every node the periodic work that Replica.Run does in the product. Each node keeps
+// its ceiling ahead of its clock. It also raises its floor, the time up to which it refuses all ballots.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
 		w.scheduleOn(n, 0, func() { w.periodicWork(n) })

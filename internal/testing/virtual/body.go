@@ -67,8 +67,8 @@ func (r *remoteBody) Close() error {
 	return r.body.Close()
 }
 
-// Stage implements coordinator.Replica. The value streams in chunks, as fast as the other node takes them. If the
-// stream hangs, so does Stage, until one side gives up.
+// Stage uploads a value to the other node, ahead of the write that uses it. The value streams in chunks, as fast as the
+// other node takes them. If the stream hangs, so does Stage, until one side gives up.
 func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	chunks := make(chan []byte)
 	callCtx, cancel := context.WithCancelCause(ctx) // cancelled when the call to exchange returns

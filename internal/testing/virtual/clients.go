@@ -101,7 +101,9 @@ func (c *client) runOp(ctx context.Context, n *incarnation, slot int, kind histo
 		c.seen[k] = observation{op.Value, out.Version}
 	}
 	if answered && op.Result == history.Unknown && !isUnknownOutcome(err) {
-		return // the write reportedly had no effect; omit it from the history, so that the check fails if a read returns its value
+		// The node says that the write had no effect. Leave the write out of the history, so that the check fails
+		// if a read returns its value.
+		return
 	}
 	ended := c.logicalClock.Add(1)
 	if op.Result == history.Unknown {

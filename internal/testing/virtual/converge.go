@@ -19,7 +19,8 @@ const (
 )
 
 // checkConvergence runs after the faults have ended. It checks that the cluster converges: all keys are readable, all
-// copies are equal and undamaged, nothing is staged, and all nodes are idle.
+// copies are equal and undamaged, and all nodes are idle. No staged value (one uploaded ahead of its write) may be
+// left.
 func (w *world) checkConvergence() {
 	w.waitUntilResolved(convergeTimeout, w.describeDivergence)
 	reader := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}
@@ -94,7 +95,8 @@ func (c *client) mustRead(m *machine, k key.Key) {
 	}
 }
 
-// describeDamaged returns a description of a node with damaged copies or suspect digest leaves.
+// describeDamaged describes a node with damaged copies or suspect leaves (digest hashes that do not match the key
+// files).
 func (w *world) describeDamaged() string {
 	for _, m := range w.machines {
 		if st := m.incarnation.Load().store.Status(); st.Damaged > 0 || st.Suspects > 0 {
@@ -104,7 +106,7 @@ func (w *world) describeDamaged() string {
 	return ""
 }
 
-// describeStaged returns a description of a node that still has something staged.
+// describeStaged describes a node that still has staged values or unwritten key files.
 func (w *world) describeStaged() string {
 	for _, m := range w.machines {
 		n := m.incarnation.Load()
@@ -120,7 +122,7 @@ func (w *world) describeStaged() string {
 	return ""
 }
 
-// describeBusy returns a description of a node that is still busy.
+// describeBusy describes a node that is still busy.
 func (w *world) describeBusy() string {
 	for _, m := range w.machines {
 		n := m.incarnation.Load()

@@ -1,6 +1,7 @@
 // Package virtual tests the product's concurrent code by running whole clusters under random faults. That code consists
 // of the coordinators, replicas, repairers and stores, which drive the protocol's state machines. The runs cover hedged
-// requests, deadlines, takeovers and the staging of values. The stores run on simulated disks.
+// requests, deadlines, one coordinator taking over a write from another, and staging (uploading a long value ahead of
+// its write). The stores run on simulated disks.
 //
 // Package simulation drives the state machines one event at a time. This package instead runs a node's real goroutines
 // inside a testing/synctest bubble. Time in the bubble passes only while all goroutines wait, so hours of delays take
@@ -17,8 +18,8 @@
 // (converge.go). No goroutine may leak.
 //
 // The random seed determines each client's load, the faults and their times, and each network path's sequence of random
-// numbers. It does not determine the order in which goroutines run and draw these numbers. So a seed that failed once
-// is likely, but not certain, to fail again.
+// numbers. It does not determine the order in which goroutines run, and thus which message gets which number. So a seed
+// that failed once is likely, but not certain, to fail again.
 //
 // Two things differ from a real node. First, a goroutine of a frozen node blocks only when it uses the disk, clock,
 // network or clients. Until then it keeps running, and the node's timers still fire. Second, a starting node does not

@@ -101,8 +101,8 @@ func (w *world) injectFault(r *rng, f fault) {
 	}
 }
 
-// corruptFile damages a byte in the file of a random key. Only one node's files are ever damaged, so they can be
-// repaired from the other replicas.
+// corruptFile damages a byte in the file of a random key. A run damages files on only one node, so the other replicas
+// can always repair them.
 func (in *incarnation) corruptFile(r *rng) {
 	var files []string
 	for _, folder := range in.disk.Names("keys") {

@@ -109,7 +109,7 @@ func (m *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
 		err := in.build(restart)
 		disk.CrashAfter(-1)
 		if err == nil && disk.Crashed() {
-			err = disktest.ErrCrashed // the crash came in a call whose error was ignored
+			err = disktest.ErrCrashed // the disk crashed, but the store ignored that call's error
 		}
 		if err == nil {
 			in.serve()
@@ -167,9 +167,9 @@ func (in *incarnation) serve() {
 	in.serving.Store(true)
 }
 
-// crash ends the process l at once, and restarts the node after a while. If cutPower is true, the host loses power, and
-// what was not synced may be lost. Otherwise only the process is killed. crash returns false if the process has already
-// ended.
+// crash ends the given incarnation at once, and restarts the node after a while. If cutPower is true, the host loses
+// power, and what was not synced may be lost. Otherwise only the process is killed. crash returns false if the process
+// has already ended.
 func (m *machine) crash(in *incarnation, cutPower bool) bool {
 	if !in.ended.CompareAndSwap(false, true) {
 		return false
@@ -220,7 +220,8 @@ func (c clock) Stamp(ctx context.Context, above register.Time) (register.Stamp, 
 	return c.Replica.Stamp(ctx, above)
 }
 
-// localReplica wraps the node's own replica to count staged and unstaged values.
+// localReplica wraps the node's own replica. It counts the values that are staged (uploaded ahead of their write) and
+// unstaged (discarded).
 type localReplica struct {
 	*replica.Replica
 	incarnation *incarnation

@@ -12,7 +12,7 @@ type profile struct {
 	loadDuration                   time.Duration // how long the load lasts
 	thinkTime                      time.Duration // the longest pause between two operations of a client
 	kinds                          []history.Kind
-	longValueRate                  int // rate of values that are long enough to need staging
+	longValueRate                  int // rate of values that are too long to travel with the accept message
 	slowUploadRate, abortRate      int // rates of slow and of aborted uploads
 	hangUpRate                     int // rate of requests in which the client hangs up early
 
