@@ -210,11 +210,11 @@ func (c *Cluster) runAutopilot(ctx context.Context) error {
 }
 
 func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leader *etcdserver.EtcdServer, p *autopilot, now time.Time) error {
-	a, _, err := c.readAgreement(ctx, etcd)
+	snap, _, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return err
 	}
-	e, err := c.electorate(ctx, etcd, a, p, now)
+	e, err := c.electorate(ctx, etcd, snap, p, now)
 	isOldRelease := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
 	if err != nil || slices.ContainsFunc(e.nodes, isOldRelease) {
 		return err // change nothing while a node runs estorajed's first release, which cannot handle voter changes
@@ -225,7 +225,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 		if id := memberID(e.etcd[learner].ID); id != p.learner {
 			p.learner, p.learnerSince = id, now
 		} else if now.Sub(p.learnerSince) > learnerTimeout {
-			p.markLearnerFailed(a, now)
+			p.markLearnerFailed(snap, now)
 			_, err := etcd.MemberRemove(reqCtx, e.etcd[learner].ID)
 			return err
 		}
@@ -239,25 +239,25 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	case next.remove != nil:
 		_, err = etcd.MemberRemove(reqCtx, next.remove.ID)
 	case next.add != nil:
-		err = c.addLearner(reqCtx, etcd, a, *next.add)
+		err = c.addLearner(reqCtx, etcd, snap, *next.add)
 	}
 	return err
 }
 
 // markLearnerFailed records in p.failed that the candidate did not become a voter in time.
-func (p *autopilot) markLearnerFailed(a agreement, now time.Time) {
-	if failed, err := a.candidate(); err == nil && failed.Member == p.learner {
+func (p *autopilot) markLearnerFailed(snap keySnapshot, now time.Time) {
+	if failed, err := snap.candidate(); err == nil && failed.Member == p.learner {
 		p.failed[failed.Node] = now
 	}
 }
 
-func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agreement, p *autopilot, now time.Time) (*electorate, error) {
-	view, intent, err := a.viewAndIntent()
+func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, p *autopilot, now time.Time) (*electorate, error) {
+	view, intent, err := snap.viewAndIntent()
 	if err != nil {
 		return nil, err
 	}
 	var founders []string
-	if err := a.decode(initialKey, &founders); err != nil {
+	if err := snap.decode(initialKey, &founders); err != nil {
 		return nil, err
 	}
 	ctx, cancel := withTimeout(ctx)
@@ -302,8 +302,8 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agree
 }
 
 // addLearner adds a node to etcd as a learner, and asks the node to start its etcd.
-func (c *Cluster) addLearner(ctx context.Context, etcd *clientv3.Client, a agreement, m Member) error {
-	members, err := a.members()
+func (c *Cluster) addLearner(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, m Member) error {
+	members, err := snap.members()
 	if err != nil {
 		return err
 	}
@@ -320,5 +320,5 @@ func (c *Cluster) addLearner(ctx context.Context, etcd *clientv3.Client, a agree
 		initial = append(initial, name+"="+v.PeerURLs[0])
 	}
 	chosen := candidate{Node: m.Node, Member: memberID(r.Member.ID), Initial: strings.Join(initial, ",")}
-	return c.commit(ctx, etcd, a.unchanged(candidateKey), clientv3.OpPut(candidateKey, mustMarshal(chosen)))
+	return c.commit(ctx, etcd, snap.unchanged(candidateKey), clientv3.OpPut(candidateKey, mustMarshal(chosen)))
 }

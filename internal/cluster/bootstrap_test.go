@@ -105,17 +105,17 @@ func TestReasonWhyANodeDoesNotAnswer(t *testing.T) {
 }
 
 func TestJoiningNodeRefusesClusterOfOthers(t *testing.T) {
-	a := agreement{
+	snap := keySnapshot{
 		initialKey:         {Value: []byte(`["a","b"]`)},
 		memberPrefix + "a": {Value: []byte(`{"name":"a"}`)}, memberPrefix + "b": {Value: []byte(`{"name":"b"}`)}, memberPrefix + "d": {Value: []byte(`{"name":"d"}`)},
 	}
 	for list, refused := range map[string]bool{"a e": false, "d e": false, "c e": true} {
 		c := Config{Name: "e", Join: true, Initial: initialNodes(list)}
-		if err := (&Cluster{config: c, voters: c.voters()}).checkJoinTarget(a); (err != nil) != refused {
+		if err := (&Cluster{config: c, voters: c.voters()}).checkJoinTarget(snap); (err != nil) != refused {
 			t.Errorf("joining with the list %s: got %v; want a refusal: %v", list, err, refused)
 		}
 	}
-	if a.joinedLater("a") || !a.joinedLater("d") || !a.joinedLater("e") {
+	if snap.joinedLater("a") || !snap.joinedLater("d") || !snap.joinedLater("e") {
 		t.Error("joinedLater confuses founders and later nodes; want false for a, true for d and e")
 	}
 }

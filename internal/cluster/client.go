@@ -74,9 +74,9 @@ func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }
 
-// readAgreement does a linearizable read of all cluster state in etcd. The returned header holds etcd's cluster id and
+// readSnapshot does a linearizable read of all cluster state in etcd. The returned header holds etcd's cluster id and
 // the revision.
-func (c *Cluster) readAgreement(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
+func (c *Cluster) readSnapshot(ctx context.Context, etcd *clientv3.Client) (keySnapshot, *pb.ResponseHeader, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	r, err := etcd.Get(ctx, agreedPrefix, clientv3.WithPrefix())
@@ -86,11 +86,11 @@ func (c *Cluster) readAgreement(ctx context.Context, etcd *clientv3.Client) (agr
 	if err := c.monitor.checkClusterID(r.Header.ClusterId); err != nil {
 		return nil, nil, err
 	}
-	a := agreement{}
+	snap := keySnapshot{}
 	for _, kv := range r.Kvs {
-		a[string(kv.Key)] = kv
+		snap[string(kv.Key)] = kv
 	}
-	return a, r.Header, nil
+	return snap, r.Header, nil
 }
 
 // describeOutage tells the operator what this node waits for: a majority of the voters, or an answer from etcd.

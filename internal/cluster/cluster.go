@@ -30,7 +30,7 @@
 // An etcd watch reports later changes, but it may fall behind without failing. So the node repeats a full linearizable
 // read once per watchPeriod, and whenever the watch breaks.
 //
-// A guide to the files: this file has the API, and agreement.go lists what etcd stores. form.go creates a cluster, and
+// A guide to the files: this file has the API, and keys.go lists what etcd stores. form.go creates a cluster, and
 // watch.go watches it for changes. supervisor.go starts and restarts this node's etcd (server.go).
 package cluster
 

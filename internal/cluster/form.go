@@ -94,30 +94,30 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 	if err != nil {
 		return View{}, Member{}, err
 	}
-	a, header, err := c.readAgreement(ctx, etcd)
+	snap, header, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		c.setWaiting("waiting for %s", c.describeOutage(err))
 		return View{}, Member{}, err
 	}
-	if a[settingsKey] != nil && c.checkSettings(a) == nil {
+	if snap[settingsKey] != nil && c.checkSettings(snap) == nil {
 		c.monitor.setClusterID(header.ClusterId)
 	}
-	for _, step := range []func(context.Context, *clientv3.Client, agreement) (bool, error){c.agree, c.register, c.plan} {
-		changed, err := step(ctx, etcd, a)
+	for _, step := range []func(context.Context, *clientv3.Client, keySnapshot) (bool, error){c.agree, c.register, c.plan} {
+		changed, err := step(ctx, etcd, snap)
 		if err != nil {
 			return View{}, Member{}, err
 		}
 		if changed {
-			if a, _, err = c.readAgreement(ctx, etcd); err != nil {
+			if snap, _, err = c.readSnapshot(ctx, etcd); err != nil {
 				return View{}, Member{}, err
 			}
 		}
 	}
-	view, err := a.view()
+	view, err := snap.view()
 	if err != nil {
 		return View{}, Member{}, err
 	}
-	self, kv, err := a.member(c.config.Name)
+	self, kv, err := snap.member(c.config.Name)
 	if kv == nil && err == nil {
 		err = errWaiting // another node registered at the same time, so this one must try again
 	}
@@ -127,12 +127,12 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
 // node's flags. The proposal also starts the counter of node numbers (numberKey), normally at 0. A node that once ran
 // standalone already has a number. It starts the counter at that number, so other nodes get higher ones.
-func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
-	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.isJoining() {
-		return true, c.replaceSettings(ctx, etcd, a)
+func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
+	if s, err := snap.settings(); err == nil && s.validate() != nil && snap[tableKey] == nil && !c.config.isJoining() {
+		return true, c.replaceSettings(ctx, etcd, snap)
 	}
-	if a[settingsKey] != nil {
-		return false, c.checkSettings(a)
+	if snap[settingsKey] != nil {
+		return false, c.checkSettings(snap)
 	}
 	if c.config.isJoining() {
 		c.setWaiting("waiting for %s to form the cluster that this node joins", strings.Join(names(c.voters), ", "))
@@ -151,16 +151,16 @@ func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement)
 
 // replaceSettings replaces stored settings that allow no valid ring. A node of an earlier release could propose such
 // settings and then wait forever. Replacing the settings is safe, because no ring table was ever built from them.
-func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, a agreement) error {
+func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	_, err := etcd.Txn(ctx).If(a.keyUnchanged(settingsKey), absent(tableKey)).Then(clientv3.OpPut(settingsKey, mustMarshal(c.config.Wanted))).Commit()
+	_, err := etcd.Txn(ctx).If(snap.keyUnchanged(settingsKey), absent(tableKey)).Then(clientv3.OpPut(settingsKey, mustMarshal(c.config.Wanted))).Commit()
 	return err // if another node proposed first, that node's settings apply
 }
 
 // checkSettings checks this node's flags and data directory against the settings that exist already.
-func (c *Cluster) checkSettings(a agreement) error {
-	s, err := a.settings()
+func (c *Cluster) checkSettings(snap keySnapshot) error {
+	s, err := snap.settings()
 	if err != nil {
 		return err
 	}
@@ -171,15 +171,15 @@ func (c *Cluster) checkSettings(a agreement) error {
 		return refuse("the data directory of %s belongs to the cluster %s, but the nodes in -initialCluster form the cluster %s: give an empty directory, or start this node in its original cluster", c.config.Name, c.config.Wanted.Cluster, s.Cluster)
 	}
 	if c.config.isJoining() {
-		return c.checkJoinTarget(a)
+		return c.checkJoinTarget(snap)
 	}
 	var founders []string
-	if err := a.decode(initialKey, &founders); err != nil {
+	if err := snap.decode(initialKey, &founders); err != nil {
 		return err
 	}
 	if d := describeDiff(founders, names(c.config.Initial)); d != "" {
 		remedy := "give all nodes the same list"
-		if a[tableKey] != nil && !slices.Contains(founders, c.config.Name) {
+		if snap[tableKey] != nil && !slices.Contains(founders, c.config.Name) {
 			remedy = "the cluster is formed: to join it, start this node with -add"
 		}
 		return refuse("-initialCluster is not the list that this cluster was created with (%s): %s", d, remedy)
@@ -189,8 +189,8 @@ func (c *Cluster) checkSettings(a agreement) error {
 
 // checkJoinTarget returns a *RefusalError if no member of the contacted cluster is named in -initialCluster. In that
 // case this node has most likely contacted the wrong cluster.
-func (c *Cluster) checkJoinTarget(a agreement) error {
-	members, err := a.members()
+func (c *Cluster) checkJoinTarget(snap keySnapshot) error {
+	members, err := snap.members()
 	if err != nil {
 		return err
 	}
@@ -205,15 +205,15 @@ func (c *Cluster) checkJoinTarget(a agreement) error {
 }
 
 // plan creates the first ring table, once all nodes have registered.
-func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
-	if a[tableKey] != nil {
+func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
+	if snap[tableKey] != nil {
 		return false, nil
 	}
 	if c.config.isJoining() {
 		c.setWaiting("waiting for the other nodes to form the cluster that this node joins")
 		return false, errWaiting
 	}
-	members, err := a.members()
+	members, err := snap.members()
 	if err != nil {
 		return false, err
 	}
@@ -225,7 +225,7 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 		c.setWaiting("waiting for %s to register", strings.Join(missing, ", "))
 		return false, errWaiting
 	}
-	settings, err := a.settings()
+	settings, err := snap.settings()
 	if err != nil {
 		return false, err
 	}
@@ -239,7 +239,7 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 	}
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	_, err = etcd.Txn(ctx).If(a.keyUnchanged(settingsKey), absent(tableKey)).Then(clientv3.OpPut(tableKey, string(value))).Commit()
+	_, err = etcd.Txn(ctx).If(snap.keyUnchanged(settingsKey), absent(tableKey)).Then(clientv3.OpPut(tableKey, string(value))).Commit()
 	return true, err
 }
 

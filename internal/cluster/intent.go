@@ -69,16 +69,16 @@ func (c *Cluster) Intent() Intent {
 	return c.state.intent
 }
 
-func (a agreement) intent() (intent Intent, err error) {
-	if a[intentKey] == nil {
+func (snap keySnapshot) intent() (intent Intent, err error) {
+	if snap[intentKey] == nil {
 		return Intent{}, nil
 	}
-	return intent, a.decode(intentKey, &intent)
+	return intent, snap.decode(intentKey, &intent)
 }
 
-func (a agreement) viewAndIntent() (v View, intent Intent, err error) {
-	if v, err = a.view(); err == nil {
-		intent, err = a.intent()
+func (snap keySnapshot) viewAndIntent() (v View, intent Intent, err error) {
+	if v, err = snap.view(); err == nil {
+		intent, err = snap.intent()
 	}
 	return v, intent, err
 }
@@ -101,15 +101,15 @@ func (c *Cluster) UpdateIntent(ctx context.Context, change func(intent *Intent, 
 }
 
 func (c *Cluster) tryUpdateIntent(ctx context.Context, etcd *clientv3.Client, change func(intent *Intent, members []Member) error) error {
-	a, _, err := c.readAgreement(ctx, etcd)
+	snap, _, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
-	intent, err := a.intent()
+	intent, err := snap.intent()
 	if err != nil {
 		return err
 	}
-	members, err := a.members()
+	members, err := snap.members()
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (c *Cluster) tryUpdateIntent(ctx context.Context, etcd *clientv3.Client, ch
 	if err := change(&intent, members); err != nil {
 		return err
 	}
-	return c.commit(ctx, etcd, a.unchanged(intentKey), clientv3.OpPut(intentKey, mustMarshal(intent)))
+	return c.commit(ctx, etcd, snap.unchanged(intentKey), clientv3.OpPut(intentKey, mustMarshal(intent)))
 }
 
 // PublishTable replaces the ring table in etcd by compare-and-swap. It fails unless the stored table still has the
@@ -129,18 +129,18 @@ func (c *Cluster) PublishTable(ctx context.Context, revision int64, t *ring.Tabl
 	if err != nil {
 		return err
 	}
-	a, _, err := c.readAgreement(ctx, etcd)
+	snap, _, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return err
 	}
-	if a[tableKey] == nil || a[tableKey].ModRevision != revision {
+	if snap[tableKey] == nil || snap[tableKey].ModRevision != revision {
 		return errConflict
 	}
 	value, err := t.Encode()
 	if err != nil {
 		return err
 	}
-	return c.commit(ctx, etcd, a.unchanged(tableKey), clientv3.OpPut(tableKey, string(value)))
+	return c.commit(ctx, etcd, snap.unchanged(tableKey), clientv3.OpPut(tableKey, string(value)))
 }
 
 // commit carries out all changes if all conditions hold, or else returns errConflict.

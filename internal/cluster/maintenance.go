@@ -119,7 +119,7 @@ func (c *Cluster) reclaimSpace(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, defragTimeout)
 	defer cancel()
-	_, header, err := c.readAgreement(ctx, etcd)
+	_, header, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return err
 	}

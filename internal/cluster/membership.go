@@ -27,11 +27,11 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if err != nil {
 		return err
 	}
-	a, _, err := c.readAgreement(ctx, etcd)
+	snap, _, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return err
 	}
-	view, intent, err := a.viewAndIntent()
+	view, intent, err := snap.viewAndIntent()
 	if err != nil {
 		return err
 	}
@@ -42,15 +42,15 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if member, err := findMember(ctx, etcd, view.Members[i].VoterID); err != nil || member != nil {
 		return errors.Join(errConflict, err) // the autopilot must first remove the node from the voters
 	}
-	return c.unregister(ctx, etcd, a, &view, intent, view.Members[i].Name)
+	return c.unregister(ctx, etcd, snap, &view, intent, view.Members[i].Name)
 }
 
 // replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data
 // directory. It returns errWaiting while the predecessor is alive. The caller, Cluster.register, passes in the
 // conditions and changes of an etcd transaction. This method appends further conditions and changes, and commits the
 // transaction.
-func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
-	view, intent, err := a.viewAndIntent()
+func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
+	view, intent, err := snap.viewAndIntent()
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client,
 	if err := c.checkLeaseExpired(ctx, etcd, predecessor.Name); err != nil {
 		return err
 	}
-	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), a.unchanged(tableKey, intentKey, expelledKey)...)
+	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), snap.unchanged(tableKey, intentKey, expelledKey)...)
 	return c.commit(ctx, etcd, conditions, append(
 		changes, clientv3.OpPut(intentKey, mustMarshal(intent)), clientv3.OpPut(expelledKey, mustMarshal(insertSorted(view.Expelled, predecessor.Node))),
 	)...)
@@ -117,15 +117,15 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil {
 		return ring.Loss{}, err
 	}
-	a, _, err := c.readAgreement(ctx, etcd)
+	snap, _, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return ring.Loss{}, fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
-	view, intent, err := a.viewAndIntent()
+	view, intent, err := snap.viewAndIntent()
 	if err != nil {
 		return ring.Loss{}, err
 	}
-	m, kv, err := a.member(name)
+	m, kv, err := snap.member(name)
 	if err != nil || kv == nil {
 		return ring.Loss{}, errors.Join(errConflict, err)
 	}
@@ -137,11 +137,11 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil {
 		return loss, err
 	}
-	return loss, c.unregister(ctx, etcd, a, &view, intent, name, clientv3.OpPut(tableKey, string(value)))
+	return loss, c.unregister(ctx, etcd, snap, &view, intent, name, clientv3.OpPut(tableKey, string(value)))
 }
 
 // unregister deletes a node's registration from etcd. It applies any additional changes in the same transaction.
-func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agreement, v *View, intent Intent, name string, changes ...clientv3.Op) error {
+func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, v *View, intent Intent, name string, changes ...clientv3.Op) error {
 	delete(intent.Nodes, name)
 	former := insertSorted(v.Former, name)
 	expelled := v.Expelled
@@ -150,7 +150,7 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 			expelled = insertSorted(expelled, m.Node)
 		}
 	}
-	conditions := append(a.unchanged(tableKey, intentKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
+	conditions := append(snap.unchanged(tableKey, intentKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
 	if len(changes) == 0 {
 		// If there are no additional changes, the caller is Retire. A retiring node keeps running until it learns of
 		// its removal. So drop the last condition, which requires the node to be down.
@@ -169,17 +169,17 @@ func insertSorted[T cmp.Ordered](list []T, elem T) []T {
 
 // checkMembership returns a *RefusalError if this node was removed or replaced. It also refuses this node if a rescue
 // (see rescue.go) rebuilt etcd from a ring table that is older than this node's.
-func (c *Cluster) checkMembership(a agreement) error {
-	if a[rescuedKey] != nil {
+func (c *Cluster) checkMembership(snap keySnapshot) error {
+	if snap[rescuedKey] != nil {
 		var rescueEpoch uint64
-		if err := a.decode(rescuedKey, &rescueEpoch); err != nil {
+		if err := snap.decode(rescuedKey, &rescueEpoch); err != nil {
 			return err
 		}
 		if t := c.view().Table; t != nil && t.Epoch+RescueGap > rescueEpoch && t.Epoch < rescueEpoch {
 			return refuse("%s knows the ring of epoch %d, but the cluster was rescued from the older epoch %d: stop all nodes, and run 'estorajed rescue' again on this node", c.config.Name, t.Epoch, rescueEpoch-RescueGap)
 		}
 	}
-	m, kv, err := a.member(c.config.Name)
+	m, kv, err := snap.member(c.config.Name)
 	switch {
 	case err != nil:
 		return err
@@ -209,15 +209,15 @@ func (c *Cluster) Latest(ctx context.Context) (View, error) {
 	if err != nil {
 		return View{}, err
 	}
-	a, _, err := c.readAgreement(ctx, etcd)
+	snap, _, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return View{}, err
 	}
-	if s, err := a.settings(); err != nil || s != c.view().Settings {
+	if s, err := snap.settings(); err != nil || s != c.view().Settings {
 		return View{}, errors.Join(errOtherCluster, err)
 	}
-	if err := c.checkMembership(a); err != nil {
+	if err := c.checkMembership(snap); err != nil {
 		return View{}, err
 	}
-	return a.view()
+	return snap.view()
 }

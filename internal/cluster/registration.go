@@ -14,17 +14,17 @@ import (
 // register stores this node's Member record in etcd, with a unique node number. The same transaction updates the
 // counter at numberKey, so no number is assigned twice. A node that joins under an existing member's name replaces that
 // member; see Cluster.replacePredecessor.
-func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
-	old, kv, err := a.member(c.config.Name)
+func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
+	old, kv, err := snap.member(c.config.Name)
 	if err != nil {
 		return false, err
 	}
 	isSuccessor := kv != nil && c.config.isJoining() && old.Directory != c.config.Self.Directory
 	if kv != nil && !isSuccessor {
-		return c.renewRegistration(ctx, etcd, a, old)
+		return c.renewRegistration(ctx, etcd, snap, old)
 	}
 	if c.config.isJoining() {
-		members, err := a.members()
+		members, err := snap.members()
 		if err != nil {
 			return false, err
 		}
@@ -35,7 +35,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 			}
 		}
 	}
-	counter := a[numberKey]
+	counter := snap[numberKey]
 	if counter == nil {
 		return false, errIncomplete
 	}
@@ -44,16 +44,16 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 		return false, fmt.Errorf("etcd key %s: %w", numberKey, err)
 	}
 	self := c.config.Self
-	self.Joined, self.VoterID = c.config.isJoining() || a.joinedLater(self.Name), c.voterID("")
+	self.Joined, self.VoterID = c.config.isJoining() || snap.joinedLater(self.Name), c.voterID("")
 	if self.Node == 0 { // a node that has run standalone already has a number, and keeps it; see Cluster.agree
 		number++
 		self.Node = ring.NodeID(number)
 	}
 	key := memberPrefix + self.Name
-	conditions := a.unchanged(numberKey, key)
+	conditions := snap.unchanged(numberKey, key)
 	changes := []clientv3.Op{clientv3.OpPut(numberKey, strconv.FormatUint(number, 10)), clientv3.OpPut(key, mustMarshal(self))}
 	if isSuccessor {
-		return true, c.replacePredecessor(ctx, etcd, a, old, conditions, changes)
+		return true, c.replacePredecessor(ctx, etcd, snap, old, conditions, changes)
 	}
 	err = c.commit(ctx, etcd, conditions, changes...)
 	if errors.Is(err, errConflict) {
@@ -63,14 +63,14 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 }
 
 // renewRegistration updates this node's registration: its address, its version and its incarnation number.
-func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, a agreement, old Member) (changed bool, err error) {
+func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, old Member) (changed bool, err error) {
 	self, err := old.renewed(c.config.Self)
-	self.Joined, self.VoterID = old.Joined || a.joinedLater(self.Name), c.voterID(old.VoterID)
+	self.Joined, self.VoterID = old.Joined || snap.joinedLater(self.Name), c.voterID(old.VoterID)
 	if err != nil || self == old {
 		return false, err
 	}
 	key := memberPrefix + self.Name
-	return true, c.commit(ctx, etcd, a.unchanged(key), clientv3.OpPut(key, mustMarshal(self)))
+	return true, c.commit(ctx, etcd, snap.unchanged(key), clientv3.OpPut(key, mustMarshal(self)))
 }
 
 // renewed returns the registration that replaces m after a restart, given the node's current description of itself. It
@@ -97,8 +97,8 @@ const LostDirectoryHint = "if that directory is lost, start the node with -add a
 
 // confirmRegistration checks that the cluster settings in etcd match this node's stored settings. It also checks that
 // this node is still registered, with its current data directory. Then it updates the registration.
-func (c *Cluster) confirmRegistration(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
-	s, err := a.settings()
+func (c *Cluster) confirmRegistration(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
+	s, err := snap.settings()
 	if errors.Is(err, errIncomplete) {
 		return false, errOtherCluster // etcd has no settings, so it belongs to another cluster
 	}
@@ -108,12 +108,12 @@ func (c *Cluster) confirmRegistration(ctx context.Context, etcd *clientv3.Client
 	if known := c.view(); known.Settings != s {
 		return false, errOtherCluster
 	}
-	if err := c.checkMembership(a); err != nil {
+	if err := c.checkMembership(snap); err != nil {
 		return false, err
 	}
-	old, _, err := a.member(c.config.Name)
+	old, _, err := snap.member(c.config.Name)
 	if err != nil {
 		return false, err
 	}
-	return c.renewRegistration(ctx, etcd, a, old)
+	return c.renewRegistration(ctx, etcd, snap, old)
 }

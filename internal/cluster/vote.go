@@ -38,8 +38,8 @@ func (c *Cluster) registerVote(ctx context.Context, etcd *clientv3.Client) {
 	if !known || self.VoterID == c.voterID(self.VoterID) {
 		return
 	}
-	if a, _, err := c.readAgreement(ctx, etcd); err == nil {
-		_, _ = c.confirmRegistration(ctx, etcd, a) // after an error, the next poll tries again
+	if snap, _, err := c.readSnapshot(ctx, etcd); err == nil {
+		_, _ = c.confirmRegistration(ctx, etcd, snap) // after an error, the next poll tries again
 	}
 }
 

@@ -127,21 +127,21 @@ func (c *Cluster) watchOnce(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a, header, err := c.readAgreement(ctx, etcd)
+	snap, header, err := c.readSnapshot(ctx, etcd)
 	if err != nil {
 		return err
 	}
-	changed, err := c.confirmRegistration(ctx, etcd, a)
+	changed, err := c.confirmRegistration(ctx, etcd, snap)
 	if err != nil {
 		return err
 	}
 	c.monitor.setClusterID(header.ClusterId)
 	if changed {
-		if a, header, err = c.readAgreement(ctx, etcd); err != nil {
+		if snap, header, err = c.readSnapshot(ctx, etcd); err != nil {
 			return err
 		}
 	}
-	if err := c.publish(a); err != nil {
+	if err := c.publish(snap); err != nil {
 		return err
 	}
 	c.watchEstablished()
@@ -155,10 +155,10 @@ func (c *Cluster) watchOnce(ctx context.Context) error {
 			return err
 		}
 		for _, e := range r.Events {
-			a.applyEvent(e)
+			snap.applyEvent(e)
 		}
 		if len(r.Events) > 0 {
-			if err := c.publish(a); err != nil {
+			if err := c.publish(snap); err != nil {
 				return err
 			}
 		}
@@ -207,26 +207,26 @@ func voterWithoutTLS(members []Member) string {
 
 // publish adopts a new view and passes it to Config.OnViewChange. It rejects a view whose ring table is older than this
 // node's. So the node never goes back to an earlier epoch, even if etcd has lost the newest table.
-func (c *Cluster) publish(a agreement) error {
-	v, err := a.view()
+func (c *Cluster) publish(snap keySnapshot) error {
+	v, err := snap.view()
 	if err != nil {
 		return err
 	}
 	if known := c.view(); known.Table != nil && v.Table.Epoch < known.Table.Epoch {
 		return fmt.Errorf("etcd holds the ring table of epoch %d, but this node already has the newer epoch %d", v.Table.Epoch, known.Table.Epoch)
 	}
-	if err := c.checkMembership(a); err != nil {
+	if err := c.checkMembership(snap); err != nil {
 		return err
 	}
-	intent, err := a.intent()
+	intent, err := snap.intent()
 	if err != nil {
 		return err
 	}
-	candidate, err := a.candidate()
+	candidate, err := snap.candidate()
 	if err != nil {
 		return err
 	}
-	revision, keys := a.latestRevision()
+	revision, keys := snap.latestRevision()
 	if !c.updateRevision(revision, keys) {
 		return nil
 	}

@@ -33,21 +33,21 @@ const (
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease
 )
 
-// An agreement is a snapshot of the etcd keys under /estorajed/agreed/.
-type agreement map[string]*mvccpb.KeyValue
+// A keySnapshot is a snapshot of the etcd keys under /estorajed/agreed/.
+type keySnapshot map[string]*mvccpb.KeyValue
 
 // latestRevision returns the highest revision of all keys, and the number of keys. If two calls return the same pair,
 // the snapshot did not change between them.
-func (a agreement) latestRevision() (revision int64, keys int) {
-	for _, kv := range a {
+func (snap keySnapshot) latestRevision() (revision int64, keys int) {
+	for _, kv := range snap {
 		revision = max(revision, kv.ModRevision)
 	}
-	return revision, len(a)
+	return revision, len(snap)
 }
 
 // decode unmarshals the JSON value of key. It returns errIncomplete if the key is missing.
-func (a agreement) decode(key string, dst any) error {
-	kv := a[key]
+func (snap keySnapshot) decode(key string, dst any) error {
+	kv := snap[key]
 	if kv == nil {
 		return errIncomplete
 	}
@@ -57,39 +57,39 @@ func (a agreement) decode(key string, dst any) error {
 	return nil
 }
 
-func (a agreement) settings() (s Settings, err error) { return s, a.decode(settingsKey, &s) }
+func (snap keySnapshot) settings() (s Settings, err error) { return s, snap.decode(settingsKey, &s) }
 
 // member returns the registration of the named node; kv is nil if there is none.
-func (a agreement) member(name string) (m Member, kv *mvccpb.KeyValue, err error) {
-	kv = a[memberPrefix+name]
+func (snap keySnapshot) member(name string) (m Member, kv *mvccpb.KeyValue, err error) {
+	kv = snap[memberPrefix+name]
 	if kv == nil {
 		return Member{}, nil, nil
 	}
-	return m, kv, a.decode(memberPrefix+name, &m)
+	return m, kv, snap.decode(memberPrefix+name, &m)
 }
 
 // joinedLater reports whether the named node joined after the cluster was formed.
-func (a agreement) joinedLater(name string) bool {
+func (snap keySnapshot) joinedLater(name string) bool {
 	var founders []string
-	return a.decode(initialKey, &founders) == nil && !slices.Contains(founders, name)
+	return snap.decode(initialKey, &founders) == nil && !slices.Contains(founders, name)
 }
 
-func (a agreement) candidate() (c candidate, err error) {
-	if a[candidateKey] == nil {
+func (snap keySnapshot) candidate() (c candidate, err error) {
+	if snap[candidateKey] == nil {
 		return candidate{}, nil
 	}
-	return c, a.decode(candidateKey, &c)
+	return c, snap.decode(candidateKey, &c)
 }
 
 // members returns the registered nodes, sorted by node number.
-func (a agreement) members() ([]Member, error) {
+func (snap keySnapshot) members() ([]Member, error) {
 	var list []Member
-	for key := range a {
+	for key := range snap {
 		name, ok := strings.CutPrefix(key, memberPrefix)
 		if !ok {
 			continue
 		}
-		m, _, err := a.member(name)
+		m, _, err := snap.member(name)
 		if err != nil {
 			return nil, err
 		}
@@ -102,27 +102,27 @@ func (a agreement) members() ([]Member, error) {
 // errIncomplete means that the cluster is still being formed.
 var errIncomplete = errors.New("etcd holds no complete view yet")
 
-// view returns the agreement as a View. It returns errIncomplete if the ring table or the settings are missing.
-func (a agreement) view() (v View, err error) {
-	table := a[tableKey]
+// view returns the snapshot as a View. It returns errIncomplete if the ring table or the settings are missing.
+func (snap keySnapshot) view() (v View, err error) {
+	table := snap[tableKey]
 	if table == nil {
 		return View{}, errIncomplete
 	}
-	if v.Settings, err = a.settings(); err != nil {
+	if v.Settings, err = snap.settings(); err != nil {
 		return View{}, err
 	}
-	if v.Members, err = a.members(); err != nil {
+	if v.Members, err = snap.members(); err != nil {
 		return View{}, err
 	}
 	if v.Table, err = ring.Decode(table.Value); err != nil {
 		return View{}, fmt.Errorf("etcd key %s: %w", tableKey, err)
 	}
 	v.TableRevision = table.ModRevision
-	if a[formerKey] != nil {
-		err = a.decode(formerKey, &v.Former)
+	if snap[formerKey] != nil {
+		err = snap.decode(formerKey, &v.Former)
 	}
-	if a[expelledKey] != nil && err == nil {
-		err = a.decode(expelledKey, &v.Expelled)
+	if snap[expelledKey] != nil && err == nil {
+		err = snap.decode(expelledKey, &v.Expelled)
 	}
 	return v, err
 }
@@ -139,8 +139,8 @@ func mustMarshal(v any) string {
 // keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. For
 // settingsKey, the condition compares the value, which contains the cluster id. Callers always check settingsKey, so
 // that a write fails if it reaches another cluster's etcd. Such an etcd may have taken over a voter's address.
-func (a agreement) keyUnchanged(key string) clientv3.Cmp {
-	kv := a[key]
+func (snap keySnapshot) keyUnchanged(key string) clientv3.Cmp {
+	kv := snap[key]
 	switch {
 	case kv == nil:
 		return absent(key)
@@ -152,10 +152,10 @@ func (a agreement) keyUnchanged(key string) clientv3.Cmp {
 
 // unchanged returns conditions that make a transaction fail if the settings or one of the keys have changed since they
 // were read.
-func (a agreement) unchanged(keys ...string) []clientv3.Cmp {
-	conditions := []clientv3.Cmp{a.keyUnchanged(settingsKey)}
+func (snap keySnapshot) unchanged(keys ...string) []clientv3.Cmp {
+	conditions := []clientv3.Cmp{snap.keyUnchanged(settingsKey)}
 	for _, key := range keys {
-		conditions = append(conditions, a.keyUnchanged(key))
+		conditions = append(conditions, snap.keyUnchanged(key))
 	}
 	return conditions
 }
@@ -163,10 +163,10 @@ func (a agreement) unchanged(keys ...string) []clientv3.Cmp {
 func absent(key string) clientv3.Cmp { return clientv3.Compare(clientv3.CreateRevision(key), "=", 0) }
 
 // applyEvent applies one watch event to the snapshot.
-func (a agreement) applyEvent(e *clientv3.Event) {
+func (snap keySnapshot) applyEvent(e *clientv3.Event) {
 	if e.Type == mvccpb.DELETE {
-		delete(a, string(e.Kv.Key))
+		delete(snap, string(e.Kv.Key))
 		return
 	}
-	a[string(e.Kv.Key)] = e.Kv
+	snap[string(e.Kv.Key)] = e.Kv
 }

@@ -66,31 +66,31 @@ func TestIncompleteViewIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := agreement{}
+	snap := keySnapshot{}
 	put := func(key, value string, revision int64) {
-		a[key] = &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), ModRevision: revision}
+		snap[key] = &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), ModRevision: revision}
 	}
-	if _, err := a.view(); !errors.Is(err, errIncomplete) {
+	if _, err := snap.view(); !errors.Is(err, errIncomplete) {
 		t.Errorf("with no keys in etcd: got %v, want errIncomplete", err)
 	}
 	put(settingsKey, mustMarshal(Settings{Cluster: "c", Partitions: 4}), 2)
 	put(memberPrefix+"b", mustMarshal(Member{Node: 2, Name: "b"}), 4)
 	put(memberPrefix+"a", mustMarshal(Member{Node: 1, Name: "a"}), 3)
-	if _, err := a.view(); !errors.Is(err, errIncomplete) {
+	if _, err := snap.view(); !errors.Is(err, errIncomplete) {
 		t.Errorf("without a table: got %v, want errIncomplete", err)
 	}
 	put(tableKey, string(value), 5)
-	v, err := a.view()
+	v, err := snap.view()
 	if err != nil || v.Settings.Cluster != "c" || len(v.Members) != 2 || v.Members[0].Name != "a" || v.Table.Epoch != 1 || v.TableRevision != 5 {
 		t.Errorf("view is %+v, %v; want the stored settings, members and table", v, err)
 	}
 	put(tableKey, "x", 6)
-	if _, err := a.view(); err == nil {
+	if _, err := snap.view(); err == nil {
 		t.Error("a damaged table was accepted; want an error")
 	}
 	put(tableKey, string(value), 7)
 	put(memberPrefix+"a", "{", 8)
-	if _, err := a.view(); err == nil {
+	if _, err := snap.view(); err == nil {
 		t.Error("a damaged member was accepted; want an error")
 	}
 }
@@ -146,11 +146,11 @@ func TestStoredViewHasAStableFormat(t *testing.T) {
 // A rescue rebuilds the cluster from one node's ring table. A node with a newer table may hold writes that the older
 // table does not account for. Such a node must not join the rescued cluster.
 func TestNodeWithNewerRingRefusesTheRescue(t *testing.T) {
-	a := agreement{rescuedKey: {Value: []byte("1040")}, memberPrefix + "a": {Value: []byte(`{"name":"a"}`)}}
+	snap := keySnapshot{rescuedKey: {Value: []byte("1040")}, memberPrefix + "a": {Value: []byte(`{"name":"a"}`)}}
 	for epoch, refused := range map[uint64]bool{39: false, 40: false, 41: true, 1039: true, 1040: false, 1041: false} {
 		c := &Cluster{config: Config{Name: "a"}}
 		c.state.view.Table = &ring.Table{Epoch: epoch}
-		if err := c.checkMembership(a); (err != nil) != refused {
+		if err := c.checkMembership(snap); (err != nil) != refused {
 			t.Errorf("with the ring of epoch %d: got %v; want a refusal: %v", epoch, err, refused)
 		}
 	}
