@@ -92,20 +92,13 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	apiClient, err := c.client()
+	clusterID, err := c.intendedCluster(ctx)
 	if err != nil {
 		return "", err
 	}
 	address, path := admin.Address(c.Host, c.AdminPort), ch.path
-	var target struct{ Cluster string }
-	code, statusBody, _ := apiClient.request(ctx, http.MethodGet, c.localAddress(), "/_cluster_status", viewTimeout)
-	if code == http.StatusUnauthorized {
-		return "", responseError(c.localAddress(), code, statusBody)
-	}
-	// Name the intended cluster in the request, because the admin port may belong to another cluster's node on this
-	// machine.
-	if code == http.StatusOK && json.Unmarshal(statusBody, &target) == nil && target.Cluster != "" {
-		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(target.Cluster)
+	if clusterID != "" {
+		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(clusterID)
 	}
 	status, body, err := client{}.request(ctx, http.MethodPost, address, path, changeTimeout)
 	if err != nil {
@@ -119,6 +112,42 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 		return "", errors.New(resp.Error)
 	}
 	return resp.Status, nil
+}
+
+// intendedCluster asks the node's API for the id of its cluster. The admin port may belong to another cluster's node
+// on this machine. Such a node refuses a command that carries this id.
+//
+// If the user selected a node, a missing id is an error. Otherwise intendedCluster returns "", and the command goes to
+// whichever node holds the admin port. A plain 'estorajed drain NODE' thus works even if the API has another address.
+func (c Config) intendedCluster(ctx context.Context) (string, error) {
+	apiClient, err := c.client()
+	if err != nil {
+		return "", err
+	}
+	address := c.localAddress()
+	var resp struct{ Cluster string }
+	status, body, err := apiClient.request(ctx, http.MethodGet, address, "/_cluster_status", viewTimeout)
+	switch {
+	case err != nil:
+	case status == http.StatusUnauthorized:
+		return "", responseError(address, status, body)
+	case status != http.StatusOK:
+		err = responseError(address, status, body)
+	case json.Unmarshal(body, &resp) != nil || resp.Cluster == "":
+		err = fmt.Errorf("the server on %s names no cluster", address)
+	default:
+		return resp.Cluster, nil
+	}
+	if !c.selectsNode() {
+		return "", nil
+	}
+	return "", fmt.Errorf("cannot tell which cluster is meant: %w; nothing was changed: run this command on the machine of a running node, with that node's flags", err)
+}
+
+// selectsNode reports whether the user gave a setting that tells one node from another.
+func (c Config) selectsNode() bool {
+	return slices.ContainsFunc([]string{configFlag, "name", "dataPath", "host", "port", "bind", "initialCluster"},
+		func(name string) bool { return c.setting(name).rank != rankDefault })
 }
 
 // explainFailure adds advice to the error of a command that got no response.
