@@ -16,10 +16,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The autopilot adds and removes voters as nodes come and go. It runs on the node that is the etcd leader, and makes
-// one change at a time. A new voter starts as a learner (a non-voting etcd member), and is promoted once it has caught
-// up. The autopilot removes a voter if its node has left the cluster or is leaving. It also removes a voter that has
-// been down for longer than voterGoneAfter, if another node can vote instead.
+// A voter is a node that runs a voting etcd member. The autopilot adds and removes voters as nodes come and go. It runs
+// on the node that is the etcd leader, and makes one change at a time. A new voter starts as a learner (a non-voting
+// etcd member), and is promoted once it has caught up. The autopilot removes a voter if its node has left the cluster
+// or is leaving. It also removes a voter that has been down for longer than voterGoneAfter, if another node can vote
+// instead.
 //
 // Each node's registration records whether the node is a voter (Member.VoterID). The choice of voters depends only on
 // etcd's state, so a new leader continues the work of the old one.
@@ -38,7 +39,7 @@ type candidate struct {
 	Initial string      `json:"initial"` // all members of etcd, in the form of etcd's setting initial-cluster
 }
 
-// memberID formats an etcd member id for Member.VoterID. "0" means that the node is not a voter.
+// memberID formats an etcd member id for Member.VoterID. The value "0" (noVote) means that the node is not a voter.
 func memberID(id uint64) string { return strconv.FormatUint(id, 16) }
 
 const noVote = "0"
@@ -48,7 +49,7 @@ type electorate struct {
 	etcd           []*pb.Member
 	nodes          []Member // sorted by node number
 	maxVoters      int      // maximum number of voters
-	twoNodeCluster bool     // the cluster began with two nodes, and both vote
+	twoNodeCluster bool     // the cluster began with two nodes, so an even count of two voters is allowed
 	leaving        func(Member) bool
 	ready          func(Member) bool     // the node is up and eligible to become a voter
 	recentlyReady  func(Member) bool     // the node is eligible, and was last seen alive at most voterGoneAfter ago
@@ -136,8 +137,8 @@ func (e *electorate) pickRemoval(list, voters []*pb.Member) *pb.Member {
 	return first
 }
 
-// owner returns the node that runs etcd member v. It returns nil if that node was removed or replaced, or has not
-// registered as a voter yet.
+// owner returns the node that runs etcd member v. It returns nil if that node was removed or replaced, or has not yet
+// recorded v's id in its registration.
 func (e *electorate) owner(v *pb.Member) *Member {
 	for i, m := range e.nodes {
 		if m.VoterID == memberID(v.ID) || m.VoterID == "" && m.Name == v.Name {
@@ -183,7 +184,7 @@ func (e *electorate) spares(filter func(Member) bool) (list []Member) {
 type autopilot struct {
 	lastAlive    map[ring.NodeID]time.Time // when a node was last alive
 	lastHealthy  map[uint64]time.Time      // when a member of etcd last answered
-	failed       map[ring.NodeID]time.Time // when a node failed as a learner
+	failed       map[ring.NodeID]time.Time // when a node last ran out of time as a learner
 	learner      string                    // etcd member id of the learner that is starting
 	learnerSince time.Time                 // when that learner was first seen
 }
@@ -217,7 +218,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	e, err := c.electorate(ctx, etcd, snap, p, now)
 	isOldRelease := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
 	if err != nil || slices.ContainsFunc(e.nodes, isOldRelease) {
-		return err // change nothing while a node runs estorajed's first release, which cannot handle voter changes
+		return err // estorajed's first release cannot handle voter changes, so wait until no node runs it
 	}
 	reqCtx, cancel := withTimeout(ctx)
 	defer cancel()

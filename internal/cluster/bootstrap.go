@@ -24,8 +24,8 @@ const (
 	bootstrapShutdownTimeout = time.Second // time for requests in flight to finish when the bootstrap server closes
 )
 
-// An introduction describes a new voter to the other voters. The voter serves it on etcd's peer port until its etcd
-// starts.
+// An introduction describes a new voter (a node that will run etcd) to the other voters. The voter serves it on etcd's
+// peer port until its etcd starts.
 type introduction struct {
 	Name      string   `json:"name"`
 	Initial   []string `json:"initial"` // the voter's -initialCluster, as formatted by Config.addresses
@@ -75,7 +75,7 @@ func askVoter(ctx context.Context, client *http.Client, v Initial) (voterAnswer,
 		return voterAnswer{}, fmt.Errorf("it answers %s", response.Status)
 	}
 	a, err := parseAnswer(body)
-	a.clusterID, _ = strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64) // missing until the voter's etcd runs
+	a.clusterID, _ = strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64) // set only by a running etcd
 	return a, err
 }
 
@@ -127,8 +127,8 @@ func (b *bootstrap) close() {
 	b.wg.Wait()
 }
 
-// checkAnswer checks another voter's answer against this node's configuration. waitReason tells the operator what does
-// not match; it continues the words "waiting for". waitReason is empty if both voters may start in the same cluster.
+// checkAnswer checks another voter's answer against this node's configuration. waitReason is empty if both voters may
+// start in the same cluster. Otherwise it describes the mismatch, as the rest of a log line that begins "waiting for".
 // checkAnswer returns a *RefusalError if this node's etcd has already run with another data directory.
 func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (waitReason string, err error) {
 	if n := a.intro; n != nil {
@@ -161,8 +161,8 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (wai
 }
 
 // meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile,
-// this node's bootstrap server answers their requests. This node looks new, but it may have run before and lost its
-// etcd files. All voters must answer, because perhaps only one of them remembers that earlier run (see checkAnswer).
+// this node's bootstrap server answers their requests. A majority of answers is not enough. This node may have run
+// before and lost its etcd files, and perhaps only one voter remembers that run (see checkAnswer).
 func (c *Cluster) meetVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	pending := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })
@@ -186,8 +186,8 @@ func (c *Cluster) meetVoters(ctx context.Context) error {
 	}
 }
 
-// askAll queries the voters in parallel. It returns the reasons to keep waiting, by voter name. The
-// reason is "" if the voter gave an acceptable answer.
+// askAll queries the voters in parallel. It returns the reasons to keep waiting, by voter name. The reason is "" if the
+// voter gave an acceptable answer.
 func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Initial) (map[string]string, error) {
 	var (
 		mu          sync.Mutex

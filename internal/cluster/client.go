@@ -27,9 +27,10 @@ const (
 
 var errNoVoter = errors.New("no voter is known yet")
 
-// etcdClient returns the etcd client, creating it if necessary. It returns errNoVoter until a voter is known. The
-// client uses only the voters that were healthy at the last poll. An unhealthy voter may hang, and would then block a
-// request until the timeout, or until gRPC's keepalive fails. If no voter was healthy, the client uses all of them.
+// etcdClient returns the etcd client, creating it if necessary. It returns errNoVoter until a voter (a node that runs
+// etcd) is known. The client uses only the voters that were healthy at the last poll. An unhealthy voter may hang, and
+// would then block a request until the timeout, or until gRPC's keepalive fails. If no voter was healthy, the client
+// uses all of them.
 func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()
@@ -51,9 +52,8 @@ func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	return c.client, nil
 }
 
-// newClient returns a client whose endpoints may be changed at any time. gRPC builds its address resolver whenever a
-// connection leaves the idle state, and that step races with SetEndpoints. To keep the connection from ever being idle,
-// newClient connects at once and disables the idle timeout.
+// newClient returns a client whose endpoints may be changed at any time. SetEndpoints has a data race with gRPC when a
+// connection leaves the idle state. So newClient connects at once and disables the idle timeout.
 func newClient(urls []string, n *security.Network, log *zap.Logger) (*clientv3.Client, error) {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: urls, DialKeepAliveTime: pingPeriod, DialKeepAliveTimeout: pingTimeout,

@@ -19,8 +19,8 @@
 //  4. Plan. The first ring table is created once every node of -initialCluster has registered.
 //
 // The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
-// with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices the loss only if another
-// voter happens to answer at that moment. In this package, a voter without files starts its etcd only after every other
+// with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices the loss only if it can
+// reach another voter while it starts. In this package, a voter without files starts its etcd only after every other
 // voter has answered. If any answer shows that this voter's etcd has run before, the voter refuses to start.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
@@ -64,7 +64,7 @@ type Config struct {
 	Initial []Initial         // all nodes of the new cluster; empty for a single node
 	Join    bool              // on the first start, join the existing cluster of the nodes in Initial
 	// Wanted holds the settings that this node proposes or expects. Wanted.Cluster and Wanted.HashSeed come from the
-	// data directory, and the other fields from the flags.
+	// data directory. The other fields come from the flags.
 	Wanted     Settings
 	StoredView *View  // the view stored in the data directory; nil on a first start
 	Self       Member // this node's registration; Self.Node is 0 until a number is assigned
@@ -79,15 +79,15 @@ type Config struct {
 // goroutines.
 type Events struct {
 	Log               func(level, message string, fields []any) // a log message of etcd, of level warn or above
-	Failed            func(err error, retryIn time.Duration)    // this node's etcd failed, and restarts after the given delay
-	FailedPermanently func(err error)                           // this node's etcd failed, and stays down until the process restarts
+	Failed            func(err error, retryIn time.Duration)    // this node's etcd failed, and restarts after retryIn
+	FailedPermanently func(err error)                           // this node's etcd is down until the process restarts
 	Recovered         func(tries int)                           // this node's etcd runs again
-	WatchLost         func(cause error)                         // the watch broke, so changes in etcd reach this node late
-	LeaseLost         func(cause error)                         // the lease was lost, so others may consider this node dead
-	Full              func()                                    // etcd accepts no changes: its database reached the quota
-	SpaceReclaimed    func(err error)                           // etcd has space again (err is nil), or freeing space failed
+	WatchLost         func(cause error)                         // the watch broke; this node learns of changes late
+	LeaseLost         func(cause error)                         // this node lost its etcd lease, and may seem dead
+	Full              func()                                    // etcd reached its quota, and accepts no changes
+	SpaceReclaimed    func(err error)                           // etcd has space again, unless err is set
 	VoterChanged      func(isVoter bool)                        // this node became a voter, or stopped being one
-	Defragmented      func(before, after int64, err error)      // etcd's database was defragmented; sizes are in bytes
+	Defragmented      func(before, after int64, err error)      // etcd was defragmented; database sizes in bytes
 }
 
 // WeightMax is the largest weight of a member.
@@ -108,7 +108,7 @@ type Member struct {
 	Scheme         string      `json:"scheme,omitempty"`         // URL scheme of the API: "https", or "" for http
 	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
 	Start          uint64      `json:"start"`                    // number of starts with this data directory
-	SupportsMoves  bool        `json:"moves,omitempty"`          // supports partition moves (the first release does not)
+	SupportsMoves  bool        `json:"moves,omitempty"`          // the node's release can move partitions
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
 	// VoterID is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.
@@ -127,7 +127,7 @@ type Cluster struct {
 	config     Config
 	started    time.Time
 	voters     []Initial                  // the voters known at startup
-	log        *zap.Logger                // for etcd's client
+	log        *zap.Logger                // logger for etcd's client
 	supervisor atomic.Pointer[supervisor] // nil: this node does not vote
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
 	monitor    *voterMonitor
@@ -142,8 +142,8 @@ type Cluster struct {
 	state      state // for Status
 }
 
-// Start opens etcd's ports, if this node is a voter. It neither waits for other nodes nor starts etcd: Form and Run do.
-// Its errors are one-line messages for the user.
+// Start opens etcd's ports, if this node is a voter. Waiting for other nodes and starting etcd are left to Form and
+// Run. Its errors are one-line messages for the user.
 func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if len(c.Initial) == 0 && c.StoredView == nil {
 		c.Initial = []Initial{{c.Name, c.Host, c.PeerPort}}
@@ -152,8 +152,8 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		return nil, err
 	}
 	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network)}
-	// The client needs no handler for fatal messages. Only etcd's server logs such messages, and the server has its own
-	// logger.
+	// The logger of etcd's client needs no handler for fatal messages. Only etcd's server logs such messages, and the
+	// server has its own logger.
 	cl.log = newLogger(cl.forwardLog, func(error) {})
 	if c.StoredView != nil {
 		cl.setView(*c.StoredView)

@@ -12,8 +12,8 @@ import (
 
 // A drainer intercepts all requests to this node's etcd, so that etcd can stop gracefully. When etcd is about to stop,
 // the drainer refuses new requests, ends streams, and waits for requests in flight. Without the drainer, etcd would
-// wait for clients to end their watches, which they never do. After a panic in a request, the drainer stops etcd, and
-// the process keeps running.
+// wait for clients to end their watches, which they never do. If a request panics, the drainer recovers and calls
+// onPanic, which stops etcd. The process keeps running.
 type drainer struct {
 	streamCtx     context.Context // canceled by drainer.shut
 	cancelStreams context.CancelFunc
@@ -49,8 +49,8 @@ func (d *drainer) shut() <-chan struct{} {
 	return drained
 }
 
-// enter admits a request. Once the drainer is shut, enter returns an error instead. That error makes the client ask
-// another voter.
+// enter admits a request. Once the drainer is shut, enter returns an error instead. That error makes the client retry
+// with the etcd of another node.
 func (d *drainer) enter() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -46,13 +46,13 @@ func ExplainUnreachable(err error) string {
 	return err.Error()
 }
 
-// retryable reports whether the node should try to restart etcd after this error. It should if the cause can go away
-// and etcd's files are known to be intact. That depends on the operation that failed (see [failedOp]):
+// retryable reports whether the node should try to restart etcd after this error. A restart requires that the cause can
+// go away, and that etcd's files are intact. The answer depends on the operation that failed (see [failedOp]):
 //
 //   - An operation that changes no data, such as a read, is retryable after any temporary error.
 //   - A write is retryable only if the disk was full, because the rejected data then never reaches the disk. Earlier
 //     writes that succeeded are synced before etcd restarts.
-//   - A sync is never retryable; see supervisor.
+//   - A sync is never retryable, because the kernel may have dropped the data that it could not write.
 //   - An unknown operation is never retryable, because it may have been a sync of etcd's write-ahead log.
 func retryable(err error) bool {
 	var errno syscall.Errno

@@ -21,7 +21,7 @@ import (
 const (
 	heartbeatInterval = 200 * time.Millisecond
 	electionTimeout   = 2 * time.Second
-	defaultQuota      = 512 << 20 // database size limit in bytes; a thousand nodes need 1% of it
+	defaultQuota      = 512 << 20 // database size limit in bytes; a cluster of 1000 nodes uses 1% of it
 	retention         = "1h"      // how long old revisions are kept; a node that is further behind rereads everything
 	streamsMax        = 1000      // concurrent streams per client
 	minPingInterval   = time.Second
@@ -30,8 +30,8 @@ const (
 // clusterToken distinguishes estorajed's etcd clusters from unrelated ones.
 const clusterToken = "estorajed"
 
-// etcdConfig returns the settings of this node's etcd. For a new cluster, initialVoters lists etcd's members.
-// If this node joins a running etcd cluster, existingMembers lists them instead; see candidate.Initial.
+// etcdConfig returns the settings of this node's etcd. For a new cluster, initialVoters lists the voters: the nodes
+// that run etcd. If this node joins a running etcd cluster, existingMembers lists them instead; see candidate.Initial.
 func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p ports) *embed.Config {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.Dir
@@ -70,9 +70,9 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	e.MaxConcurrentStreams = streamsMax
 	e.GRPCKeepAliveMinTime = minPingInterval
 	e.EnableGRPCGateway = false
-	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. If it
-	// were on, voters that start together would block each other. That check queries the other voters, but a voter
-	// answers only after finishing its own check.
+	// CompactHashCheck compares the voters' data at each compaction. InitialCorruptCheck, which compares the data at
+	// startup, stays off. A voter answers that check only after finishing its own, so voters that start together would
+	// block each other.
 	if gates, ok := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); ok {
 		_ = gates.SetFromMap(map[string]bool{string(features.CompactHashCheck): true}) // fails for unknown names only
 	}

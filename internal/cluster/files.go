@@ -16,7 +16,8 @@ import (
 
 // Disk space that etcd may soon need. etcd preallocates each file of its write-ahead log (WAL) at full size. Its
 // database needs a megabyte or two for what this package stores. If etcd started without enough free space, it would
-// fill the disk and then fail while serving. Such a failure may leak etcd's goroutines and locks: see supervisor.
+// fill the disk and then fail while serving. Such a failure may leave goroutines behind that keep etcd's files locked,
+// which prevents a restart.
 const (
 	databaseReserveBytes = 8 << 20
 	marginBytes          = 8 << 20
@@ -206,8 +207,8 @@ func ReadDatabase(name string) error {
 }
 
 // walkDatabase reads all keys, and so visits every page in use. bbolt also scans the pages when it loads its freelist,
-// but that scan is not a reliable check. On a damaged page, the scan panics in a separate goroutine. But the checking
-// process might exit with status 0 first, and so report the file as intact.
+// but it reports damage by a panic in another goroutine. This process might exit with status 0 before that panic, and
+// the damage would go unnoticed.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {

@@ -57,8 +57,8 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	}
 }
 
-// findVoters gives c.monitor an initial list of voters to poll. If this node is a voter, the list holds only its own
-// etcd. Otherwise findVoters asks the nodes in Config.Initial.
+// findVoters gives c.monitor an initial list of voters (nodes that run etcd) to poll. If this node is a voter, the list
+// holds only its own etcd. Otherwise findVoters asks the nodes in Config.Initial.
 func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
 	if c.localEtcd() != nil {
 		c.monitor.setVoters([]Voter{{Name: c.config.Name, URL: c.ownURL()}})
@@ -125,8 +125,8 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 }
 
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
-// node's flags. The proposal also starts the counter of node numbers (numberKey), normally at 0. A node that once ran
-// standalone already has a number. It starts the counter at that number, so other nodes get higher ones.
+// node's flags. The proposal also sets the counter of node numbers (numberKey), normally to 0. If this node has a
+// number from an earlier standalone run, the counter starts there, so that other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
 	if s, err := snap.settings(); err == nil && s.validate() != nil && snap[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, snap)
@@ -187,8 +187,8 @@ func (c *Cluster) checkSettings(snap keySnapshot) error {
 	return nil
 }
 
-// checkJoinTarget returns a *RefusalError if no member of the contacted cluster is named in -initialCluster. In that
-// case this node has most likely contacted the wrong cluster.
+// checkJoinTarget returns a *RefusalError if this node seems to have contacted the wrong cluster. At least one member
+// of the contacted cluster must be named in -initialCluster.
 func (c *Cluster) checkJoinTarget(snap keySnapshot) error {
 	members, err := snap.members()
 	if err != nil {

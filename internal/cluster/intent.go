@@ -30,13 +30,13 @@ const (
 type NodeIntent struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start, if set, makes the drain end when the node restarts. The field holds the node's incarnation number
+	// Start, if set, makes the drain end when the node restarts. The field holds the node's count of starts
 	// (Member.Start) at the time of the request. If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag
-	// FlagWeight records the value that the node's -weight flag had when Weight was set. The override applies
-	// only while the flag still has that value.
+	// FlagWeight is the value that the node's -weight flag had when Weight was set. Weight applies only while the flag
+	// still has that value.
 	FlagWeight float64 `json:"instead,omitempty"`
 }
 
@@ -83,7 +83,7 @@ func (snap keySnapshot) viewAndIntent() (v View, intent Intent, err error) {
 	return v, intent, err
 }
 
-const maxIntentAttempts = 10 // maximum number of attempts when other nodes change the intent at the same time
+const maxIntentAttempts = 10 // limits UpdateIntent's attempts when other nodes change the intent at the same time
 
 // UpdateIntent updates the intent in etcd. It passes the current intent and all members to the callback, which edits
 // the intent. If the callback returns an error, nothing is updated.

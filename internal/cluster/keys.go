@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Keys in etcd. The replicated cluster state is stored under /estorajed/agreed/. Nodes watch only that prefix, so
-// changes to other keys do not wake them.
+// Keys in etcd. The cluster state is stored under /estorajed/agreed/. Nodes watch only that prefix, so changes to other
+// keys do not wake them. A voter is a node that runs an etcd member.
 const (
 	prefix       = "/estorajed/"
 	agreedPrefix = prefix + "agreed/"
@@ -24,12 +24,12 @@ const (
 	numberKey    = agreedPrefix + "number"    // highest node number assigned so far; only grows
 	memberPrefix = agreedPrefix + "members/"  // one key per node name; JSON of Member
 	tableKey     = agreedPrefix + "ring"      // ring.Table, encoded
-	intentKey    = agreedPrefix + "wishes"    // JSON of Intent
+	intentKey    = agreedPrefix + "wishes"    // JSON of Intent: what operators have asked for
 	formerKey    = agreedPrefix + "former"    // JSON: names of the nodes that were removed
 	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
-	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after a rescue; see rescue.go
+	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after etcd was rebuilt; see rescue.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
-	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: incarnation number
+	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: Member.Start
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease
 )
 
@@ -137,8 +137,8 @@ func mustMarshal(v any) string {
 }
 
 // keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. For
-// settingsKey, the condition compares the value, which contains the cluster id. Callers always check settingsKey, so
-// that a write fails if it reaches another cluster's etcd. Such an etcd may have taken over a voter's address.
+// settingsKey, the condition compares the value, which contains the cluster id. Callers always include that condition,
+// so a write fails if another cluster's etcd has taken over a voter's address.
 func (snap keySnapshot) keyUnchanged(key string) clientv3.Cmp {
 	kv := snap[key]
 	switch {

@@ -11,7 +11,7 @@ import (
 )
 
 // Each node shows that it is alive by keeping a leased key in etcd, under alivePrefix. The key disappears if the lease
-// is not renewed within leaseTTL. leaseTTL must be longer than an etcd election.
+// is not renewed within leaseTTL. leaseTTL must be longer than an etcd election, during which no lease can be renewed.
 const leaseTTL = 10 * time.Second
 
 const (
@@ -86,8 +86,8 @@ func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, expiry t
 	}
 }
 
-// renewLease renews the lease with a single request. The etcd client's KeepAlive method is avoided, because it would
-// send all renewals over one stream to one voter. If that voter hung, the lease would expire before gRPC noticed.
+// renewLease renews the lease with a single request. It avoids the etcd client's KeepAlive method, which sends all
+// renewals over one stream to one etcd server. If that server hung, the lease would expire before gRPC noticed.
 func (c *Cluster) renewLease(ctx context.Context, id clientv3.LeaseID) (time.Duration, error) {
 	etcd, err := c.etcdClient()
 	if err != nil {

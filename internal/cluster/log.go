@@ -46,8 +46,8 @@ func (fatal fatalHook) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Fie
 	runtime.Goexit()
 }
 
-// errorOf returns a log message as an error. If one of the fields holds an error, the result wraps it. The supervisor
-// inspects the wrapped error to decide whether to restart etcd.
+// errorOf returns a log message as an error. If one of the fields holds an error, the result wraps it. The wrapped
+// error decides whether etcd may be restarted (see retryable).
 func errorOf(message string, fields []zapcore.Field) error {
 	for _, f := range fields {
 		if err, ok := f.Interface.(error); ok && f.Type == zapcore.ErrorType {

@@ -17,15 +17,15 @@ import (
 // the file. Defragmentation returns these pages to the file system.
 const (
 	maintenancePeriod = 10 * time.Minute
-	wasteMin          = 32 << 20 // at least this many bytes must be unused
-	wasteDivisor      = 2        // at least 1/wasteDivisor of the file must be unused
+	wasteMin          = 32 << 20 // defragment only if at least this many bytes are unused
+	wasteDivisor      = 2        // defragment only if at least 1/wasteDivisor of the file is unused
 	defragTimeout     = time.Minute
 	reclaimRetryDelay = 30 * time.Second // delay after a failed reclaimSpace
 	compactTimeout    = 5 * time.Second  // longest wait for all voters to drop the old revisions
 )
 
-// maintain defragments this node's etcd when that frees enough space. A voter serves no requests during
-// defragmentation, so the voters take turns.
+// maintain defragments this node's etcd when that frees enough space. An etcd serves no requests during
+// defragmentation, so the voters (the nodes that run etcd) defragment one at a time.
 func (c *Cluster) maintain(ctx context.Context) error {
 	for {
 		if sleep(ctx, maintenancePeriod) != nil {
@@ -127,7 +127,7 @@ func (c *Cluster) reclaimSpace(ctx context.Context) error {
 		return fmt.Errorf("compact: %w", err)
 	}
 	for _, url := range c.awaitCompaction(ctx, c.monitor.urls()) {
-		conn, err := c.monitor.conn(url) // bypass etcd's client, whose Defragment races with changes of its endpoints
+		conn, err := c.monitor.conn(url) // the etcd client's own Defragment method races with SetEndpoints
 		if err == nil {
 			_, err = pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
 		}
@@ -155,10 +155,10 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 	return nil
 }
 
-// awaitCompaction waits until all voters have dropped the old revisions; before that, defragmentation cannot shrink
-// their files. After a successful Compact call, only the voter that handled the call is known to be done. The other
-// voters hold the same data, so they are done once they use about as many bytes as that voter. awaitCompaction returns
-// the voters that answer.
+// awaitCompaction waits up to compactTimeout for all voters to drop the old revisions, and returns the voters that
+// answer. Defragmentation cannot shrink a file that still holds these revisions. A successful Compact call shows only
+// that one voter is done. All voters hold the same data, so the others count as done once none uses more than twice the
+// bytes of the smallest.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
 		reachable = nil

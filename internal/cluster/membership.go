@@ -40,15 +40,14 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 		return errConflict
 	}
 	if member, err := findMember(ctx, etcd, view.Members[i].VoterID); err != nil || member != nil {
-		return errors.Join(errConflict, err) // the autopilot must first remove the node from the voters
+		return errors.Join(errConflict, err) // the node is still an etcd member; autopilot.go removes it first
 	}
 	return c.unregister(ctx, etcd, snap, &view, intent, view.Members[i].Name)
 }
 
 // replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data
-// directory. It returns errWaiting while the predecessor is alive. The caller, Cluster.register, passes in the
-// conditions and changes of an etcd transaction. This method appends further conditions and changes, and commits the
-// transaction.
+// directory. It returns errWaiting while the predecessor is alive. The given conditions and changes form the etcd
+// transaction that registers this node. replacePredecessor adds to both lists, and commits the transaction.
 func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
 	view, intent, err := snap.viewAndIntent()
 	if err != nil {
@@ -110,8 +109,8 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 	return loss
 }
 
-// Forget unregisters a node whose data directory is gone for good, even if keys are lost with it. If
-// confirmed is false, this is a dry run. In both cases Forget returns the resulting data loss.
+// Forget unregisters a node whose data directory is gone for good, even if keys are lost with it. It returns the
+// resulting data loss. If confirmed is false, Forget only computes the loss, and changes nothing.
 func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring.Loss, error) {
 	etcd, err := c.etcdClient()
 	if err != nil {
@@ -167,8 +166,8 @@ func insertSorted[T cmp.Ordered](list []T, elem T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(list), elem))))
 }
 
-// checkMembership returns a *RefusalError if this node was removed or replaced. It also refuses this node if a rescue
-// (see rescue.go) rebuilt etcd from a ring table that is older than this node's.
+// checkMembership returns a *RefusalError if this node was removed or replaced. It also refuses this node if 'estorajed
+// rescue' rebuilt etcd from a ring table older than this node's.
 func (c *Cluster) checkMembership(snap keySnapshot) error {
 	if snap[rescuedKey] != nil {
 		var rescueEpoch uint64

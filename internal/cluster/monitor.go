@@ -242,8 +242,8 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns the members that are not learners. If the known list has a voter with the same URL, that voter's
-// health is carried over.
+// votersAmong returns the voting members of etcd. Each takes its health from the entry in known that has the same URL,
+// if there is one.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {
@@ -265,11 +265,11 @@ func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 }
 
 // discoverVoters asks the voters in -initialCluster for the client addresses of all etcd members. It adds any newly
-// found voters to the monitor. If an added voter belongs to another cluster, the next poll detects that. The result
-// lists the voters that did not answer, each with the reason.
+// found voters to the monitor. The result lists the voters that did not answer, each with the reason. An added voter
+// may belong to another cluster; the next poll detects that.
 func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (unreachable []string) {
 	found := c.monitor.status().voters
-	firstID, firstVoter := uint64(0), Initial{} // etcd's cluster id in the first answer, and the voter that gave it
+	firstID, firstVoter := uint64(0), Initial{} // the first etcd cluster id received, and the voter that sent it
 	for _, v := range c.voters {
 		a, err := askVoter(ctx, client, v)
 		if err == nil && a.clusterID != 0 && c.config.isJoining() {

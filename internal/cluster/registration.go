@@ -62,7 +62,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 	return true, err
 }
 
-// renewRegistration updates this node's registration: its address, its version and its incarnation number.
+// renewRegistration updates this node's registration: its address, its version and its count of starts.
 func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, old Member) (changed bool, err error) {
 	self, err := old.renewed(c.config.Self)
 	self.Joined, self.VoterID = old.Joined || snap.joinedLater(self.Name), c.voterID(old.VoterID)
@@ -73,8 +73,8 @@ func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, 
 	return true, c.commit(ctx, etcd, snap.unchanged(key), clientv3.OpPut(key, mustMarshal(self)))
 }
 
-// renewed returns the registration that replaces m after a restart, given the node's current description of itself. It
-// fails if the node uses a different data directory, or an older copy of the registered directory.
+// renewed returns the registration that replaces m after a restart. self is how the node describes itself now. It fails
+// if the node uses a different data directory, or an older copy of the registered directory.
 func (m Member) renewed(self Member) (Member, error) {
 	switch {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:

@@ -15,9 +15,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// If a majority of the voters lose their disks, etcd can never reach a quorum again. Rescue then creates a new etcd
-// from one node's stored view. The other surviving nodes use the new etcd once the operator has removed their old etcd
-// files.
+// The voters are the nodes that run etcd. If a majority of them lose their disks, etcd can never reach a quorum again.
+// Rescue then creates a new etcd from the cluster state (the View) that one node has on disk. The other surviving nodes
+// use the new etcd once the operator has removed their old etcd files.
 
 const (
 	rescueTimeout = time.Minute
@@ -47,15 +47,14 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	table, loss := v.dropCopies(nodes...)
 	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueGap, Sets: slices.Clone(table.Sets)}
 	for i := range after.Table.Sets {
-		after.Table.Sets[i].Epoch = after.Table.Epoch // supersedes any version of the set that this node never saw
+		after.Table.Sets[i].Epoch = after.Table.Epoch // outranks later changes that the lost etcd made to this set
 	}
 	return &after, loss
 }
 
-// Quorate reports whether the surviving voters still form a majority, in which case a rescue must be refused. As an
-// exception, it returns false if this node (selfName) is the only surviving voter. A rescue is safe in that case,
-// because it replaces the only remaining member of the old etcd. The old and the new etcd can then never run side by
-// side.
+// Quorate reports whether the surviving voters still form a majority. If they do, a rescue must be refused, because the
+// old and the new etcd could run side by side. Quorate returns false if this node (selfName) is the only surviving
+// voter, because the rescue then replaces all that is left of the old etcd.
 func (v *View) Quorate(lost []string, selfName string) bool {
 	survivors, others, total := 0, 0, 0
 	for _, voter := range v.voters() {

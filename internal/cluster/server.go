@@ -18,7 +18,8 @@ const (
 )
 
 // A server is one run of the etcd inside this node. A server that has failed never runs again. After the failure, the
-// node goes on as a client of the other voters. The supervisor decides whether to start a new server.
+// node goes on as a client of the other voters (the nodes that run etcd). The supervisor decides whether to start a new
+// server.
 //
 // etcd may fail at any time and in any of its goroutines. server.fail records only the first failure, and ignores
 // failures once server.stop has been called.
@@ -44,7 +45,7 @@ type serverState struct {
 	proxy    *tlsProxy   // nil without TLS
 	stopping bool        // stop was called
 	err      error       // why etcd failed
-	closeErr error       // an error while closing a failed etcd; if set, etcd's files may not be durable
+	closeErr error       // a further error from closing the failed etcd; its files may then not be durable
 }
 
 // closing reports whether etcd is being stopped, or has failed.
@@ -84,8 +85,8 @@ func (s *server) running() *embed.Etcd {
 	return state.etcd
 }
 
-// start starts etcd in the background. The channel startDone is closed when the attempt is over. Only the
-// first call has an effect.
+// start starts etcd in the background. The channel startDone is closed when the attempt is over. Only the first call
+// has an effect.
 func (s *server) start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -112,7 +113,7 @@ func (s *server) start() {
 			s.state.proxy = proxy
 			s.mu.Unlock()
 		}
-		etcd, err := embed.StartEtcd(s.config) // may end this goroutine: see onFatal
+		etcd, err := embed.StartEtcd(s.config) // a fatal log message calls onFatal, then ends this goroutine
 		if err != nil {
 			s.fail(explainStartError(err, s.config.Name))
 			return

@@ -23,7 +23,7 @@ func (s Settings) validate() error {
 	if s.Replicas < 1 || s.Replicas > ring.ReplicasMax {
 		return refuse("-replicas %d: use 1 to %d", s.Replicas, ring.ReplicasMax)
 	}
-	// A moving copy needs two entries in the ring table, for its old and its new node. All copies may move at once.
+	// While a partition moves, the ring table lists both its old and its new nodes. All partitions may move at once.
 	if 2*s.Partitions*s.Replicas > ring.PlacesMax {
 		return refuse("-partitions %d with -replicas %d: use half as many partitions", s.Partitions, s.Replicas)
 	}

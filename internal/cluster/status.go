@@ -13,7 +13,7 @@ import (
 // get but may be a few seconds old.
 type Status struct {
 	IsVoter   bool    // this node runs an etcd, and that etcd has not failed
-	Voters    []Voter // sorted by name
+	Voters    []Voter // the nodes that run etcd, sorted by name
 	HasLeader bool
 	Leader    string // name of etcd's leader, or "" if there is none
 	Term      uint64
@@ -27,9 +27,9 @@ type Status struct {
 	LastError         error         // why Connected is false; nil while connected
 	Failed            error         // why this node's etcd is down, or nil
 	FailedPermanently bool          // this node's etcd failed, and stays down until the node restarts
-	NextTry           time.Duration // time until etcd is restarted; 0 during a restart, or if FailedPermanently is set
+	NextTry           time.Duration // time until this node's etcd is restarted; 0 if no restart is scheduled
 	Tries             uint64        // number of attempts to restart etcd
-	Lease             time.Duration // time until this node's lease expires; 0 if there is none
+	Lease             time.Duration // time left on the etcd lease that shows this node is alive; 0 if none
 
 	Members    int
 	Epoch      uint64 // epoch of the ring table in use; 0 before the first table
@@ -83,8 +83,8 @@ type state struct {
 	view              View
 	intent            Intent
 	candidate         candidate
-	revision          int64 // highest revision of any etcd key when Config.OnViewChange was last called
-	keys              int   // number of etcd keys when Config.OnViewChange was last called
+	revision          int64 // highest revision among the etcd keys, at the last Config.OnViewChange
+	keys              int   // number of etcd keys, at the last Config.OnViewChange
 	connected         bool
 	watchRestarts     uint64
 	lastError         error
@@ -96,7 +96,7 @@ type state struct {
 	leaseLossReported bool // the lease is lost, and Events.LeaseLost has already been called
 	replicas          int
 	primary           int
-	expected          float64 // this node's fair share of partitions, as primary or non-primary replica
+	expected          float64 // how many partitions this node should hold in all, given weights and zones
 }
 
 // Status returns the current status.

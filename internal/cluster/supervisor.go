@@ -20,8 +20,8 @@ const (
 
 // A supervisor runs this node's etcd, and restarts it after a retryable failure.
 //
-// etcd trusts its files, and cannot retract what it told the other voters. So a restart is safe only if the files hold
-// the previous run's whole state, and that run has fully ended. These rules ensure both:
+// etcd trusts its files, and cannot retract what it told the other voters (the nodes that run etcd). So a restart is
+// safe only if the files hold the previous run's whole state, and that run has fully ended. These rules ensure both:
 //
 //   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
 //     cache, marked clean. A new etcd would read data that no disk holds, treat it as durable, and acknowledge it to
@@ -40,9 +40,9 @@ const (
 //     members.
 type supervisor struct {
 	cluster     *Cluster
-	joinMembers string                                              // etcd's member list, set only when joining a running cluster; see candidate
-	expelled    atomic.Bool                                         // etcd was removed from the cluster, or failed to join it
-	runEtcd     func(ctx context.Context, onStarted func()) failure // runs etcd until it ends; tests replace it
+	joinMembers string                                              // etcd's members; "" unless joining a running etcd
+	expelled    atomic.Bool                                         // this etcd was removed, or failed to join
+	runEtcd     func(ctx context.Context, onStarted func()) failure // runServer, except in tests
 
 	ctx    context.Context // canceled by supervisor.stop
 	cancel context.CancelFunc
@@ -64,8 +64,8 @@ type failure struct {
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
 	s := &supervisor{cluster: c, reserved: &p, done: make(chan struct{})}
-	// An error leaves s.files empty, which is safe. If precheck later finds WAL files, it treats them as replaced, and
-	// etcd is not started.
+	// The error can be ignored, because it leaves s.files empty. Any WAL files that precheck finds later then count as
+	// replaced, so etcd does not start.
 	s.files, _ = walFiles(c.config.Dir)
 	s.runEtcd = s.runServer
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -99,7 +99,8 @@ func (s *supervisor) run() {
 		switch {
 		case s.ctx.Err() != nil:
 			return
-		case errors.Is(f.err, errNotMember), s.joinMembers != "" && began.IsZero(): // etcd was removed, or failed to join and so never voted
+		case errors.Is(f.err, errNotMember), s.joinMembers != "" && began.IsZero():
+			// This node's etcd was removed from the members. Or it failed to join them, and so has never voted.
 			s.expelled.Store(true)
 			return
 		case !f.retryable:

@@ -15,8 +15,8 @@ import (
 )
 
 // With TLS between nodes, etcd listens on two unix sockets in its directory. A tlsProxy forwards connections from
-// etcd's TCP ports to these sockets. The proxy checks certificates in the same way as the node's own peer port does. It
-// can also accept both TLS and plain text, which etcd's own listeners cannot.
+// etcd's TCP ports to these sockets. The proxy checks certificates as for any other connection between nodes. Unlike
+// etcd's own listeners, it can accept both TLS and plain text on one port.
 
 // writeTimeout is how long a write may block. etcd has the same limit for its own TCP connections.
 const writeTimeout = 5 * time.Second
@@ -47,8 +47,8 @@ func openTLSProxy(c Config, e *embed.Config) (*tlsProxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A failed etcd may still be shutting down when this node starts a new one, and will then remove its sockets. So
-	// each start uses new socket names.
+	// Each start uses new socket names. A failed etcd may still be shutting down, and would delete the new sockets if
+	// they had the old names.
 	base := "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())) + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
 	proxy := &tlsProxy{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
 	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: proxy.peer}}, []url.URL{{Scheme: "unix", Host: proxy.client}}

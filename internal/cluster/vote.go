@@ -16,11 +16,11 @@ import (
 // errNotMember means that this node's etcd stopped because it was removed from the etcd cluster.
 var errNotMember = errors.New("etcd ended by itself: this node is no longer an etcd member")
 
-// localEtcd returns the supervisor of this node's etcd, or nil if the node does not vote.
+// localEtcd returns the supervisor of this node's etcd, or nil if the node is not a voter. Only voters run etcd.
 func (c *Cluster) localEtcd() *supervisor { return c.supervisor.Load() }
 
-// voterID returns the value for this node's Member.VoterID: its etcd member id, or noVote if it is not a voter. While a
-// voter's etcd is down, the id is not available, so the result is prevVote.
+// voterID returns the value for this node's Member.VoterID: its etcd member id, or noVote if it is not a voter. While
+// this node's etcd is down, the id is not available, so voterID returns prevVote, the value registered earlier.
 func (c *Cluster) voterID(prevVote string) string {
 	sup := c.localEtcd()
 	if sup == nil {
@@ -53,8 +53,8 @@ func (c *Cluster) self() (Member, bool) {
 	return members[i], true
 }
 
-// followAutopilot starts this node's etcd when the autopilot (autopilot.go) chooses the node as a voter. It removes
-// etcd's files after the node has been removed from the voters.
+// followAutopilot carries out the decisions of the autopilot (autopilot.go), which chooses the voters. It starts this
+// node's etcd when the node is chosen. It deletes etcd's files after the node has been removed from the voters.
 func (c *Cluster) followAutopilot(ctx context.Context) error {
 	for sleep(ctx, autopilotInterval) == nil {
 		etcd, err := c.etcdClient()
@@ -89,7 +89,7 @@ func (c *Cluster) startVoting(ctx context.Context, etcd *clientv3.Client) error 
 	if err != nil {
 		return err
 	}
-	if err := os.RemoveAll(filepath.Join(c.config.Dir, "member")); err != nil { // an interrupted attempt may have left files
+	if err := os.RemoveAll(filepath.Join(c.config.Dir, "member")); err != nil { // files of an interrupted attempt
 		ports.close()
 		return err
 	}

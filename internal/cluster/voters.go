@@ -19,9 +19,9 @@ type Initial struct {
 // String returns the node's name and address, for messages.
 func (i Initial) String() string { return fmt.Sprintf("%s (%s)", i.Name, i.address()) }
 
-// chooseVoters returns the voters of a new cluster: the first nodes in order of name, up to maxVoters. The number of
-// voters is odd, except in a cluster of two, where both nodes vote. The result does not depend on the order of the
-// input.
+// chooseVoters returns the voters of a new cluster: the nodes that run etcd. It takes the first nodes in order of name,
+// up to maxVoters. The number of voters is odd, except in a cluster of two, where both nodes vote. The result does not
+// depend on the order of the input.
 func chooseVoters(nodes []Initial, maxVoters int) []Initial {
 	sorted := slices.SortedFunc(slices.Values(nodes), func(a, b Initial) int { return cmp.Compare(a.Name, b.Name) })
 	if len(sorted) == 2 && maxVoters >= 2 {
@@ -126,8 +126,8 @@ func (c Config) addresses() []string {
 	return list
 }
 
-// describeDiff describes how list differs from base, for example "it lacks a and it has b". It returns "" if both have
-// the same entries.
+// describeDiff describes how list differs from base, for example "it lacks node1 and it has node2". It returns "" if
+// both have the same entries.
 func describeDiff(base, list []string) string {
 	var parts []string
 	if diff := subtract(base, list); len(diff) > 0 {

@@ -36,8 +36,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return g.Wait()
 }
 
-// knownVoters returns the members of the stored view that are listed in c.voters. If c.voters is empty, it returns all
-// members, since any of them might be a voter.
+// knownVoters returns the voters (the nodes that run etcd) known at startup, with their addresses from the stored view.
+// If no voter is known, it returns all members, since any of them might be one.
 func (c *Cluster) knownVoters() (list []Voter) {
 	for _, m := range c.config.StoredView.Members {
 		if len(c.voters) == 0 || containsName(c.voters, m.Name) {
@@ -84,8 +84,8 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	wg.Wait()
 }
 
-// trustOwnEtcd takes the expected cluster id from this node's etcd, if that etcd is running. That id can be trusted,
-// because it comes from the local files. An answer from the network might come from another cluster.
+// trustOwnEtcd tells the monitor which etcd cluster id to expect, if this node's etcd is running. The local etcd's id
+// can be trusted, because it comes from the local files. An answer from the network might come from another cluster.
 func (c *Cluster) trustOwnEtcd() {
 	if embedded := c.localEtcd().running(); embedded != nil {
 		c.monitor.setClusterID(uint64(embedded.Server.Cluster().ID()))

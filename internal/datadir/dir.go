@@ -1,8 +1,8 @@
 // Package datadir opens a node's data directory, and keeps the node's own small files there.
 //
 // The identity file records which node and cluster own the directory (identity.go). A second file holds the last known
-// cluster state. A third records the last known progress of each peer, for detecting rollbacks (smallfile.go). The
-// store and etcd have their own files in the same directory.
+// cluster state. A third records how up to date each peer's data was, to detect a peer that restarts from an older copy
+// (smallfile.go). The store and etcd have their own files in the same directory.
 package datadir
 
 import (
@@ -101,8 +101,8 @@ func (d *Dir) checkEmpty() error {
 	return nil
 }
 
-// removeStaleCopy removes the leftover backup copy of a missing optional file. Otherwise, if the file were created
-// again and then damaged, it could be restored from the stale copy.
+// removeStaleCopy removes the leftover backup copy of a missing file. A later file of the same name must never be
+// restored from that copy.
 func (d *Dir) removeStaleCopy(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
 
 // missingFileError returns the error for a missing required file.

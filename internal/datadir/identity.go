@@ -36,7 +36,7 @@ type Identity struct {
 	Start         uint64      `json:"start"`    // incarnation number: how many times the node was started
 	IncarnationID string      `json:"life"`     // the latest incarnation's random ID: 32 hexadecimal digits
 	Served        Served      `json:"served"`   // the last incarnation that took part in the cluster
-	Initialized   bool        `json:"laid_out"` // the store was initialized, so missing files mean data loss
+	Initialized   bool        `json:"laid_out"` // the store has created its files, so a missing one means data loss
 	// HashSeed is the cluster-wide seed for hashing keys. It is random, so that outsiders cannot craft keys that all
 	// fall into one partition.
 	HashSeed   uint64 `json:"hash_seed"`
@@ -45,7 +45,7 @@ type Identity struct {
 	MaxVoters  int    `json:"max_voters"`
 }
 
-// The Served type identifies an incarnation of the node that got far enough to take part in the cluster.
+// The Served type identifies one incarnation (one run of the node's process) that took part in the cluster.
 type Served struct {
 	Start         uint64 `json:"start"` // 0 if the node has never served
 	IncarnationID string `json:"life"`
@@ -138,7 +138,7 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 	if id.Cluster == cluster && id.HashSeed == hashSeed && id.Node == node {
 		return nil
 	}
-	// These values cannot change once set: the hash seed determines each key's partition, and the node has made its
+	// These values cannot change once set. The hash seed determines each key's partition, and the node has made its
 	// Paxos promises under its node number.
 	if id.Node != 0 {
 		return d.Errorf(

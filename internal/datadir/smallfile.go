@@ -13,9 +13,9 @@ import (
 )
 
 // The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
-// written first, then its copy. The node acts on new contents only after both writes are durable. So restoring from
-// either file never undoes a change that the node has acted on. If NAME.copy cannot be updated, it is removed, because
-// restoring from a stale copy would roll the file back.
+// written first, then its copy. The node acts on new contents only after both writes are durable. So both files contain
+// every change that the node has acted on. If NAME.copy cannot be updated, it is removed, because restoring from a
+// stale copy would roll the file back.
 //
 // Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older releases
 // of estorajed can still read the file. A file without a checksum was written by an older release or by hand. It is
@@ -32,8 +32,8 @@ const (
 	PeerProgressFile = "heard"   // records how up to date the other nodes' data was; optional
 )
 
-// Load reads one of the small files other than the identity file. If an optional file is missing, Load leaves *dst
-// unchanged. Errors: *Error.
+// Load reads ViewFile or PeerProgressFile. If the file is missing, Load leaves *dst unchanged. A missing ViewFile is an
+// error once the store has been initialized. Errors: *Error.
 func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 	err = load(d, name, dst)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -98,7 +98,7 @@ func (d *Dir) readError(err error) error {
 	return d.Errorf("cannot be read: %v: grant read access to the user running estorajed", err)
 }
 
-// Save durably replaces one of the small files other than the identity file. Errors: *Error.
+// Save durably replaces ViewFile or PeerProgressFile. Errors: *Error.
 func (d *Dir) Save(name string, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {

@@ -13,9 +13,9 @@ const (
 )
 
 // A plan is the target placement of the partitions. It is recomputed when the members change. It is also recomputed
-// periodically during moves, since another node may have started moves from a different plan. Replanning is safe,
-// because each new plan builds on the moves that were already started. Planning a large ring takes seconds, so periodic
-// replanning is rate-limited.
+// when the ring table changes, since another node may have started moves from a different plan. Replanning is safe,
+// because each new plan builds on the moves that were already started. Planning a large ring takes seconds, so
+// replanning after a table change is rate-limited.
 type plan struct {
 	table    *ring.Table // nil if the members allow no valid placement
 	err      error       // why table is nil
@@ -48,15 +48,16 @@ func publishInterval(partitions int) time.Duration {
 // MinDuration returns a lower bound on the time that one node needs for the given number of moves. It counts only the
 // time to publish ring tables, not the time to copy data.
 func MinDuration(moves, partitions int) time.Duration {
-	return time.Duration(moves/maxConcurrentMoves+1) * 2 * publishInterval(partitions) // one table starts a batch of moves, another ends it
+	// Each batch of moves takes two tables: one starts it, and another ends it.
+	return time.Duration(moves/maxConcurrentMoves+1) * 2 * publishInterval(partitions)
 }
 
 // A progressTracker tracks the progress of a rebalancing.
 type progressTracker struct {
 	remaining  int       // partitions that are not where they should be
-	peak       int       // highest value of progressTracker.remaining since it was last 0
-	began      time.Time // when progressTracker.remaining reached that highest value
-	lastChange time.Time // when the table last changed; kept at the current time while nothing is left to move
+	peak       int       // most partitions remaining at once, since the last time that none remained
+	began      time.Time // when peak was reached; shifted later by the time spent on hold
+	lastChange time.Time // when the ring table last changed, or when remaining was last 0
 	completed  uint64    // number of completed moves
 	rolledBack uint64
 	lastUpdate time.Time

@@ -30,8 +30,8 @@ const (
 	goneAfter          = 30 * time.Second // moves stop waiting for a node that has been down this long
 	// After each failoverInterval without a new table, the live node with the next higher number starts deciding too.
 	failoverInterval = 30 * time.Second
-	// A ring with more than largeRingSize partitions has large tables. They are published less often to save space,
-	// because etcd keeps every table for an hour.
+	// A ring with more than largeRingSize partitions has large tables. etcd keeps every table for an hour, so large
+	// tables are published less often to save space.
 	largeRingSize = 8192
 )
 
@@ -52,7 +52,7 @@ type Member struct {
 	Up            bool // the node is ready to serve
 	SupportsMoves bool // the node's release can move partitions
 
-	missing bool // the node has been down for ReplaceAfter, and is being replaced
+	missing bool // the node has been down for Config.ReplaceAfter, so others take over its copies
 }
 
 // Config is what a Rebalancer needs. Fields are required unless their comments say otherwise.
@@ -86,7 +86,7 @@ type Rebalancer struct {
 	publishedEpoch uint64        // epoch of the latest table that this node has published
 	lastViewAt     time.Time     // when Config.View last succeeded; only step uses it
 	lastPublish    time.Time     // when this node last published a table; only step uses it
-	offline        time.Duration // see Status.Offline
+	offline        time.Duration // how long etcd has been unreachable; 0 while connected
 
 	// The fields below are updated only while this node is the deciding node.
 	obstacles  map[ring.NodeID]string // why each node cannot finish copying; "" if it is not blocked
@@ -255,7 +255,8 @@ func (r *Rebalancer) trackMoves(t *ring.Table, now time.Time) {
 	}
 }
 
-// target returns the table to move towards, or nil if there is no valid placement. The caller holds mu.
+// target returns the table to move towards, or nil if there is no valid placement. During a pause, the target completes
+// only the moves in progress. After a cancellation, it rolls them back. The caller holds mu.
 func (r *Rebalancer) target() *ring.Table {
 	canceled := r.view.Canceled || !r.view.supportsMoves()
 	if !r.view.Paused && !canceled {
@@ -303,7 +304,8 @@ func (r *Rebalancer) isDeciding(now time.Time) bool {
 	return false
 }
 
-// collectProgress requests a progress report from every live node that is in Set.Next of a moving partition.
+// collectProgress requests a progress report from every live node that is a future holder (Set.Next) of a moving
+// partition.
 func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time) *ring.Progress {
 	nextHolders := map[ring.NodeID]bool{}
 	for _, s := range v.Table.Sets {
@@ -311,7 +313,8 @@ func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time)
 			nextHolders[node] = true
 		}
 	}
-	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, so progress.Lost is true for them
+	// Only members get an entry. A node without one counts as lost.
+	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
 	r.mu.Lock()
 	for _, m := range v.Members {
 		up[m.ID], recentlyUp[m.ID] = m.Up, now.Sub(r.lastUp[m.ID]) <= goneAfter

@@ -11,7 +11,7 @@ import (
 
 // A Status describes the progress of rebalancing, and what blocks it.
 type Status struct {
-	Decider    ring.NodeID // the node that publishes ring tables, in this node's view; 0 if there is none
+	Decider    ring.NodeID // the lowest-numbered live node, which normally publishes ring tables; 0 if none is up
 	Paused     bool
 	Canceled   bool
 	Left       int           // partitions that are not yet where they should be, including those now moving

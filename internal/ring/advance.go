@@ -6,8 +6,8 @@ import "slices"
 // holds a move's entire state, so any node can continue a move that another node began. Two nodes may even do so at
 // once: each computes a next table, but only one of those tables is published.
 
-// Progress collects the reports that nodes send about their moving partitions. A report counts only for the epoch that
-// it names, so an outdated report does no harm.
+// Progress collects the reports that nodes send about their moving partitions. Each report names the epoch (the
+// version) of the partition's set. It counts only for that epoch, so an outdated report does no harm.
 type Progress struct {
 	Up   func(NodeID) bool // the node can be reached now
 	Gone func(NodeID) bool // the node has been unreachable for so long that no move waits for it
@@ -163,7 +163,7 @@ func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 
 // canFinishMove reports whether Next can take over. Three conditions must hold:
 //   - Every joining node has reported that it uses the joint set, and has thus discarded its earlier copies.
-//   - All joining nodes have complete copies. This is waived if every leaving node is gone (see Progress.Gone).
+//   - Either all joining nodes have complete copies, or every leaving node is gone (see Progress.Gone).
 //   - Each record is on a majority of Next.
 func (p *Progress) canFinishMove(part int, s Set) bool {
 	joining, allComplete := Without(s.Next, s.Current), true
@@ -180,7 +180,7 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 	return s.nextHasAllRecords(func(node NodeID) bool { return p.reports[report{node, part, s.Epoch}] })
 }
 
-// nextHasAllRecords reports whether every record that was chosen before the move is on a majority of Next. Such a
+// nextHasAllRecords reports whether every record that Paxos chose before the move is on a majority of Next. A chosen
 // record is on a majority of Current. In the worst case, each leaving node takes one of those copies away. For example,
 // two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. A node that reported
 // complete copies is also certain to have the record, and counts towards the majority of Next.
@@ -213,7 +213,8 @@ func Without(nodes, others []NodeID) (list []NodeID) {
 func SameNodes(a, b []NodeID) bool { return len(a) == len(b) && len(Without(a, b)) == 0 }
 
 // Joins reports whether node is joining the partition: it is in Next only. The node must discard its old copies of the
-// partition before it uses this set. Otherwise a deleted value could come back after its tombstone was purged.
+// partition before it uses this set. An old copy may hold a value that has since been deleted. If the tombstone is
+// already purged, that value would come back.
 func (s Set) Joins(node NodeID) bool {
 	return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)
 }

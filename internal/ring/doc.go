@@ -21,12 +21,11 @@
 //
 // # Invariants, and why they hold
 //
-// Quorums intersect. Any two majorities of one set share a node, and Paxos (package register) needs no other guarantee
-// from the ring (Lamport, 'The Part-Time Parliament', 1998). While a partition moves, a quorum needs a majority of
-// Current and a majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum
-// from after it, and with every other quorum during it. But a quorum from before the move might not overlap with a
-// quorum from after it. So a move never switches directly from the old holders to the new ones. It goes through a joint
-// set, where both majorities are needed. A node in both Current and Next has a vote in each.
+// Quorums intersect. A set is the holders of one partition. Any two majorities of one set share a node, and Paxos
+// (package register) needs no other guarantee from the ring (Lamport, 'The Part-Time Parliament', 1998). But a majority
+// of the old holders might share no node with a majority of the new ones. So a move goes through a joint set, whose
+// quorum needs a majority of Current and a majority of Next. Such a quorum shares a node with every quorum before,
+// during and after the move. A node in both Current and Next has a vote in each.
 //
 // Each epoch has one table. Each table replaces its predecessor in one etcd transaction, a compare-and-swap (package
 // cluster). So no two tables have the same epoch, and a higher epoch is a later decision. Each node persists the newest
@@ -36,8 +35,8 @@
 // Each set has an epoch, too: the epoch of the table in which the set's holders last changed. Every message to a
 // replica names the set's epoch. The replica refuses the message if its own table gives the set another epoch (package
 // replica). So a Paxos round uses one set from its first message to its last, and a new table disturbs only partitions
-// whose holders changed. The order of the nodes within a set decides which replicas are asked first, not which ones
-// count towards a quorum. So the order may change without a new epoch.
+// whose holders changed. The order of the nodes within a set decides only which replicas are asked first. So the order
+// may change while the set keeps its epoch.
 //
 // Keys stay in their partition. The partition is determined by the key's hash and Q, and neither changes during the
 // life of a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a

@@ -18,7 +18,7 @@ import (
 //	nodes           how many node numbers follow
 //	node ...        ascending; each is stored as its difference from the previous number
 //	per partition
-//	  holders       Current's length + 8 * Next's length
+//	  holders       number of present holders (Current) + 8 * number of future holders (Next)
 //	  age           the table's epoch minus the set's epoch
 //	  holder ...    each as an index into the node numbers above, first for Current, then for Next
 //	sum             CRC-32C of all that precedes, 4 bytes, little-endian

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// A node that loses its disk loses its copies permanently. If a majority of a partition's current holders survives,
-// the partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case:
-// its quorum needs both nodes, so every chosen record is on both. Losing one node then loses no data. Such a set
-// shrinks directly to the survivor, without the usual move through a joint set.
+// A node that loses its disk loses its copies permanently. If a majority of a partition's current holders survives, the
+// partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case: its
+// quorum needs both nodes, so every record that Paxos chose is on both. Losing one node then loses no data. Such a set
+// shrinks directly to the survivor, because an ordinary move would need a quorum of the old holders.
 
 // survivors returns the nodes of Current that are not lost. A node is lost if its copies are permanently unavailable
 // (see Progress.Lost).
@@ -68,9 +68,9 @@ func formatNumbers(numbers []int) string {
 	return strings.ReplaceAll(text, " ", ", ")
 }
 
-// AcceptLoss gives up on the nodes that are gone, and returns the table that follows t. Each partition that has
-// lost its majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are
-// assigned to the fallback node, and start out empty.
+// AcceptLoss gives up on the lost nodes, and returns the table that follows t. Each partition that has lost its
+// majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are assigned
+// to the fallback node, and start out empty.
 func AcceptLoss(t *Table, lost func(NodeID) bool, fallback NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false

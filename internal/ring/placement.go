@@ -25,8 +25,8 @@ type placement struct {
 	maxPerZone int     // maximum replicas of one partition in one zone
 	old        [][]int // by partition: its previous holders; keeping one costs 0
 	allowed    [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
-	// The ID of each node. Ties are broken by ID, so that the next plan breaks them in the same way. A node's index
-	// would not do, because it changes as members come and go.
+	// The ID of each node. Ties are broken by a hash of the ID, so that the next plan breaks them in the same way.
+	// Elsewhere a node is identified by its index, which changes as members come and go.
 	id           []NodeID
 	zone         []int   // by node
 	zoneNodes    [][]int // by zone: its nodes
@@ -47,9 +47,9 @@ func newPlacement(members []Member, zone []int, shares []share) *placement {
 	return pl
 }
 
-// solve fills every place. It starts from the replicas that keepExisting retains. The search then applies all
-// augmenting paths of cost 0. Next, fill assigns places greedily. Each of its choices costs 1, which is optimal
-// because no path of cost 0 is left. Finally, the search fills the remaining places.
+// solve fills every place. It starts from the replicas that keepExisting retains. The search (search.go) then applies
+// all augmenting paths of cost 0. Next, the method fill assigns places greedily. Each of its choices costs 1, which is
+// optimal because no path of cost 0 is left. Finally, the search fills the remaining places.
 func (pl *placement) solve() [][]int {
 	pl.nodes = make([][]int, len(pl.old))
 	pl.maxRoundedUp = pl.places * len(pl.old)
@@ -74,8 +74,8 @@ func (pl *placement) solve() [][]int {
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
 // its replica count and the limit per zone. Then each node gives up the partitions beyond its share, leaving an empty
 // place in each of them. The node first gives up the partitions that have the most nodes, so that the empty places are
-// spread over many partitions. This order avoids two empty places in one partition. They would need two different
-// nodes, and could not be filled if only one node has spare capacity.
+// spread over many partitions. Two empty places in one partition would need two different nodes, but perhaps only one
+// node has room.
 func (pl *placement) keepExisting() {
 	for i, list := range pl.old {
 		for _, n := range list {
@@ -149,11 +149,11 @@ func (pl *placement) roundedUp(n int) int {
 	return 0
 }
 
-// fill gives each empty place to the neediest node. It prefers the zone that is furthest below its target, and then the
-// node that is furthest below its target. Such a zone or node needs places in many different partitions. So it must be
-// served early, while enough partitions still have empty places (Gale and Ryser). A hash breaks ties, so that a node
-// has partitions in common with many other nodes rather than always the same few. That way, if the node fails, many
-// nodes take over its load and rebuild its replicas.
+// fill gives each empty place to the neediest node. It prefers the zone, and then the node, that is furthest below its
+// target (its rounded share). Such a zone or node needs places in many different partitions. So it must be served
+// early, while enough partitions still have empty places (Gale and Ryser). A hash breaks ties, so that a node has
+// partitions in common with many other nodes rather than always the same few. That way, if the node fails, many nodes
+// take over its load and rebuild its replicas.
 func (pl *placement) fill() {
 	target := pl.targets()
 	shortfall := make([]int, len(pl.zoneNodes)) // by zone: replicas still needed

@@ -148,9 +148,8 @@ func (p *planner) place() {
 	p.after = pl.solve()
 }
 
-// order puts each partition's nodes into preference order, one position at a time. Each position is a separate
-// placement problem, which picks one node for each partition. evenShares computes the nodes' shares for that
-// placement.
+// order puts each partition's nodes into preference order, one position at a time. For each position, it solves a
+// separate placement problem that picks one node per partition. evenShares says how often each node should be picked.
 func (p *planner) order() {
 	ownZones := make([]int, len(p.members)) // zones do not affect the order, so give each node its own zone
 	for n := range ownZones {
@@ -174,8 +173,8 @@ func (p *planner) order() {
 	p.after = ordered
 }
 
-// firstOf searches "order" for the first element that also occurs in "list". The result is a slice of one element, or
-// nil if there is none.
+// firstOf finds the first element of "order" that also occurs in "list". It returns that element in a slice, or nil if
+// there is none.
 func firstOf(order, list []int) []int {
 	for i, n := range order {
 		if slices.Contains(list, n) {

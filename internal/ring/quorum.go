@@ -13,7 +13,7 @@ const ReplicasMax = 7
 // is empty, a quorum is a majority of Current; otherwise it is a majority of Current plus a majority of Next. So a
 // quorum during a move shares a node with every quorum from before the move, and with every quorum from after it.
 type Set struct {
-	Epoch   uint64   // table epoch at which the members last changed; reordering is not a change
+	Epoch   uint64   // version of the ring table in which the holders last changed; reordering is not a change
 	Current []NodeID // 1 to ReplicasMax, no duplicates
 	Next    []NodeID // empty unless the partition is moving; same limits as Current
 }
@@ -39,8 +39,8 @@ func (s Set) Holds(node NodeID) bool {
 	return slices.Contains(s.Current, node) || slices.Contains(s.Next, node)
 }
 
-// Without returns s with node removed. Any quorum of the result and any quorum of s still have a member in common. If
-// node is the only member of Current or of Next, the result is empty.
+// Without returns s with node removed. Every quorum of the result shares a node with every quorum of s. If node is the
+// only member of Current or of Next, the result is empty.
 func (s Set) Without(node NodeID) Set {
 	others := func(nodes []NodeID) []NodeID {
 		return slices.DeleteFunc(slices.Clone(nodes), func(n NodeID) bool { return n == node })

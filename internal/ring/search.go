@@ -12,8 +12,8 @@ import "slices"
 //
 //   - Partition -> node gives an empty place to the node. It costs 0 if the node held the partition in the old table (a
 //     previous holder), else 1.
-//   - Node -> slot removes the node from a partition. This undoes the step above, so it costs 0 if the node
-//     is a previous holder, else -1.
+//   - Node -> slot removes the node from a partition. This refunds the cost of partition -> node, so it costs 0 if the
+//     node is a previous holder, else -1.
 //   - Slot -> node gives the freed place to another node of the same zone. It costs as much as partition -> node.
 //   - Slot -> partition makes the freed place available to any zone. It costs 0.
 //   - Node -> pool -> node rounds the first node's share up, and the second node's share down. It costs 0.
@@ -23,9 +23,9 @@ import "slices"
 // cost for the number of places filled (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative
 // cost, so the search terminates. The search uses the queue-based Bellman-Ford algorithm.
 //
-// Each search finds shortest paths to many end vertices. It applies the cheapest of these paths one by one, but skips
-// any that shares a partition, a node or the pool with an applied path. The applied paths therefore do not affect each
-// other, and applying them cannot create a shorter path.
+// Each call of augment finds shortest paths to many nodes, and applies those that tie for the lowest cost. It skips a
+// path that shares a partition, a node or the pool with a path already applied. The applied paths therefore do not
+// affect each other, and applying them cannot create a shorter path.
 type search struct {
 	*placement
 	zeroCostOnly bool // take only steps that cost nothing
@@ -38,7 +38,7 @@ type search struct {
 	zoneMaxCost []int // by zone: upper bound on the cost of reaching any of its nodes
 	maxCost     int   // upper bound on the cost of reaching any node
 
-	taken []bool // by vertex: whether an applied path uses it; slots share their partition's entry
+	taken []bool // by vertex: whether an applied path uses it; a slot counts as its partition
 }
 
 const unreachable = 1 << 30

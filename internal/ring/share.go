@@ -28,7 +28,8 @@ func ExpectedShares(members []Member, replicas, partitions int) map[NodeID]float
 }
 
 // idealShares divides all replicas of all partitions among the nodes by weight, within the limits per node and per zone
-// (rule 1 of Plan). perZone is the number of replicas of one partition that a zone may hold.
+// (rule 1 of Plan). A zone is a group of nodes that may fail together. perZone is the number of replicas of one
+// partition that a zone may hold.
 //
 // The method is max-min fairness (Bertsekas and Gallager, 'Data Networks', 1992, section 6.5.2). Think of water being
 // poured into connected vessels. A node is a vessel as wide as its weight, and the water level is the number of
@@ -50,7 +51,7 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (perZon
 	for z, weights := range zones {
 		levels[z] = common
 		if limits.zoneFull(weights, common) {
-			withinZone := capacityLimits{node: limits.node, zone: limits.zone + 1} // the + 1 disables the zone's limit
+			withinZone := capacityLimits{node: limits.node, zone: limits.zone + 1} // + 1, so the zone never fills
 			levels[z] = withinZone.level([][]uint64{weights}, limits.zone)
 		}
 	}
@@ -78,7 +79,7 @@ type capacityLimits struct {
 
 // A level is the number of replicas per unit of weight, as the fraction replicas/weight.
 type level struct {
-	replicas, weight uint64 // at most 2^19 and 2^32, respectively
+	replicas, weight uint64 // at most 2^19 and 2^32, so their products fit in a uint64
 }
 
 // level returns the water level after the given total has been poured in. Each pass sets the full vessels aside, and

@@ -24,12 +24,12 @@ const (
 
 // A Table says which nodes hold which partitions. A Table never changes once it is made, so it may be shared freely.
 type Table struct {
-	Epoch uint64 // grows by one with each change; 0 before the first table
-	Sets  []Set  // by partition; the length is a power of two
+	Epoch uint64 // the table's version: grows with each change; 0 before the first table
+	Sets  []Set  // the holders of each partition; the length is a power of two
 }
 
-// UnchangedSince reports whether a partition's set is unchanged since the given epoch.
-// It returns false if t is older than that epoch, since t cannot show later changes.
+// UnchangedSince reports whether a partition's holders are unchanged since the given epoch. It returns false if t is
+// older than that epoch, since t cannot show later changes.
 func (t *Table) UnchangedSince(partition int, epoch uint64) bool {
 	return t.Sets[partition].Epoch <= epoch && epoch <= t.Epoch
 }

@@ -42,8 +42,8 @@ type Certificates struct {
 	etcdCopy atomic.Pointer[etcdCopy]
 }
 
-// An etcdCopy describes etcd's copy of the certificate files. The copy exists because etcd reads certificates from
-// disk. The copy is updated only after the node has validated new files, so etcd never sees rejected ones.
+// An etcdCopy describes etcd's copy of the certificate files. The node's embedded etcd reads certificates from disk by
+// itself. It gets a copy, updated only with validated files, so that it never sees rejected ones.
 type etcdCopy struct {
 	folder string
 	cas    []byte // the contents of ca.crt at the time Copy was called
@@ -146,8 +146,9 @@ func (creds *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usag
 }
 
 // Watch reloads the files when they change, until ctx ends. It calls onChange after each change. If the new files are
-// rejected, err says why, and the old files stay in use. Watch keeps retrying rejected files, because a certificate may
-// become valid later. After such a retry, it calls onChange only if the files were accepted.
+// rejected, err says why, and the old files stay in use. If only the copy for etcd fails (see Copy), err is set too,
+// but the node uses the new files. Watch keeps retrying after an error, because a certificate may become valid later. A
+// retry calls onChange only if it succeeds.
 func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Time, err error)) {
 	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()

@@ -24,8 +24,8 @@ const caKeyFile = "ca.key"
 const (
 	year         = 365 * 24 * time.Hour
 	caLifetime   = 10 * year
-	certLifetime = 2 * year // Apple's clients reject certificates that are valid for more than 825 days
-	clockSlack   = time.Hour
+	certLifetime = 2 * year  // Apple's clients reject certificates that are valid for more than 825 days
+	clockSlack   = time.Hour // how far the start of a certificate's validity is backdated
 )
 
 // A Holder is a node or a client that gets a certificate.
@@ -35,8 +35,8 @@ type Holder struct {
 }
 
 // Issue makes a certificate for each holder, in the subfolder folder/<Holder.Name>. The certificates are signed by the
-// CA stored directly in folder. If there is no CA, Issue creates one first. Issue replaces existing certificates, but
-// never the CA.
+// CA whose files are in folder itself. If there is no CA, Issue creates one first. Issue replaces existing
+// certificates, but never the CA.
 func Issue(folder string, holders []Holder) (newCA bool, err error) {
 	ca, newCA, err := openCA(folder)
 	if err != nil {

@@ -69,7 +69,7 @@ func (l *ConnLimiter) MarkEvictable(c net.Conn) {
 	}
 }
 
-// UnmarkEvictable protects a connection from eviction. Call it when the client has authenticated, and when a request
+// UnmarkEvictable protects a connection from eviction. Call it when the client has authenticated, or when a request
 // begins. Also call it before closing the connection, so that the limiter forgets it.
 func (l *ConnLimiter) UnmarkEvictable(c net.Conn) {
 	l.mu.Lock()

@@ -12,8 +12,9 @@ import (
 	"time"
 )
 
-// A Network connects nodes by mutual TLS. Both ends must present a node certificate, meaning one that is signed by a
-// trusted CA and valid for server authentication. A nil Network uses plain text.
+// A Network connects nodes by mutual TLS. Both ends must present a certificate that is signed by a trusted CA and valid
+// for server authentication. Certificates issued to API clients are not valid for that use. A nil Network uses plain
+// text.
 type Network struct {
 	certificates   *Certificates
 	allowPlainText bool // also accept plain text, and use it with nodes that have no TLS

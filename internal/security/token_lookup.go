@@ -63,7 +63,7 @@ func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) 
 		case <-ticker.C:
 		}
 		file := readTokenFile(t.path)
-		if file == last && file != t.lastParsed { // require two identical reads, because a changing file may be half written
+		if file == last && file != t.lastParsed { // two reads must agree, as the file may be half written
 			t.lastParsed = file
 			err := t.reload()
 			report(t.Count(), err)
