@@ -1,12 +1,17 @@
 package store
 
 import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/store/disktest"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
@@ -126,4 +131,84 @@ func TestDirectoryCopiedToCaseSensitiveFileSystemKeepsItsKeys(t *testing.T) {
 		}
 		s.stop()
 	}
+}
+
+// A power cut could undo the rename of a key's old file, but keep the key's next file. The next start would then rename
+// the old file over the new one. The journal cannot restore a large value.
+func TestRenamedFileDoesNotReplaceNewerValueAfterPowerCut(t *testing.T) {
+	forEachPowerCut(t, func(t *testing.T, disk *disktest.Disk, syncEach bool) {
+		s := startStore(t, Config{FS: disk})
+		s.mustPut("Foo", 1, []byte("old"))
+		s.stop()
+
+		r := &rig{T: t, Stepped: mustOpenStepped(t, ignoringCase(disk), syncEach)}
+		b, large := stampOf(2), pattern(register.InlineMax+1)
+		rec := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: r.stage(b, string(large))}
+		err := errors.New("not durable yet")
+		r.Put("Foo", 1, rec, func(e error) { err = e })
+		run, _ := r.NextBatch()
+		run()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.writeNextFile()
+
+		startStore(t, Config{FS: ignoringCase(disk.PowerCut()), SyncEach: syncEach}).mustGet("Foo", large)
+	})
+}
+
+// A start that finds nothing to rename must still sync the renames of an interrupted start, before it removes the
+// marker file. Otherwise a power cut could bring back names that no later start corrects.
+func TestRenamesOfInterruptedStartSurvivePowerCut(t *testing.T) {
+	forEachPowerCut(t, func(t *testing.T, disk *disktest.Disk, syncEach bool) {
+		s := startStore(t, Config{FS: ignoringCase(disk)})
+		s.mustPut("Foo", 1, []byte("upper"))
+		if err := s.remove("Bar", 2); err != nil {
+			t.Fatal(err)
+		}
+		s.stop()
+
+		disk.Inject(func(op, name string) error {
+			if op == "syncall" || op == "syncdir" && strings.HasPrefix(name, keysDir+"/") {
+				return syscall.EMFILE
+			}
+			return nil
+		})
+		if _, err := Open(Config{FS: disk, Partitions: simPartitions, Locate: simLocate, SyncEach: syncEach}); err == nil {
+			t.Fatal("Open succeeded; want it to stop before it syncs its renames")
+		}
+		disk = disk.Kill()
+		mustOpenStepped(t, disk, syncEach)
+
+		s = startStore(t, Config{FS: disk.PowerCut(), SyncEach: syncEach})
+		s.mustGet("Foo", []byte("upper"))
+		if rec, _, err := s.get("Bar"); err != nil || rec.Kind != register.Tombstone {
+			t.Errorf("Bar has kind %v, error %v; want a tombstone", rec.Kind, err)
+		}
+	})
+}
+
+// forEachPowerCut runs test on many disks, with and without Config.SyncEach. Each disk's seed decides which unsynced
+// changes a power cut undoes.
+func forEachPowerCut(t *testing.T, test func(t *testing.T, disk *disktest.Disk, syncEach bool)) {
+	for _, syncEach := range []bool{false, true} {
+		for seed := range uint64(16) {
+			t.Run(fmt.Sprintf("SyncEach=%v,seed=%d", syncEach, seed), func(t *testing.T) {
+				test(t, disktest.New(rand.New(rand.NewPCG(seed, 1))), syncEach)
+			})
+		}
+	}
+}
+
+func ignoringCase(fs vfs.FS) vfs.FS {
+	return &caseInsensitiveFS{FS: fs, names: make(map[string]string)}
+}
+
+func mustOpenStepped(t *testing.T, fs vfs.FS, syncEach bool) *Stepped {
+	t.Helper()
+	sd, err := OpenStepped(Config{FS: fs, Partitions: simPartitions, Locate: simLocate, SyncEach: syncEach})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sd
 }

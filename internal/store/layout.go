@@ -234,14 +234,15 @@ func (s *Store) detectCaseFolding() error {
 			}
 		}
 	}
-	if s.caseInsensitive {
-		return nil
-	}
-	// Make the renames durable first: once the marker file is removed, no later start checks the names.
+	// Make the renames durable before any key is written. Otherwise a power cut could bring back a key's old file
+	// beside its newer one. The next start would then rename the old file over the newer one.
 	if err := s.syncFiles(); err != nil {
 		return err
 	}
-	return s.removeFile(foldedMarkerName)
+	if s.caseInsensitive {
+		return nil
+	}
+	return s.removeFile(foldedMarkerName) // must follow the sync: without the marker, no later start checks the names
 }
 
 func (s *Store) hasFoldedMarker() (bool, error) {
@@ -279,6 +280,7 @@ func (s *Store) fixFileNames(dir string) error {
 	if err != nil {
 		return err
 	}
+	s.dirty.add(dir) // even if all names are right: an interrupted start may have left its renames unsynced
 	for _, name := range names {
 		k, known, err := key.FromFileName(name)
 		if err != nil || known && s.fileName(k) == name || !known && s.caseInsensitive {
@@ -298,7 +300,6 @@ func (s *Store) fixFileNames(dir string) error {
 		if err := s.fs.Rename(dir+"/"+name, dir+"/"+s.fileName(k)); err != nil {
 			return err
 		}
-		s.dirty.add(dir)
 	}
 	return nil
 }
