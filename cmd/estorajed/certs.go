@@ -47,8 +47,8 @@ func (cmd *certsCommand) run(c Config, stdout, stderr io.Writer) int {
 		return failUsage(stderr, err)
 	}
 	folder := defaultCertsFolder
-	// Only the command line can change the output folder. A "certs" setting from the environment or the configuration
-	// file is ignored here, because there it names the folder from which a node loads its certificates.
+	// Only the command line can change the output folder. In the environment or the configuration file, "certs" names
+	// the folder from which a node loads its own certificates.
 	if s := c.setting("certs"); s.rank == rankFlag && c.Certificates != "" {
 		folder = c.Certificates
 	}
@@ -126,7 +126,7 @@ func (cmd *certsCommand) holders(c Config) (list []security.Holder, err error) {
 }
 
 // nodeHosts returns the hosts that a node's certificate must cover. These are the given hosts, the node's name and the
-// loopback addresses. The additions let subcommands connect from the node's own machine.
+// loopback addresses. The name and the loopback addresses let subcommands connect from the node's own machine.
 func nodeHosts(name string, hosts ...string) []string {
 	for _, extra := range []string{name, "localhost", "127.0.0.1", "::1"} {
 		if _, err := parseHost(extra); err == nil && !slices.Contains(hosts, extra) {

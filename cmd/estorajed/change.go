@@ -16,9 +16,9 @@ import (
 	"github.com/estorajed/estorajed/internal/admin"
 )
 
-// A changeCommand is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the
-// admin port of a node on this machine. The user selects the node by repeating the flags that the node was started
-// with.
+// A changeCommand is a command that changes the cluster, such as 'estorajed drain', or previews such a change. It is
+// sent to the admin port of a node on this machine. The user selects the node by repeating the flags that the node was
+// started with.
 type changeCommand struct{ path string }
 
 // changeArgs lists the arguments of each command.
@@ -29,7 +29,7 @@ var changeArgs = map[string][]string{
 // plannableCommands returns the commands that 'estorajed plan' can preview.
 func plannableCommands() []string { return []string{"drain", "undrain", "remove", "weight"} }
 
-const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
+const changeTimeout = 25 * time.Second // longer than the node's own time limit for a command
 
 // parseChange separates a changeCommand and its arguments from the flags that select the node. It returns those flags
 // with "health" prepended, so that Parse finds the node's configuration as it does for 'estorajed health'. No health

@@ -37,7 +37,7 @@ func (c Config) client() (client, error) {
 	return client{certificates.ClientConfig(certificates.Name())}, nil
 }
 
-// forNode returns a client for the API of another node. With TLS, it expects a certificate for the host that it dials.
+// forNode returns a client for the API of another node. With TLS, the node's certificate must list the dialed host.
 func (c client) forNode(n api.Node) client {
 	if n.Scheme != "https" || c.tls == nil {
 		return client{}

@@ -36,9 +36,9 @@ type Config struct {
 	OTLPEndpoint string // empty if not configured
 
 	InitialCluster []Member
-	Add            bool
+	Add            bool // join a running cluster
 	PeerPort       int
-	AdminPort      int
+	AdminPort      int // 0 if admin commands are disabled
 	EtcdClientPort int
 	EtcdPeerPort   int
 	Replicas       int
@@ -49,7 +49,7 @@ type Config struct {
 	DrainOnStop    bool
 	ScrubPeriod    time.Duration
 
-	debug           bool
+	debug           bool // the -debug flag; derive applies it to LogLevel
 	literalDataPath bool // ~ or $NAME in DataPath was not expanded, because a folder with that literal name holds a node's data
 }
 
@@ -72,12 +72,12 @@ type Setting struct {
 	Text string
 	From string // the origin: a flag, an environment variable, a file and line, or "default"
 
-	rank       rank
+	rank       rank   // the precedence of the origin
 	overridden string // if the flag was given twice, the earlier value that was overridden
 }
 
-// installedConfig is the configuration file that the Debian package installs. A subcommand reads this file if no flag
-// or environment variable says which node to contact.
+// installedConfig is the configuration file that the Debian package installs. Subcommands that contact a node read this
+// file, unless a flag or environment variable gives the node's address or another file.
 const installedConfig = "/etc/estorajed/estorajed.yaml"
 
 // Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and an

@@ -18,8 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// fromFile reads the YAML file named by path, which is the -config setting. Each line sets one flag, whose name is
-// written without the leading dash.
+// fromFile reads the YAML file that -config names. Each line sets one flag, written without its leading dash.
 func fromFile(path Setting, getenv func(string) string, readFile func(string) ([]byte, error)) (settings, error) {
 	b, err := readFile(path.Text)
 	if errors.Is(err, fs.ErrNotExist) { // expand ~ and $NAME only if the literal path does not exist

@@ -7,8 +7,8 @@ import (
 )
 
 // A flag describes one command-line flag. It is one row of the table in flagGroups. The table drives the parsing of the
-// command line, the environment and the configuration file, and the output of -help and check-config. The flag list in
-// packaging/README.md is generated from the table. So are the configuration file, manual page and completions in
+// command line, the environment and the configuration file, and the output of -help and check-config. The table also
+// generates the flag list in packaging/README.md, and the sample configuration, manual page and shell completions in
 // packaging/deb.
 type flag struct {
 	name         string
@@ -38,8 +38,8 @@ const (
 const (
 	minValueSize = 1 << 10 // in bytes; a smaller number most likely means that the user forgot the unit
 	// Values are limited to 1 GiB for two reasons. First, a reader keeps a 4-byte checksum in memory for every 64 KiB
-	// of the value. A 1 GiB value has 16,384 checksums, which take 64 KiB. Second, an interrupted upload must start
-	// over, and 1 GiB takes about ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
+	// of the value. That adds up to 64 KiB per reader of a 1 GiB value. Second, an interrupted upload must start over,
+	// and 1 GiB takes about ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
 	maxValueSize  = 1 << 30
 	maxVoters     = 7 // as etcd recommends
 	day           = 24 * time.Hour

@@ -124,8 +124,8 @@ func (c Config) checkAdd() error {
 	return c.setting("add").wrapError(errors.New("-initialCluster must list this node and at least one node of the cluster to join"))
 }
 
-// clusterSetting returns the value to use for a cluster-wide flag, such as -replicas. It returns 0 if the node joins
-// with -add and the user has not set that flag. The node then adopts the cluster's value.
+// clusterSetting returns the value to use for a cluster-wide flag, such as -replicas. If the node joins with -add and
+// the flag is not set, the result is 0, which means "adopt the cluster's value".
 func (c Config) clusterSetting(name string, value int) int {
 	if c.Add && c.setting(name).rank == rankDefault {
 		return 0

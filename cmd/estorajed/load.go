@@ -117,7 +117,7 @@ func (g *loadGenerator) send(ctx context.Context) bool {
 			request.Header.Set("If-None-Match", "*")
 		}
 	}
-	if rand.IntN(loadTracedOneIn) != 0 {
+	if rand.IntN(loadTracedOneIn) != 0 { // the final 00 of this header tells the node not to trace the request
 		request.Header.Set("Traceparent", fmt.Sprintf("00-%016x%016x-%016x-00", rand.Uint64(), rand.Uint64(), rand.Uint64()|1))
 	}
 	authorize(request)

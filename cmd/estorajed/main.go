@@ -24,8 +24,8 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	environ := os.Environ()
 	// Nodes must connect to each other directly. The embedded etcd has no option to ignore HTTP_PROXY, so NO_PROXY is
-	// set for the whole process. The trace exporter can still use a proxy: it reads the original environment, saved
-	// above.
+	// set for the whole process. The trace exporter can still use a proxy, because it reads environ, which was copied
+	// before this change.
 	os.Setenv("NO_PROXY", "*")
 	code := run(ctx, os.Args[1:], environ, os.Stdout, os.Stderr)
 	stop()

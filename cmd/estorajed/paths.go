@@ -36,7 +36,7 @@ func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)
 	setting := c.setting("dataPath")
 	path, err := expandPath(c.DataPath, getenv)
-	if _, statErr := os.Stat(filepath.Join(c.DataPath, "lock")); statErr == nil { // nodes create this file at startup
+	if _, statErr := os.Stat(filepath.Join(c.DataPath, "lock")); statErr == nil { // every data directory has this file
 		c.literalDataPath = path != c.DataPath
 		return c, nil
 	}

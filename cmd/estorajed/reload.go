@@ -21,7 +21,7 @@ type reloader struct {
 	logger         hclog.Logger
 	setTraceSample func(rate float64)
 	sighup         chan os.Signal
-	attached       bool // whether the node should stop when its terminal is closed
+	attached       bool // the node started with a terminal, and stops when that terminal is closed
 }
 
 // newReloader starts catching SIGHUP, so that the signal no longer kills the process.

@@ -17,8 +17,8 @@ func tuneRuntime(getenv func(string) string) {
 }
 
 // The daemon tries to let the heap grow by at least heapHeadroom bytes between garbage collections.
-// By default, Go collects whenever the heap has doubled. The daemon's live heap is small and bounded, so under load
-// that would happen many times a second.
+// By default, Go collects whenever the heap has doubled. The daemon's live heap is small, so under load it would double
+// many times a second.
 const heapHeadroom = 64 << 20
 
 // startGCTuner adjusts the GC percentage after each garbage collection, based on the size of the live heap.

@@ -84,7 +84,7 @@ func fromArgs(args []string) (Command, settings, error) {
 }
 
 // cutFlag separates a flag from a value in the same argument. The separator is '=' or a space; flag names contain
-// neither. A space occurs when a container's argument list has "-port 8000" as a single item.
+// neither. The space is for containers whose argument list has "-port 8000" as a single item.
 func cutFlag(arg string) (name, text string, hasValue bool) {
 	i := strings.IndexFunc(arg, func(r rune) bool { return r == '=' || unicode.IsSpace(r) })
 	if i < 0 {

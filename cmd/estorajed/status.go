@@ -19,17 +19,17 @@ type overview struct {
 	node.Status
 	Members []nodeRow `json:"members"`
 
-	nodesByTokenDigest map[string][]string // node names, keyed by the hash of their token file, or by "" if they have none
+	nodesByTokenDigest map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
 }
 
 // A nodeRow is one node of an overview.
 type nodeRow struct {
 	node.Member
 	Rate       float64 `json:"requests_per_second"`
-	Missed     int     `json:"missed_keys"` // the most keys that any one peer still has to send to this node
+	Missed     int     `json:"missed_keys"` // keys whose writes this node missed; the highest count that a peer reports
 	CatchingUp bool    `json:"catching_up"`
 
-	fetchedAt time.Time
+	fetchedAt time.Time // when Requests was sampled
 }
 
 // status prints an overview. With -watch, it prints a new one periodically.
@@ -68,7 +68,7 @@ func (v *viewCommand) status(ctx context.Context, c client, address string, stdo
 }
 
 // fetchOverview asks a node for the cluster's status. It then asks the remaining members for their own status, skipping
-// those that are down.
+// those that are down. Request rates are computed since prev, the previous overview, which may be nil.
 func fetchOverview(ctx context.Context, c client, address string, prev *overview) (*overview, error) {
 	o := &overview{}
 	if err := c.get(ctx, address, "/_cluster_status", &o.Status); err != nil {

@@ -11,7 +11,7 @@ import (
 // This file handles typos, and the stray characters that editors, web pages and env-files add.
 
 // trimValue strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
-// from pasting. Quotes come from env-files, because Docker does not remove them. Stripping is safe, because valid
+// from pasting. Quotes come from env-files, whose values Docker passes on unchanged. Stripping is safe, because valid
 // values do not start or end with such characters. The one exception is -dataPath, which withDataPath handles
 // separately.
 func trimValue(text string) string {
@@ -83,7 +83,7 @@ func suggestion(name string, formatName func(flag) string) string {
 			return r
 		}, s))
 	}
-	if len(name) > 2*len("etcd-client-port") {
+	if len(name) > 2*len("etcd-client-port") { // more than twice as long as the longest flag
 		return ""
 	}
 	distanceTo := func(f flag) int { return editDistance(normalize(name), normalize(f.name)) }

@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// The build sets version and revision with -ldflags "-X main.version=... -X main.revision=...". If they are empty,
+// The linker sets version and revision with -ldflags "-X main.version=... -X main.revision=...". If they are empty,
 // currentBuild uses the build information that Go embeds.
 var version, revision string
 

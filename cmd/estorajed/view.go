@@ -58,8 +58,9 @@ func takeSwitch(args *[]string, name string) bool {
 	return len(*args) < before
 }
 
-// keyIndex returns the index of the KEY argument of 'estorajed explain'. The key is the first positional argument. If
-// there is none, keyIndex picks the last argument, because a key that starts with a dash looks like a flag.
+// keyIndex returns the index of the KEY argument of 'estorajed explain'. The key is the first positional argument. A
+// key that starts with a dash looks like a flag, so there may be no positional argument. keyIndex then picks the last
+// argument.
 func keyIndex(args []string) int {
 	if i := positionalIndex(args); i >= 0 {
 		return i

@@ -24,7 +24,7 @@ type Commands interface {
 	Remove(ctx context.Context, node string) (string, error)
 	Forget(ctx context.Context, node string, confirmed bool) (string, error) // a dry run unless confirmed
 	Undrain(ctx context.Context, node string) (string, error)
-	SetWeight(ctx context.Context, node string, weight float64) (string, error)    // 0 reverts to the -weight flag
+	SetWeight(ctx context.Context, node string, weight float64) (string, error)    // 0 restores the node's -weight
 	Plan(ctx context.Context, change, node string, weight float64) (string, error) // previews a change
 	Pause(ctx context.Context) (string, error)
 	Resume(ctx context.Context) (string, error)
@@ -37,8 +37,8 @@ const (
 )
 
 // Address returns the admin address of a node with the given -host and -admin-port. The IP address is normally
-// 127.0.0.1. A node whose -host is a loopback address, such as 127.0.0.2, uses that address instead. Several nodes on
-// one machine can then use the same admin port.
+// 127.0.0.1. A node whose -host is a loopback address, such as 127.0.0.2, uses that address instead. Nodes with
+// different loopback addresses can thus share one port number.
 func Address(host string, port int) string {
 	if a, err := netip.ParseAddr(host); err != nil || !a.IsLoopback() {
 		host = "127.0.0.1"
@@ -56,7 +56,8 @@ func Serve(ctx context.Context, l net.Listener, c Commands) error {
 	return nil
 }
 
-// Handler returns the HTTP handler for all admin routes.
+// Handler returns the HTTP handler for all admin routes. A request may name the intended cluster with ?cluster=ID. The
+// handler refuses the request if this node's cluster has another id.
 func Handler(c Commands) http.Handler {
 	routes := http.NewServeMux()
 	add := func(pattern string, fn func(r *http.Request) (string, error)) {

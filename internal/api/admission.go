@@ -13,8 +13,8 @@ type semaphore chan struct{}
 // acquire waits for a slot in sem, and then frees any slot that the request held in another semaphore. If no slot
 // becomes free within AdmitTimeout, acquire refuses the request.
 //
-// The refusal is delayed on purpose, because refusing costs nearly as much as serving. Without the delay, clients that
-// retry immediately would keep the server busy with nothing but refusals.
+// Waiting before a refusal slows down clients that retry immediately. Refusing costs nearly as much as serving, so such
+// clients could otherwise keep the server busy with nothing but refusals.
 //
 // Only a few refusals run at a time. Without that limit, thousands of clients that arrived together would all be
 // refused simultaneously. That burst would occupy the processor and delay heartbeats, until other nodes considered this

@@ -13,8 +13,7 @@
 // Every response carries the trace id in the headers Traceresponse and Server-Timing. Except for the 404 for a missing
 // key, every error response has a JSON body. That body says what is wrong, what to do about it and whether anything was
 // changed. One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http
-// answers malformed requests before any handler runs. Its responses are JSON too, because malformed.go replaces their
-// text.
+// answers malformed requests before any handler runs. malformed.go turns those responses into JSON, too.
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
 // which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished
@@ -61,8 +60,8 @@ type Keys interface {
 type Config struct {
 	Keys         Keys
 	MaxValueSize int64 // bytes; longer bodies get 413
-	// Writable returns ErrFull, ErrFailed or ErrStopped if a value of this size would be refused now. A size of -1
-	// means unknown. The server calls Writable before it reads a request body. If Writable is nil, the check is
+	// Writable returns register.ErrFull, ErrFailed or ErrStopped if a value of this size would be refused now. A size
+	// of -1 means unknown. The server calls Writable before it reads a request body. If Writable is nil, the check is
 	// skipped.
 	Writable func(size int64) error
 	Limits   Limits
@@ -83,8 +82,8 @@ type Config struct {
 	// The name is empty if the operation had no coordinator.
 	Hop func(ctx context.Context) (coordinator string, hops int)
 
-	// Health implements /_health. It returns an error if this process should be replaced. If Health is nil, the node is
-	// always healthy.
+	// Health implements /_health. It returns an error if this process should be restarted. If Health is nil, the node
+	// is always healthy.
 	Health func() error
 	// Ready implements /_ready. It returns an error if the node should get no requests now. If Ready is nil, the node
 	// is always ready.
@@ -182,7 +181,7 @@ type Server struct {
 
 	aborting atomic.Bool // the server is stopping and cuts off unfinished requests
 
-	mu       sync.Mutex     // guards the ended field
+	mu       sync.Mutex     // guards ended
 	ended    bool           // no new request may begin
 	handlers sync.WaitGroup // requests in progress
 }

@@ -55,7 +55,7 @@ func (x *exchange) refuseWrongToken() error {
 	case <-time.After(x.server.limits.WrongTokenDelay):
 	case <-x.ctx.Done():
 	}
-	x.body.waited += time.Since(began) // the delay counts as the client's time, so the request is not logged as slow
+	x.body.waited += time.Since(began) // the delay counts as the client's time, so the server is not reported as slow
 	return r
 }
 

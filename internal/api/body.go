@@ -18,7 +18,7 @@ type body struct {
 	conn      *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
 	stream    *exchange     // set only for HTTP/2, where deadlines apply to the request, not the connection
 	trailer   *http.Header  // the request's trailer; net/http fills it in at the end of the body
-	waited    time.Duration // time spent waiting for the client
+	waited    time.Duration // time spent waiting for the client, including while sending the response
 	size      int64         // declared length, or -1 if unknown
 	bytesRead int64         // bytes read so far
 	digests   digests       // the client's checksums, verified at the end of the body
@@ -76,8 +76,8 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// receive reads from the client. The stall timeout (stall.go) applies only during this call. After the body's last
-// byte, net/http keeps reading to detect a disconnect, and manages the deadline itself.
+// receive reads from the client. The timeout for a client that sends nothing (stall.go) applies only during this call.
+// After the body's last byte, net/http keeps reading to detect a disconnect, and manages the deadline itself.
 func (b *body) receive(p []byte) (int, error) {
 	if b.conn != nil {
 		b.conn.readingBody.Store(true)

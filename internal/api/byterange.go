@@ -20,10 +20,10 @@ type byteRange struct {
 type section struct{ start, length int64 }
 
 // rangeOf reads the Range header. As the RFC allows, it ignores a header that is malformed, lists multiple ranges, or
-// uses a unit other than bytes. The client then gets the whole value with status 200. The header is also ignored if
-// If-Range matches neither the value's strong ETag nor its exact Last-Modified date. Finally, Range is ignored for an
-// empty value, which no range can match. Without this exception, a client that always sends Range would get 416 for
-// every empty value.
+// uses a unit other than bytes. The client then gets the whole value with status 200. If the client sends If-Range, the
+// range applies only if If-Range matches the value's strong ETag or exact Last-Modified date. Finally, Range is ignored
+// for an empty value, which no range can match. A client that always sends Range would otherwise get 416 for every
+// empty value.
 func rangeOf(h http.Header, record *register.Record) (byteRange, bool) {
 	lines := h["Range"]
 	if len(lines) != 1 || record.Value.Length == 0 || !ifRangeMatches(h, record) {

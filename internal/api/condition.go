@@ -34,7 +34,7 @@ func conditionOf(h http.Header) (c condition, err error) {
 
 // writeConditionOf is conditionOf for writes. It also refuses If-None-Match with a quoted star ("*"). Under the RFC, a
 // quoted star is an ordinary entity tag. No value has that tag, so the condition would always hold. A client that meant
-// to create a key could then overwrite an existing value.
+// "create only" could then overwrite an existing value.
 func writeConditionOf(h http.Header) (condition, error) {
 	const name = "If-None-Match"
 	if lines := h[name]; len(lines) == 1 && strings.Trim(lines[0], " \t") == `"*"` {

@@ -95,7 +95,7 @@ type conn struct {
 	socketReads          uint64                   // number of reads from Conn that returned data
 	request              atomic.Pointer[exchange] // the latest request
 	responseBuf          []byte                   // reused by writeResponse; holds about 4 KiB at most
-	stalled              atomic.Bool              // the connection holds a slot in server.stalled
+	stalled              atomic.Bool              // the client has stalled and holds a slot in server.stalled
 	acked                uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
 
@@ -132,9 +132,8 @@ func connState(c net.Conn, state http.ConnState) {
 // itself skips empty lines, but only if the previous request was a POST. No client is known to send empty lines after
 // other methods.
 func (c *conn) Read(p []byte) (int, error) {
-	// net/http probes for a disconnect with a one-byte read. The probe must not get the body's stall timeout.
-	// c.readingBody may still be set, because the probe starts before the body's last Read returns. So the probe is
-	// recognised by its length.
+	// After a body's last byte, net/http starts a one-byte read to detect a disconnect. That read must not time out
+	// like a stalled upload. It can start while c.readingBody is still set, so it is recognised by its length.
 	if c.readingBody.Load() && len(p) > 1 {
 		return c.readBody(p)
 	}

@@ -48,8 +48,7 @@ type digest struct {
 }
 
 // digestsOf reads the expected digests from a request's headers. Unknown algorithms are skipped, but a header with no
-// known algorithm is an error. This ensures that a body is never stored unverified when the client asked for
-// verification.
+// known algorithm is an error. A client that asks for verification thus either gets it or is refused.
 func digestsOf(r *http.Request) (digests, error) {
 	var d digests
 	for _, field := range digestFields {
@@ -155,9 +154,9 @@ func (d *digests) verify(trailer http.Header) error {
 	return nil
 }
 
-// addTrailer reads the digests in the trailer. It refuses them if the Trailer header announced no digest, because the
-// matching hashes may not have been computed. It also refuses a body whose announced digest is missing, for example
-// because a proxy dropped the trailer.
+// addTrailer reads the digests in the trailer. The request's Trailer header must have announced a digest, or else the
+// body may not have been hashed. addTrailer refuses unannounced digests. It also refuses a body whose announced digest
+// is missing, for example because a proxy dropped the trailer.
 func (d *digests) addTrailer(trailer http.Header) error {
 	for _, field := range digestFields {
 		lines, ok := trailer[field]

@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// These routes are reported to Events.Started and Events.Finished. RouteReserved covers requests for a reserved name
-// that no endpoint handles. RouteMalformed covers requests that could not be parsed.
+// These routes are reported to Events.Started and Events.Finished. RouteReserved covers requests for a reserved path
+// (/metrics or /_...) that no endpoint handles. RouteMalformed covers requests that could not be parsed.
 const (
 	RouteKey            = "/{key}"
 	RouteMetrics        = "/metrics"
@@ -156,7 +156,7 @@ type Node struct {
 // Placement describes a key's partition and replicas.
 type Placement struct {
 	Partition int    `json:"partition"`
-	Epoch     uint64 `json:"epoch"`
+	Epoch     uint64 `json:"epoch"`            // version of the table that assigns partitions to nodes
 	Replicas  []Node `json:"replicas"`         // in preference order
 	Copies    []Copy `json:"copies,omitempty"` // in the order of Replicas; set only for ?copies=true
 }

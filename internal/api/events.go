@@ -32,7 +32,7 @@ type Events struct {
 type Summary struct {
 	Route    string // one of the Route constants
 	Method   string // a method that HTTP defines, or MethodOther
-	Status   int    // the status sent, or a status that says why the response was aborted (see StatusClientGone)
+	Status   int    // the status sent; for an aborted response, see StatusClientGone
 	BytesIn  int64  // bytes read from the request's body
 	BytesOut int64  // bytes written to the response's body
 	Elapsed  time.Duration

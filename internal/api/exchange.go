@@ -29,12 +29,12 @@ type exchange struct {
 	ctx             context.Context // the request's context, with its trace
 	route           string
 	key             key.Key                   // set if route is RouteKey
-	slot            atomic.Pointer[semaphore] // the semaphore in which the request holds a slot, or nil
+	slot            atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
 	began           time.Time
 	body            body      // the request's body
 	status          int       // 0 until the response has started
 	bytesWritten    int64     // bytes of the response's body so far
-	extraHeaders    []byte    // extra lines of the response's header, see addExtraHeader
+	extraHeaders    []byte    // raw header lines that conn inserts into the response
 	extraHeadersBuf [256]byte // initial storage for extraHeaders
 }
 

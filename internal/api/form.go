@@ -22,8 +22,8 @@ type form struct {
 	overhead  limitedReader // limits the bytes that are not file contents, such as boundaries and headers
 	file      *multipart.Part
 	content   io.Reader // the file's decoded contents
-	remaining int64     // bytes left until the size limit
-	limit     int64
+	remaining int64     // how many more bytes the file may have
+	limit     int64     // maximum size of the file, in bytes
 	err       error
 }
 
@@ -153,9 +153,9 @@ func (f *form) rootCause(err error) error {
 	return badForm("%v", err)
 }
 
-// A closingChecker turns io.EOF into io.ErrUnexpectedEOF, unless the closing boundary came just before it. Without this
-// check, package multipart takes a form that is cut off in a part's headers for complete. A complete form that ends in
-// a line break is not affected, because package multipart stops reading at the closing boundary.
+// A closingChecker detects a form that is cut off in a part's headers, which package multipart would accept as
+// complete. It turns io.EOF into io.ErrUnexpectedEOF unless the input ends with the closing boundary. A line break
+// after that boundary is harmless: package multipart stops reading there and never sees the error.
 type closingChecker struct {
 	io.Reader
 	closing []byte

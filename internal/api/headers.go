@@ -49,8 +49,8 @@ const timingPrefix = `traceparent;desc="`
 // serverTiming formats the trace for Server-Timing. Browsers show this header to scripts and in their network panel.
 func serverTiming(traceparent string) string { return timingPrefix + traceparent + `"` }
 
-// addHopHeaders adds the headers that name the operation's coordinator and the number of hops to it. Neither is known
-// until the response starts.
+// addHopHeaders adds the headers that name the node that coordinated the operation, and the number of hops to that
+// node. Both are known only once the response starts.
 func (x *exchange) addHopHeaders() {
 	if x.route != RouteKey || x.server.config.Hop == nil {
 		return

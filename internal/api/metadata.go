@@ -37,8 +37,8 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 // contentEncoding is the metadata field for the value's encoding, if the client sent Content-Encoding.
 const contentEncoding = "content-encoding"
 
-// setValueHeaders sets the response headers that describe a value. The []string entries of these headers share one
-// backing array, which saves an allocation per header.
+// setValueHeaders sets the response headers that describe a value. Four of them share one backing array, which saves
+// allocations.
 func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 	h := x.Header()
 	mediaType := record.MediaType()

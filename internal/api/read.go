@@ -47,7 +47,7 @@ func (x *exchange) get(eventual bool) error {
 	return x.sendValue(&record, value)
 }
 
-// etagHeader is the header name in the RFC's capitalization, which client scripts expect. Use the constant as a map key
+// etagHeader is spelled as in the RFC, because client scripts expect that spelling. Use the constant as a map key
 // directly, because the methods of http.Header would change it to "Etag".
 const etagHeader = "ETag"
 

@@ -61,8 +61,8 @@ func (s *Server) beginRequest() bool {
 	return true
 }
 
-// waitForHandlers blocks new requests and waits for all handlers to return. A handler may still be running after its
-// connection was closed.
+// waitForHandlers makes the server reject new requests, and waits for all handlers to return. A handler may still be
+// running after its connection was closed.
 func (s *Server) waitForHandlers() {
 	s.mu.Lock()
 	s.ended = true

@@ -50,10 +50,10 @@ const (
 	retryLater = 2 * time.Second // default Retry-After for a missing quorum
 )
 
-// responseFor is the only place that maps errors to HTTP responses. The order of the checks matters, because
-// UnknownError and QuorumError both wrap their cause. UnknownError takes precedence over its cause, because the client
-// must learn that the write may have been applied. ErrFull is checked before QuorumError: if full disks prevent a
-// quorum, the client gets 507 rather than 503.
+// responseFor is the only place that maps errors to HTTP responses. The order of the checks matters, because an error
+// that wraps its cause can match two of them. UnknownError comes before its cause, because the client must learn that
+// the write may have been applied. ErrFull is checked before QuorumError: if full disks prevent a quorum, the client
+// gets 507 rather than 503.
 func responseFor(err error) errorResponse {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return errorResponse(*r)

@@ -13,8 +13,8 @@ import (
 
 // A conn (this package's wrapper for a client connection) works both below and above TLS. Below TLS, it times out TCP
 // connections that make no progress (stall.go). Above TLS, it sees the plain text of HTTP/1.1, so that it can replace
-// net/http's error responses. HTTP/2 has no conn above TLS, because net/http needs the *tls.Conn itself. http2.go
-// enforces the timeouts for each HTTP/2 request.
+// net/http's error responses. For HTTP/2, a conn works only below TLS, because net/http needs the *tls.Conn itself.
+// http2.go enforces the timeouts for each HTTP/2 request.
 
 // A recordConn is the transport below TLS: it reads and writes TLS records on a conn's socket.
 type recordConn struct{ *conn }
@@ -28,8 +28,8 @@ func (r recordConn) Write(p []byte) (int, error) {
 	return r.writeSocket(p)
 }
 
-// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert. Setting fixedDeadline keeps the
-// stall timeout from replacing this deadline.
+// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert. Writes normally set their own
+// deadline, to detect a stalled client. fixedDeadline makes them keep this one.
 func (r recordConn) SetWriteDeadline(t time.Time) error {
 	r.fixedDeadline.Store(true)
 	return r.Conn.SetWriteDeadline(t)

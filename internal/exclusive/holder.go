@@ -14,7 +14,7 @@ import (
 )
 
 // PortHolder names the process whose listener conflicts with the given address and port, in the form 'nginx (process
-// 12)'. It returns "" if that process cannot be found, for example because it belongs to another user.
+// 12)'. It returns "" if /proc does not reveal that process, for example because another user owns it.
 func PortHolder(bind string, port int) string {
 	wanted, _ := netip.ParseAddr(bind) // a host name yields the zero Addr, which is treated as matching any address
 	for _, table := range []string{"/proc/self/net/tcp", "/proc/self/net/tcp6"} {

@@ -27,8 +27,8 @@ const upperHex = "0123456789ABCDEF"
 //
 //	printf %s 'some/key' | python3 -c 'import sys, urllib.parse as u; print("k-" + u.quote(sys.stdin.buffer.read(), safe=""))'
 //
-// If jq is 1.7 or newer and the key is UTF-8, jq -sRr '"k-" + @uri' does the same. If the name has more than 255
-// characters, use this command instead:
+// If jq is 1.7 or newer and the key is UTF-8, jq -sRr '"k-" + @uri' does the same. If the printed name has more than
+// 255 characters, the file has an "h-" name, which this command prints:
 //
 //	printf %s 'some/key' | sha256sum | sed 's/^/h-/; s/ .*//'
 //
