@@ -13,7 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 )
 
-// An audit checks some leaves of a partition's digest against the key files, while writes continue.
+// An audit checks some leaves of a partition's digest against the key files, while writes continue. The digest is an
+// array of hashes, called leaves. Each leaf is the XOR of the hashes of a group of records.
 //
 // The audit compares the digest and the files as they were when the audit began. This is called the initial state. No
 // lock freezes the files, but every durable journal entry records the state that it replaces (Entry.Prior). So the
@@ -24,8 +25,8 @@ import (
 //
 // A write updates both the digest and the files, so it does not change the difference between them. A difference that
 // the audit finds can therefore be corrected later, despite further writes. Until that correction, the leaf is marked
-// as suspect: its hash does not match its files. The difference stays valid unless the partition is discarded or the
-// suspect mark is cleared.
+// as suspect: its hash does not match its files. The difference stays valid until the leaf is corrected or its
+// partition is discarded.
 type audit struct {
 	s      *Store
 	part   int
@@ -42,7 +43,7 @@ type audit struct {
 	unreadable     map[uint64]bool   // keys that have an unreadable file
 	discarded      bool              // the partition was discarded
 	tallyCorrected bool              // the partition's tally was corrected during the audit
-	provisional    bool              // the result holds only if the queued journal entries become durable
+	provisional    bool              // the audit's result holds only if the queued journal entries become durable
 	inconclusive   [leafCount]bool   // leaves that concurrent changes made impossible to check
 
 	files []listedFile // files not examined yet
@@ -289,8 +290,8 @@ func (a *audit) differences() (diffs [leafCount]uint64, valid bool) {
 }
 
 // surplus returns the partition's tally minus the tally computed from its files. The audit must cover all leaves. ok is
-// false if a file's damage is not recorded in the journal yet, or if the tally was corrected during the audit. The
-// preconditions of audit.differences apply.
+// false if a file's damage is not journalled yet, or if the tally was corrected during the audit. The caller must have
+// checked all files, and holds the store's lock.
 func (a *audit) surplus() (diff journal.Tally, ok bool) {
 	diff = a.tally
 	for hash, sh := range a.shares {
@@ -321,7 +322,7 @@ func (a *audit) assumeDurable(items []*item) {
 // staleHashes checks the trusted keys of a suspect leaf: those that were rewritten after the leaf became suspect. A
 // trusted key is stale if its file lacks the key's latest write. staleHashes returns the hashes of the stale keys. Keys
 // written during the audit are left for a later audit, because their new records may not have reached the files yet.
-// The preconditions of audit.differences apply.
+// The caller must have checked all files, and holds the store's lock.
 func (a *audit) staleHashes(leaf int) (hashes []uint64) {
 	susp := a.s.m.state.trust.suspects[inventory.LeafID{Partition: a.part, Leaf: leaf}]
 	if susp == nil || a.inconclusive[leaf] {
@@ -337,7 +338,7 @@ func (a *audit) staleHashes(leaf int) (hashes []uint64) {
 }
 
 // hasUnrepairedFile reports whether a suspect leaf still has a file from before the leaf became suspect. Copies that
-// are marked as damaged are ignored. The preconditions of audit.differences apply.
+// are marked as damaged are ignored. The caller must have checked all files, and holds the store's lock.
 func (a *audit) hasUnrepairedFile(leaf int) bool {
 	susp := a.s.m.state.trust.suspects[inventory.LeafID{Partition: a.part, Leaf: leaf}]
 	isUnrepaired := func(hash uint64) bool {

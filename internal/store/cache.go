@@ -10,13 +10,13 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A cacheEntry is a cached record with its value inline. Its cost method estimates the memory that it takes, in
-// bytes.
+// A cacheEntry is a cached record with its value inline.
 type cacheEntry struct {
 	rec register.Record
-	gen uint32 // the partition's generation when the record was cached; reads ignore older generations
+	gen uint32 // the partition's generation when cached; a discard raises it, and reads then ignore the entry
 }
 
+// cost estimates the memory that the entry takes, in bytes.
 func (c cacheEntry) cost(k key.Key) uint32 {
 	n := 256 + 2*len(k) + len(c.rec.Value.Inline) + len(c.rec.History)*32
 	for _, f := range c.rec.Metadata {
@@ -42,7 +42,7 @@ func newCache(bytes int64, evictions *atomic.Int64) *otter.Cache[key.Key, cacheE
 	})
 }
 
-// cachedHead returns the key's record if it is cached.
+// cachedHead returns the key's record if it is cached. v is a snapshot of the key's in-memory state.
 func (s *Store) cachedHead(v *view) (register.Record, bool) {
 	if v.head != nil {
 		return *v.head, true
@@ -71,7 +71,7 @@ func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
 }
 
 // cacheHead caches a record that was read without its value, if cacheable is set. It reports whether a write to the
-// key's stripe has become durable since v was taken. In that case it caches nothing.
+// key's stripe (its hash bucket) has become durable since v was taken. In that case it caches nothing.
 func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) (raced bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

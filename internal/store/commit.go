@@ -132,7 +132,7 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 		}
 	}
 	s.lastBatchAt = time.Now()
-	if s.m.hasRoom() { // entries reserve more journal space while queued than they finally use, so there may be room again
+	if s.m.hasRoom() { // entries may have used less journal space than they reserved
 		s.wakeWriters()
 	}
 	s.mu.Unlock()
@@ -147,8 +147,8 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 	notify(s.checkpointWork)
 }
 
-// invalidate drops the cached state that the item makes stale. It runs when the item becomes durable. The caller holds
-// mu.
+// invalidate drops the cached state that the item (a journal entry) makes stale. It also reports the item to the
+// audits, the running checks of key files. It runs when the item becomes durable. The caller holds mu.
 func (s *Store) invalidate(it *item) {
 	for _, a := range s.audits {
 		a.observe(it)
@@ -196,6 +196,6 @@ func (m *machine) batchDone(length int64) {
 	m.switchSegment()
 }
 
-// batchFailed ends the batch under way after its write or sync failed. The caller then makes the store refuse all
-// writes. The disk's state is unknown: the batch may reappear at the next start.
+// batchFailed ends the batch under way after its write or sync failed. The disk's state is unknown: the next start may
+// still find the batch. The caller must make the store refuse all writes.
 func (m *machine) batchFailed() { m.inFlight = nil }

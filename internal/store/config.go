@@ -35,7 +35,7 @@ type Config struct {
 	FileWriters    int           // number of goroutines that write key files
 	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 
-	Clock func() time.Time // measures the age of suspect leaves and staged values; defaults to time.Now
+	Clock func() time.Time // times the delay before repair and the expiry of staged values; defaults to time.Now
 
 	Events Events
 }
@@ -112,12 +112,13 @@ type Events struct {
 	Checkpointed func(took time.Duration, err error)
 	// Recovered: Open has replayed the journal.
 	Recovered func(Recovered)
-	// StagedExpired: staged values were removed, because they expired before any record referred to them.
+	// StagedExpired: staged values (large ones, written to files in advance) expired and were removed. No record had
+	// referred to them in time.
 	StagedExpired func(files int, bytes int64)
 	// Damaged: a key file was found to be damaged; foundBy is FoundByRead or FoundByScrub.
 	Damaged func(ctx context.Context, file, what, foundBy string)
-	// Suspected: a scrub found that a leaf (one hash in a partition's digest) does not match its key files. Files
-	// have vanished or were replaced by older versions.
+	// Suspected: a scrub (the background check of all key files) found a group of keys that no longer matches its
+	// stored hash. The group is called a leaf. Files have vanished or were replaced by older versions.
 	Suspected func(folder string, leaf int)
 	// Stray: a scrub found an unexpected file in a partition's folder, and left it alone.
 	Stray func(file string)
@@ -127,7 +128,7 @@ type Events struct {
 	// interrupted the scrub, which will retry.
 	ScrubCompleted func(ScrubStatus)
 	ScrubFailed    func(err error)
-	// Failed: a sync failed, or the disk gave another error, and the store takes no more writes. Reported once.
+	// Failed: the store takes no more writes, because of a failed sync or another disk error. Reported once.
 	Failed func(err error)
 	// Full: free space has fallen below the amount that the store keeps in reserve. SpaceAvailable: enough space is
 	// free again.

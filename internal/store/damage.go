@@ -20,7 +20,7 @@ import (
 // After the mark is durable, the file moves to the quarantine folder. The move uses the same queue as writes of the
 // key's file, so it never overlaps with them. A newer journal entry for the key supersedes the queued move.
 
-// What found a damaged copy; see Events.Damaged.
+// Values for the foundBy argument of Events.Damaged. The scrub is the background check of all key files.
 const (
 	FoundByRead  = "read"
 	FoundByScrub = "scrub"
@@ -81,14 +81,15 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 }
 
 var (
-	// errNothingToRecord cancels a Mark, Suspect or Recheck entry. The damage is gone, is recorded already, or is about
-	// to be overwritten or discarded.
+	// errNothingToRecord cancels a MarkDamaged, Suspect or Recheck entry. The damage is gone, is recorded already, or
+	// is about to be overwritten or discarded.
 	errNothingToRecord = errors.New("there is no damage to record")
 	errTooManyMarks    = errors.New("too many copies are marked as damaged")
 )
 
-// recordDamage journals a mark for the damaged copy of k. If there are too many marks already, it makes the key's whole
-// leaf suspect instead. It returns errNothingToRecord if neither entry is needed.
+// recordDamage journals a mark for the damaged copy of k. If there are too many marks already, it makes the key's leaf
+// suspect instead. A leaf is a group of keys with one hash in the digest. In a suspect leaf, each key is untrusted
+// until it is rewritten. It returns errNothingToRecord if neither entry is needed.
 func (s *Store) recordDamage(ctx context.Context, k key.Key, write func(context.Context, *item) error) error {
 	hash, part := s.cfg.Locate(k)
 	gen := s.generations[part].Load()

@@ -19,7 +19,7 @@ const leafCount = 256
 type partition struct {
 	gen uint32 // generation number in the name of the partition's folder; rises when its records are discarded
 	journal.Tally
-	digest *digest // nil means that all leaves are 0, as they are in most partitions of a large ring
+	digest *digest // nil means that all leaves are 0, as in an empty partition
 }
 
 // A digest summarizes a partition's records as an array of hashes, called leaves. Each key contributes recordHash(key
@@ -149,8 +149,9 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	return nil
 }
 
-// Tombstones yields the tombstones of a partition, in no particular order. It skips untrusted copies, and may miss keys
-// that are written during the call. It does not touch the disk if the partition has no tombstones.
+// Tombstones yields the tombstones of a partition, in no particular order. It skips copies that may be damaged or
+// outdated, and may miss keys that are written during the call. It does not touch the disk if the partition has no
+// tombstones.
 func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, ballot register.Stamp) error) error {
 	s.mu.RLock()
 	noTombstones := s.m.state.parts[part].Tombstones == 0
@@ -199,7 +200,8 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 }
 
 // inMemoryEntries returns the inventory entries that are known without reading a file. They describe copies marked as
-// damaged, and records whose key files are not written yet. Only the audit's leaves are included.
+// damaged, and records whose key files are not written yet. Only the leaves that the audit (a walk over the partition's
+// files) covers are included.
 func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

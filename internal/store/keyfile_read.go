@@ -61,7 +61,8 @@ func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, e
 	return &openFile{File: f, Trailer: t, name: name}, nil
 }
 
-// openUncached opens a key file so that it is read from the disk, not from the page cache.
+// openUncached opens a key file so that it is read from the disk, not from the page cache. It reports damage if a value
+// is in the folder for tombstones, or the reverse.
 func (s *Store) openUncached(name string, k key.Key) (*openFile, error) {
 	f, err := s.openFile(name, k, true)
 	if f != nil && strings.Contains(name, "/"+deletedDir+"/") != (f.Rec.Kind == register.Tombstone) {
@@ -71,7 +72,7 @@ func (s *Store) openUncached(name string, k key.Key) (*openFile, error) {
 	return f, err
 }
 
-// readTrailer reads the trailer of a key file.
+// readTrailer returns the record in a key file's trailer, or the zero Record if there is no such file.
 func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 	f, err := s.openUncached(name, k)
 	if f == nil || err != nil {

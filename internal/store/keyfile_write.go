@@ -73,7 +73,7 @@ func (s *Store) removeOtherFile(it *item, target, other string) error {
 }
 
 // newerOnDisk compares the key's file with a record replayed from the journal. It returns true if the file has the
-// higher ballot. Such a file is kept. It can exist only if an operator has restored it by hand.
+// higher ballot, and must therefore be kept. That happens only if an operator has restored the file by hand.
 func (s *Store) newerOnDisk(job fileJob) (bool, error) {
 	file, err := s.openKey(job.folder, job.key)
 	var damage *register.DamageError
@@ -126,8 +126,9 @@ func (s *Store) installStaged(job fileJob, target string) error {
 	return s.installEmpty(job, target)
 }
 
-// makeFolderDurable makes a partition's folder durable before a staged value is renamed into it. The journal does not
-// hold the bytes of such a value, so the value would be lost if a power cut undid the creation of the folder.
+// makeFolderDurable makes a partition's folder durable before a staged file is renamed into it. A staged file holds the
+// only copy of a value that is too large for the journal. If a power cut undid the folder's creation, the value would
+// be lost.
 func (s *Store) makeFolderDurable(job fileJob) error {
 	s.mu.RLock()
 	durable := s.durableGens[job.item.Part] == job.item.Gen
@@ -176,7 +177,8 @@ func (s *Store) isRenamed(it *item) bool {
 }
 
 // installEmpty puts an empty file in place of a value whose bytes this node has lost. Reads then report damage rather
-// than a missing key, and the store need not fail. Any existing file holds an older record and is moved to quarantine.
+// than a missing key, and the store can keep running. Any existing file holds an older record and is moved to
+// quarantine.
 func (s *Store) installEmpty(job fileJob, target string) error {
 	if err := s.moveToQuarantine(job, job.item.Rec.Kind); err != nil {
 		return err
@@ -248,10 +250,10 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 // they cannot store. That error looks like a missing folder, so replaceKeyFile would otherwise retry forever.
 const maxMkdirAttempts = 100
 
-// replaceKeyFile writes a temporary file beside the target, then renames that file over the target. Creating all
-// temporary files in one folder would be slow. On ext4, files created in one folder share a region of the disk, and
-// stay there after a rename. So all key files would crowd into that region. Searching it for free blocks would cost
-// more than the rest of the write.
+// replaceKeyFile writes a temporary file beside the target, then renames that file over the target. One shared folder
+// for all temporary files would be slower. On ext4, files created in one folder share a region of the disk, and stay
+// there after a rename. So all key files would crowd into that region. Searching it for free blocks would cost more
+// than the rest of the write.
 func (s *Store) replaceKeyFile(target string, b []byte) error {
 	temp := tempPath(target)
 	f, err := s.fs.Create(temp)

@@ -17,8 +17,8 @@ import (
 //
 //	checkpoint                  the state from which journal replay starts (see snapshot)
 //	checkpoint.copy             a copy of the checkpoint
-//	scrub                       the progress of the scrub
-//	folded                      an empty marker file; exists if the file system is case-insensitive (see detectCaseFolding)
+//	scrub                       the progress of the scrub, the background check of all key files
+//	folded                      empty; marks the file system as case-insensitive (see detectCaseFolding)
 //	journal/0000000000000001    segments
 //	keys/p0311.g7/k-NAME        values of partition 311, generation 7
 //	keys/p0311.g7/deleted/k-NAME  tombstones of the same partition
@@ -122,8 +122,8 @@ func (s *Store) removeIfEmpty(folder string) {
 // errIncompleteDataDir reports that a file or folder is missing from an initialized data directory.
 var errIncompleteDataDir = errors.New("a part of the data directory is missing: restore the data directory from a backup, or start with an empty directory")
 
-// createLayout creates the folders that are missing. But if there has ever been a checkpoint, a missing keys/ or
-// journal/ is an error.
+// createLayout creates the folders that are missing. In a directory that was initialized before, a missing checkpoint,
+// keys/ or journal/ is an error.
 func (s *Store) createLayout() error {
 	initialized := s.cfg.Existing
 	f, err := s.fs.Open(checkpointName)
@@ -257,7 +257,7 @@ func (s *Store) hasFoldedMarker() (bool, error) {
 }
 
 // createFoldedMarker creates the marker file foldedMarkerName. It runs before any key file gets a case-insensitive
-// name. If the disk is full, the next start tries again.
+// name. On a full disk, the store starts without the marker, and the next start tries again.
 func (s *Store) createFoldedMarker() error {
 	f, err := s.fs.Create(foldedMarkerName)
 	if err == nil {
@@ -271,7 +271,7 @@ func (s *Store) createFoldedMarker() error {
 
 // fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
 // two keys that differ only in case once shared a file. For a damaged file, fixFileNames takes the key from the old
-// name. Reads then report that key as damaged, not as missing.
+// name, unless that name is a hash. Reads then report that key as damaged, not as missing.
 func (s *Store) fixFileNames(dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

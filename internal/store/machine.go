@@ -26,9 +26,9 @@ type machine struct {
 	// machine.state.
 	gens []uint32
 
-	// slots holds the keys whose newest record is not in its file yet. The journal's size limits their number.
+	// slots holds the keys whose newest record is not in its key file yet. The journal's size limits their number.
 	slots       map[key.Key]*slot
-	queue       []*item          // items waiting for a batch
+	queue       []*item          // items waiting for a batch (one write and sync of the journal)
 	queuedBytes int64            // estimated bytes of the queue and of the batch in flight
 	inFlight    *batch           // the batch that is being written and synced; one at a time
 	batches     uint64           // number of batches started
@@ -54,8 +54,8 @@ type machine struct {
 // limits holds the size limits of the journal, which also limit memory use and recovery time.
 type limits struct {
 	segmentBytes   int64 // a checkpoint begins when a segment reaches this size
-	segmentEntries int64
-	batchBytes     int64
+	segmentEntries int64 // a checkpoint also begins when a segment holds this many entries
+	batchBytes     int64 // size limit of a batch; its last entry may exceed the limit
 }
 
 // A slot is the pending state of one key.
@@ -126,8 +126,8 @@ func newMachine(l limits, s snapshot) *machine {
 }
 
 // submit queues an entry. If the entry concerns a key, item.Prior describes the key's previous record. The caller sets
-// item.Prior from the key's file. If an earlier write has yet to reach that file, submit takes Prior from that write's
-// record.
+// item.Prior from the key's file. If an earlier write has yet to reach the file, submit overwrites item.Prior with that
+// write's record.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.MarkDamaged:
@@ -276,8 +276,8 @@ func (m *machine) addSuspect(part, leaf int, segment uint64) {
 	m.state.trust.addSuspect(inventory.LeafID{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
-// unwrittenShares finds the records in a leaf that are durable but not yet in their key files. It returns what each
-// record contributes to the digest.
+// unwrittenShares finds a leaf's records that are durable but not yet in their key files. It returns what each record
+// contributes to the leaf. A leaf is one hash in a partition's digest, and covers a group of keys.
 func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	t := make(trustedShares)
 	for _, s := range m.slots {
@@ -288,10 +288,10 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records from before a leaf became suspect. If so, the leaf's
-// hash must not be recomputed from the key files yet. Suppose that the file of such a record was lost. The recomputed
-// hash would omit the record, but a replay after a crash would restore the record's file. The hash and the files would
-// then disagree again.
+// mayReplay reports whether the journal may still hold records from before a leaf became suspect (was found not to
+// match its key files). While such records remain, the leaf's hash must not be recomputed from the files. Suppose that
+// the file of such a record was lost. The recomputed hash would omit the record, but a replay after a crash would
+// restore the record's file. The hash and the files would then disagree again.
 func (m *machine) mayReplay(u *suspectLeaf) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its

@@ -38,8 +38,9 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return rec, err
 }
 
-// head does the work of Head. If allowUntrusted is set, it also returns the record of a copy that is not trusted. seq
-// is the sequence number of the key's stripe. The record is current as long as that number does not change.
+// head does the work of Head. A copy that may be damaged or outdated is untrusted. head returns such a copy's record
+// only if allowUntrusted is set. seq is the sequence number of the key's stripe. The record is current as long as that
+// number does not change.
 func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec register.Record, seq uint64, err error) {
 	err = s.retryRaced(k, func(v view) (err error) {
 		seq = v.seq
@@ -50,7 +51,8 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 }
 
 // headOnce makes one attempt for head. Any write to the stripe causes a retry. This is stricter than readOnce, because
-// a writer calls head to find the record that it must remove from the digest.
+// writers rely on head for the exact record that they replace. They remove that record from the digest, the hashes that
+// summarize a partition.
 func (s *Store) headOnce(ctx context.Context, v *view, allowUntrusted bool) (register.Record, error) {
 	trusted := v.untrustedReason == ""
 	switch {
@@ -71,7 +73,7 @@ func (s *Store) headOnce(ctx context.Context, v *view, allowUntrusted bool) (reg
 	switch {
 	case err != nil:
 		return register.Record{}, s.reportDamage(ctx, v.key, err)
-	case outdated && allowUntrusted: // return the record that was last written, because the digest holds that record's hash
+	case outdated && allowUntrusted: // the digest includes the record last written, not the one in the file
 		return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, nil
 	case outdated:
 		return register.Record{}, s.reportOutdated(v.folder, v.key)
@@ -126,7 +128,7 @@ type view struct {
 	gen             uint32           // the partition's generation, which rises when its records are discarded
 	seq             uint64           // the sequence number of the key's stripe
 	unwritten       *item            // the newest durable record, if its file is still to be written
-	head            *register.Record // the file's record, if the stripe has cached it
+	head            *register.Record // the record in the key's file, if the stripe has cached it
 	folder          string
 	untrustedReason string        // why the copy is not trusted; "" for a trusted copy
 	lastWritten     journal.Prior // the record recently written to the key's file; the file must not be older

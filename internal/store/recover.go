@@ -80,7 +80,7 @@ func (s *Store) segmentIDs() ([]uint64, error) {
 	return ids, nil
 }
 
-// splitSegments separates the segments that the checkpoint covers from those that must be replayed.
+// splitSegments separates the journal segments that the checkpoint covers (old) from those to replay (live).
 func splitSegments(ids []uint64, first uint64) (old, live []uint64) {
 	i, _ := slices.BinarySearch(ids, first)
 	return ids[:i], ids[i:]
@@ -167,7 +167,7 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 		purge := e.Kind == journal.Purge
 		switch {
 		case s.durable == nil:
-		case e.Kind == journal.MarkDamaged: // a damage mark always applies, whatever the ballot of the durable record
+		case e.Kind == journal.MarkDamaged: // always applies, whatever the ballot of the key's record
 		case purge && !e.Damaged && !e.Prior.Ballot.IsZero() && s.durable.Rec.Ballot != e.Prior.Ballot:
 			return // the purge targeted an older record
 		case !purge && !s.durable.Rec.Ballot.Less(e.Rec.Ballot):
@@ -206,8 +206,8 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 	return s.sweepOldFolders()
 }
 
-// recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. It is
-// the end of the last entry, or the start of the first segment if the journal is empty.
+// recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. The
+// position is the end of the last entry, or the start of the first segment if the journal is empty.
 //
 // Empty segments must not count, because every start creates one. When a node is restored from an old backup, its LSN
 // drops, and that is how peers detect the restore. If empty segments counted, each restart would raise the LSN, and
@@ -221,7 +221,8 @@ func (m *machine) recoveredPosition() journal.Position {
 	return journal.Position{Segment: m.state.firstSegment, Offset: 0}
 }
 
-// clearStaging removes the staged files that no durable record refers to.
+// clearStaging removes the staged files that no durable record refers to. A staged file holds a value that is too large
+// for the journal.
 func (s *Store) clearStaging(stats *Recovered) error {
 	referenced := make(map[string]bool)
 	for _, sl := range s.m.slots {

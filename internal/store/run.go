@@ -130,8 +130,8 @@ func (s *Store) failQueued(cause error) {
 	}
 }
 
-// housekeeping checks the free space, starts a checkpoint when the journal is idle, and removes staged values that
-// expired before any record referred to them.
+// housekeeping periodically checks the free space, and starts a checkpoint when the journal is idle. It also removes
+// large values that were uploaded (staged) but never used by a record.
 func (s *Store) housekeeping(ctx context.Context) {
 	tick := time.NewTicker(housekeepingInterval)
 	defer tick.Stop()
@@ -167,7 +167,7 @@ func (s *Store) housekeeping(ctx context.Context) {
 	}
 }
 
-// closeJournal closes the segments at the end of Run.
+// closeJournal closes the journal's open files (segments).
 func (s *Store) closeJournal() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,8 +177,9 @@ func (s *Store) closeJournal() {
 	}
 }
 
-// Abandon closes an open store without running it. It removes the empty journal segment that Open created. Even an
-// empty segment takes its full disk space. If each start left one behind, a node in a restart loop would fill its disk.
+// Abandon closes an open store without running it. It removes the empty journal segment that Open created, because a
+// segment's disk space is allocated in advance. If each start left one behind, a node in a restart loop would fill its
+// disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.currentSegment()

@@ -11,9 +11,10 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// The scrub reads every key file once per Pace.Period and compares the files with the digest. The aim is to find
-// damaged and missing files early, while other nodes still have good copies. The scrub reads from the disk, because the
-// page cache could hide damage.
+// The scrub reads every key file once per Pace.Period and compares the files with their partition's digest. A digest is
+// an array of hashes, called leaves, each of which covers a group of keys. The aim is to find damaged and missing files
+// early, while other nodes still have good copies. The scrub reads from the disk, because the page cache could hide
+// damage.
 //
 // The scrub goes through the partitions one after the other, one range of leaves at a time. Such a range is called a
 // slice, and covers a few thousand files. Each slice is checked by one audit, which compares files with the digest
@@ -39,7 +40,7 @@ const DefaultScrubRate = 32 << 20
 // A Pace sets how fast a scrub goes.
 type Pace struct {
 	Period         time.Duration // the time in which every file is read once
-	BytesPerSecond int64         // read limit, at least scrubRateMin; if it is too low for Period, a pass takes longer
+	BytesPerSecond int64         // read limit, raised to scrubRateMin if lower; it may stretch a pass beyond Period
 }
 
 // A ScrubStatus is the progress of the scrub.
@@ -50,7 +51,7 @@ type ScrubStatus struct {
 	Files    int64     // files read in this pass
 	Bytes    int64     // bytes read in this pass
 	Damaged  int64     // files found damaged
-	Suspects int64     // leaves with missing or outdated files
+	Suspects int64     // digest leaves found to have missing or outdated files
 	Strays   int64     // unexpected files: not key files, or in the wrong partition's folder
 }
 
@@ -195,7 +196,7 @@ func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found 
 }
 
 // compareDigest compares the digest with the files of a slice, after all of them have been read. Leaves that do not
-// match become suspect.
+// match become suspect: each of their keys is untrusted until it is rewritten.
 func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s, a := sc.s, sc.slice
 	s.mu.Lock()

@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// This file runs the scrub: it sets the pace, starts one pass after the other, and saves the progress so that it
-// survives a restart.
+// This file runs the scrub, which reads all key files in the background to find damage. One reading of all files is a
+// pass. The code here sets the pace, starts each pass, and saves the progress so that it survives a restart.
 
 const (
-	scrubRateMin        = 64 << 10         // minimum rate in bytes per second, so a small store finishes its pass early
-	scrubPeriodFraction = 0.8              // planned duration of a pass, as a fraction of the period
+	scrubRateMin        = 64 << 10         // lowest read rate in bytes per second; a small store finishes early
+	scrubPeriodFraction = 0.8              // planned duration of a pass, as a fraction of Pace.Period
 	scrubPlanInterval   = time.Minute      // interval between updates of the planned rate
 	scrubSaveInterval   = 30 * time.Second // interval between saves of the progress
 	scrubRetryPause     = 10 * time.Second // pause after an error that interrupts a pass

@@ -198,9 +198,9 @@ func (sd *Stepped) Sweep() bool {
 	return more
 }
 
-// A Task is a long operation of a Stepped: a scrub, a listing, or a ClearSuspect call. It pauses before it lists a
-// folder or opens a file, and while it waits for its own journal entry. The simulation may run any other step during a
-// pause.
+// A Task is a long operation of a Stepped: a scrub (a check of all key files), a listing, or a MarkDamage or
+// ClearSuspect call. It pauses before it lists a folder or opens a file, and while it waits for its own journal entry.
+// The simulation may run any other step during a pause.
 type Task struct {
 	stepped *Stepped
 	next    func() (struct{}, bool)
@@ -287,9 +287,10 @@ func (p pausingFS) Walk(dir string, yield func(name string) error) error {
 	return p.FS.Walk(dir, yield)
 }
 
-// Scrub returns a Task that runs one scrub pass. It calls beforeSlice before each slice (range of leaves), and
-// afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether a leaf was
-// checked in that slice. Concurrent changes can make a leaf impossible to check.
+// Scrub returns a Task that runs one scrub pass. The pass compares key files with leaves, the stored hashes of groups
+// of keys. It works in slices, each a range of leaves. It calls beforeSlice before each slice, and afterSlice once the
+// slice's findings are durable. afterSlice receives a function that reports whether a leaf was checked in that slice.
+// Concurrent changes can make a leaf impossible to check.
 func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, conclusive func(leaf int) bool), done func(error)) *Task {
 	return sd.newTask(func(t *Task) error {
 		sc := &scrubber{s: sd.s, write: t.write}
@@ -372,7 +373,8 @@ func (sd *Stepped) Suspects() []inventory.LeafID { return sd.s.Suspects() }
 // IsSuspect works like Store.IsSuspect.
 func (sd *Stepped) IsSuspect(leafID inventory.LeafID) bool { return sd.s.IsSuspect(leafID) }
 
-// AllSuspects returns all suspect leaves, including those that Suspects omits because they are not ready for repair.
+// AllSuspects returns all suspect leaves: those found not to match their files. Unlike Suspects, it includes leaves
+// that are not ready for repair.
 func (sd *Stepped) AllSuspects() []inventory.LeafID { return sd.s.m.state.trust.suspectLeaves() }
 
 // IsUntrusted reports whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.

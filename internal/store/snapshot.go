@@ -23,7 +23,7 @@ type snapshot struct {
 	salt         uint32        // seeds the journal's checksums; chosen once, then constant
 	ceiling      register.Time // upper bound on the time of all promised ballots; see Store.Ceiling
 	parts        []partition
-	trust        trustState // the copies and leaves that are not trusted
+	trust        trustState // which keys' files may be damaged or outdated
 }
 
 func (s *snapshot) clone() snapshot {
@@ -142,11 +142,11 @@ func (s *Store) loadCheckpointCopy(damage error) (snapshot, error) {
 const (
 	checkpointMagicPrefix = "estorajed checkpoint "
 	checkpointMagic       = checkpointMagicPrefix + "3\n"
-	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
+	// sparseMagic starts the sparse format, which omits the digests of empty partitions. A digest is an array of
+	// hashes, called leaves, that summarizes a partition's records.
 	sparseMagic = checkpointMagicPrefix + "4\n"
-	// maxDensePartitions is the largest partition count that the first release supports. That release reads only the
-	// dense format, which stores all leaves. Rings up to this size keep the dense format, so that the first release can
-	// read their checkpoints. Larger rings use the sparse format.
+	// maxDensePartitions is the largest partition count that uses the dense format, which stores every digest. The
+	// first release supports this many partitions and reads only that format. Larger stores use the sparse format.
 	maxDensePartitions = 1 << 14
 )
 
@@ -190,7 +190,7 @@ func (s *snapshot) encode() []byte {
 	return le.AppendUint32(b, checksum(b))
 }
 
-// append encodes the lists of damaged copies and suspect leaves for the checkpoint, and appends them to b.
+// append encodes two lists and appends them to b: the damaged copies, and the leaves that do not match their files.
 func (d *trustState) append(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(b, uint32(len(d.marks)))

@@ -10,8 +10,8 @@ import (
 
 // The reserve is the disk space that stays free for deletes, checkpoints and pending key file writes. It is 5% of the
 // disk (at most reserveBytesMax), plus the size of one journal segment. Inodes are reserved too. A partition's folder
-// takes an inode, but is not created until the first key is written. If inodes are scarce, the reserve therefore
-// includes one for each missing folder.
+// takes an inode, but is not created until the first key is written. So if inodes are scarce, the reserve also includes
+// one inode for each folder that is yet to be created.
 const (
 	reserveDivisor   = 20
 	reserveBytesMax  = 1 << 30
@@ -30,8 +30,8 @@ type space struct {
 	mu          sync.Mutex
 	usage       Usage
 	byteBudget  int64 // bytes that may be written before the next query
-	inodeBudget int64
-	full        bool
+	inodeBudget int64 // files that may be created before the next query
+	full        bool  // the last query found no room for a small file outside the reserve
 }
 
 func newSpace(fs vfs.FS, segmentSize int64, partitions int, pendingWrites func() (bytes, files int64)) (*space, error) {

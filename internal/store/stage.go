@@ -22,8 +22,8 @@ import (
 type stagedValue struct {
 	file      vfs.File
 	length    int64
-	sum       uint64
-	blockSums []uint32
+	sum       uint64   // xxhash of the whole value
+	blockSums []uint32 // the checksum of each block of the value
 	stagedAt  time.Time
 }
 
@@ -159,10 +159,9 @@ func (s *Store) unstage(id register.Stamp) *stagedValue {
 	return st
 }
 
-// expireStaged removes values that have remained staged for longer than any write takes. The coordinator that staged
-// such a value has most likely died, or can no longer report that the write is over. A write that later refers to such
-// a value finds it gone and is refused. If a write races with the expiry, either the write takes the value or
-// expireStaged removes it, never both.
+// expireStaged removes values that have remained staged for longer than any write takes. The node that coordinated the
+// write has most likely died or become unreachable. A later Put finds the value gone. If a Put races with the expiry,
+// only one of the two takes the value.
 func (s *Store) expireStaged() {
 	now := s.cfg.Clock()
 	var expired []register.Stamp
@@ -231,8 +230,9 @@ func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, n
 	return st.file.Close()
 }
 
-// reuseBytes handles a record that is proposed again without its value. It takes the value's bytes from the local copy,
-// which must have the same Version as the record. A small value becomes inline; a large one is staged again.
+// reuseBytes handles a record that is proposed again without its value. It takes the bytes from the key's current
+// record, which must have the same Version. A large value is staged again and returned. A small value becomes inline,
+// and the result is nil.
 func (s *Store) reuseBytes(ctx context.Context, it *item) (*stagedValue, error) {
 	cur, body, err := s.Read(ctx, it.Key)
 	if damage, ok := errors.AsType[*register.DamageError](err); ok {

@@ -14,7 +14,7 @@
 //
 // Checkpoints limit the journal's size, and thus memory use and recovery time. A checkpoint starts a new journal
 // segment and waits until every record of the old segments has been written to its key file. Then it syncs the whole
-// file system once, saves the partitions' digests and drops the old segments.
+// file system once, saves each partition's digest (hashes that summarize its records) and drops the old segments.
 //
 // Recovery applies the journal's entries to the key files. For each key the higher ballot wins, so replaying twice
 // changes nothing. A crash may leave a key file torn. The journal still holds that file's record, which is served from
@@ -32,7 +32,7 @@
 // and removals reach the disk.
 //
 // To follow a write, read write.go, machine.go, commit.go, writeback.go, keyfile_write.go and checkpoint.go in this
-// order. After a crash, recover.go takes over. trust.go tracks damaged and lost files, and scrub.go finds them.
+// order. After a crash, recover.go takes over. scrub.go searches for damaged and lost files, and trust.go tracks them.
 package store
 
 import (
@@ -73,7 +73,7 @@ type Store struct {
 	blocks          blockPool
 	evictions       atomic.Int64 // number of cache evictions
 	resultChans     sync.Pool    // result channels (chan error) that Store.write reuses
-	caseInsensitive bool         // the file system is case-insensitive; set by open, then constant
+	caseInsensitive bool         // the file system is case-insensitive; set by Open, then constant
 	syncMu          sync.Mutex   // held while the whole file system is synced
 
 	generations []atomic.Uint32 // per partition, the current generation; changed under mu
@@ -95,8 +95,8 @@ type Store struct {
 	recent           recentWrites // key files written since the last sync of the whole file system
 	staged           map[register.Stamp]*stagedValue
 	segmentFiles     map[uint64]vfs.File     // the open segment files that this process created, by segment ID
-	damagedFiles     map[string]*damagedFile // damaged files found by reads and not yet journalled; at most maxDamagedFiles
-	toMark           []*damagedFile          // the entries of Store.damagedFiles that markNextDamaged has not examined yet
+	damagedFiles     map[string]*damagedFile // by path; found by reads, not journalled yet; at most maxDamagedFiles
+	toMark           []*damagedFile          // the damagedFiles that markNextDamaged has not examined yet
 	audits           []*audit                // running checks of files against a digest; notified of each durable entry
 	scrubStatus      ScrubStatus
 	journalRoom      chan struct{} // closed and replaced when the journal has room again
@@ -146,7 +146,7 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// pendingWrites returns the space that pending key files will take.
+// pendingWrites returns the bytes and the number of the key files that are still to be written.
 func (s *Store) pendingWrites() (bytes, files int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -203,8 +203,8 @@ type Status struct {
 	Pending        int // keys whose files are still to be written
 	Staged         int // staged values that no record refers to yet
 	StagedBytes    int64
-	Damaged        int // copies found damaged, not counting suspect leaves
-	Suspects       int // leaves whose files do not match their digest
+	Damaged        int // keys whose copy on this node was found damaged
+	Suspects       int // digest leaves (hashes of a group of keys) that do not match the key files
 	Scrub          ScrubStatus
 
 	CacheEntries int

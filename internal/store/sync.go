@@ -46,8 +46,8 @@ func (r *recentWrites) add(it *item) {
 	r.sinceSync[it.hash] = writtenRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
-// lookup returns the record that was last written to the key's file. It returns the zero Prior if the
-// file was not written recently. The file is outdated if its record is older than the returned one.
+// lookup returns the record that was last written to the key's file. It returns the zero Prior if the file was not
+// written recently. A file that holds an older record is outdated.
 func (r *recentWrites) lookup(hash uint64) journal.Prior {
 	if f, ok := r.sinceSync[hash]; ok {
 		return f.Prior
@@ -124,7 +124,7 @@ func (s *Store) reportOutdated(folder string, k key.Key) error {
 }
 
 // dirtyFolders are the folders whose directory entries a checkpoint must sync. They are tracked only if Config.SyncEach
-// is set.
+// is set; otherwise one sync of the whole file system covers them.
 type dirtyFolders struct {
 	enabled bool
 	mu      sync.Mutex
@@ -160,7 +160,7 @@ func (s *Store) syncFiles() error {
 	for i, dir := range folders {
 		err := s.fs.SyncDir(dir)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // discarded meanwhile
+		case errors.Is(err, fs.ErrNotExist): // the folder was removed meanwhile
 		case isResourceShortage(err):
 			for _, dir := range folders[i:] {
 				s.dirty.add(dir)

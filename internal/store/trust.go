@@ -17,9 +17,10 @@ import (
 // A trustState lists the copies that are not trusted: damaged ones, and those that may be older than the last
 // acknowledged write. Reads of such a copy fail until its key is written again.
 //
-// A copy loses trust in two ways. A mark records that one key's copy is damaged. A suspect leaf is a digest leaf that
-// does not match its key files; none of its keys is trusted. Each record contributes a hash to its leaf, called the
-// record's share. The leaf's hash is the XOR of these shares.
+// A copy loses trust in two ways: through a mark, or through a suspect leaf. A mark records that one key's copy is
+// damaged. A leaf is one hash in a partition's digest, and covers a group of keys. Each record contributes a hash to
+// its leaf, called the record's share. The leaf is the XOR of these shares. A leaf that does not match its key files
+// becomes suspect, and all its keys lose trust.
 //
 // Marks and suspect leaves must survive a restart, so a checkpoint saves them (see snapshot). Each begins and ends with
 // a journal entry. A replay applies these entries in their original order, and the checkpoint saves the result. A
@@ -29,7 +30,7 @@ type trustState struct {
 	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
 	suspects    map[inventory.LeafID]*suspectLeaf
 	trustedKeys int       // number of trusted keys in all suspect leaves
-	now         time.Time // time at which the current batch became durable; set by Store.finishBatch
+	now         time.Time // when the latest journal write became durable; set by Store.finishBatch
 }
 
 const (
@@ -122,8 +123,8 @@ func (d *trustState) restore(it *item) {
 	}
 }
 
-// addSuspect makes a leaf suspect. inMemory holds the leaf's records whose key files are not written yet. Their keys
-// stay trusted, because these records are newer than any file.
+// addSuspect makes a leaf suspect. inMemory holds the shares of the leaf's records that are not in key files yet. Their
+// keys stay trusted, because these records are newer than any file.
 func (d *trustState) addSuspect(leafID inventory.LeafID, inMemory trustedShares, segment uint64) {
 	if d.suspects[leafID] == nil {
 		d.suspects[leafID] = &suspectLeaf{inMemory, d.now, segment}
@@ -152,9 +153,9 @@ func (d *trustState) revokeTrust(susp *suspectLeaf, hash uint64) {
 	d.trustedKeys += len(susp.trusted)
 }
 
-// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. Only copies
-// with an unreadable ballot had an unknown share. The leaf's hash has just been recomputed from the files, and such
-// copies were left out. So their shares are now known to be 0.
+// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A share was
+// unknown only if the copy's ballot was unreadable. The leaf's hash has just been recomputed without such copies, so
+// their shares are now 0.
 func (d *trustState) clearSuspect(leafID inventory.LeafID) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
@@ -269,7 +270,7 @@ func (s *Store) clearSuspect(ctx context.Context, leafID inventory.LeafID, liste
 			return err
 		}
 		if report.damage != nil && report.key != "" {
-			_ = s.reportDamage(ctx, report.key, report.damage) // the copy gets a mark, and a later attempt clears the leaf
+			_ = s.reportDamage(ctx, report.key, report.damage) // marks the copy; a later attempt clears the leaf
 		}
 		if err := ctx.Err(); err != nil {
 			return err

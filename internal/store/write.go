@@ -17,9 +17,9 @@ import (
 // storage. The record becomes visible at that moment. Once the entry is queued, Put waits for the result even if ctx
 // ends. The caller must ensure that successive records of a key have increasing ballots.
 //
-// If the value is neither inline nor staged, Put reuses the local copy's bytes. In that case, the local copy's Version
-// must equal rec.Version. The epoch argument is the epoch of the replica set that accepted the record. Put refuses the
-// record if the partition was discarded in a later epoch.
+// The value's bytes are normally inline in rec, or staged: already written to a file by Stage. Otherwise Put reuses the
+// bytes of the key's current record, whose Version must equal rec.Version. The epoch argument is the epoch of the
+// replica set that accepted the record. Put refuses the record if the partition was discarded in a later epoch.
 //
 // A *register.NotWrittenError means that nothing was written, and nothing will be. It wraps the cause:
 // register.ErrFull, ErrFailed, ErrStopped, ErrOverload, ctx.Err(), or a problem with the value's bytes. A
@@ -69,7 +69,7 @@ func (s *Store) newPutItem(ctx context.Context, k key.Key, epoch uint64, rec reg
 }
 
 // reserve reserves the space that a record's file will need. On a full disk, a small value may still replace another
-// small value, because it is written into the existing file.
+// small value, because the existing file is overwritten.
 func (s *Store) reserve(ctx context.Context, k key.Key, rec *register.Record) error {
 	length := int64(len(rec.Value.Inline))
 	reserveErr := s.space.reserve(length, 1)
@@ -175,9 +175,10 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 // record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit.
-// loadPrior reads even an untrusted copy, because the write must remove the old record's hash from the digest. If the
-// file is unreadable, only the record's kind is known: the folder shows whether it is a value or a tombstone.
+// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. The
+// write must remove the old record from the digest, the hashes that summarize a partition. So loadPrior reads even a
+// copy that may be damaged or outdated. If the file is unreadable, only the record's kind is known: the folder shows
+// whether it is a value or a tombstone.
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
@@ -246,8 +247,8 @@ func (s *Store) Purge(ctx context.Context, k key.Key, ballot register.Stamp) err
 	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, ballot)))
 }
 
-// Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a
-// write of k is pending, Clear returns an error and does nothing. Errors as for Put.
+// Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is intact, or a write
+// of k is pending, Clear returns an error and does nothing. Other errors are as for Put.
 func (s *Store) Clear(ctx context.Context, k key.Key) error {
 	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, register.Stamp{})))
 }

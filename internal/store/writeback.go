@@ -21,7 +21,8 @@ type fileJob struct {
 	folder string
 }
 
-// writeNextFile writes one key file. If none is due, it removes obsolete files instead (see sweepJob).
+// writeNextFile writes one key file. If none is due, it removes obsolete files instead (see sweepJob). It returns
+// whether to call it again, and how long to pause first.
 func (s *Store) writeNextFile() (bool, time.Duration) {
 	s.mu.Lock()
 	due := s.m.filesDue(s.stopped || time.Since(s.lastBatchAt) > writebackIdleDelay)
@@ -62,8 +63,9 @@ func (m *machine) overMemoryLimit() bool {
 //
 // A checkpoint cannot drop old journal segments until their records are in key files. If the journal fills again before
 // the checkpoint ends, all writes stop. To help a waiting checkpoint finish sooner, nextFile defers the records of the
-// current segment. Deferring also saves file writes for hot keys. nextFile stops deferring if pending records take too
-// much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
+// newest segment, which the checkpoint keeps. Deferring also saves file writes for hot keys. nextFile stops deferring
+// if pending records take too much memory (see overMemoryLimit), or if a file write has failed (see
+// checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(diskFull bool) (fileJob, bool) {
@@ -194,8 +196,8 @@ func (m *machine) enqueueFile(k key.Key, s *slot) {
 	}
 }
 
-// A sweepJob removes something obsolete: a staged file, or the folder of a discarded partition. It is not urgent. If
-// the process ends first, recovery queues it again.
+// A sweepJob removes something obsolete: the staged (temporary) file of a large value, or the folder of a discarded
+// partition. The job is not urgent. If the process ends first, the next start finds the leftovers.
 type sweepJob struct {
 	file   string
 	folder string

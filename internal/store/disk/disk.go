@@ -74,9 +74,9 @@ func Open(root string) (*FS, error) {
 	return &FS{root: root, fd: fd, kind: kind, syncEach: !ok}, nil
 }
 
-// syncfsReportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback
-// errors since 5.8, and errors of the file system's journal since 5.17. If the release string cannot be parsed,
-// syncfsReportsErrors returns false.
+// syncfsReportsErrors returns true if syncfs reports all errors in the given kernel release. Since Linux 5.8, syncfs
+// reports writeback errors. Since 5.17, it also reports errors of the file system's journal. If the release string
+// cannot be parsed, syncfsReportsErrors returns false.
 func syncfsReportsErrors(release string) bool {
 	var major, minor int
 	if n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor); n < 2 {
@@ -211,8 +211,8 @@ func (d *FS) SyncAll() error {
 	return nil
 }
 
-// Usage returns how full the file system is. Only space that is available to this process counts as free. Block counts
-// are in units of f_frsize, not f_bsize. The latter is the preferred I/O size and may be larger (NFS, FUSE).
+// Usage returns how full the file system is. Only space that is available to this process counts as free. statfs counts
+// blocks in units of f_frsize. Its f_bsize is only the preferred I/O size, and may be larger (NFS, FUSE).
 func (d *FS) Usage() (vfs.Usage, error) {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(d.fd, &st); err != nil {

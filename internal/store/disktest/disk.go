@@ -239,8 +239,8 @@ func (d *Disk) find(op, name string) (*inode, error) {
 
 // persistEntries makes the entries of a folder durable. The caller holds mu.
 func (d *Disk) persistEntries(dir string) {
-	// A synced change, such as a rename, may also touch a name outside dir. Earlier changes to that name must become
-	// durable, too. If they stayed pending, applying them later could undo the synced change.
+	// A rename into or out of dir also changes a name outside dir. Earlier changes to that name must become durable,
+	// too. If they stayed pending, applying them later could undo the rename.
 	persist := make([]bool, len(d.pending))
 	names := make(map[string]bool)
 	for i, c := range slices.Backward(d.pending) {

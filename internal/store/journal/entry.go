@@ -11,7 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A Kind says what an entry changes. The numbers are part of the on-disk format.
+// A Kind says what an entry changes. The numbers are part of the on-disk format. Do not reuse 7: it belongs to an
+// obsolete kind, which is not decoded.
 type Kind byte
 
 const (
@@ -21,10 +22,10 @@ const (
 	Ceiling     Kind = 4 // raises the ceiling: this node promises and accepts only ballots below that time
 	Purge       Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
 	MarkDamaged Kind = 6 // the key's copy, described by Prior, is damaged
-	// Recheck makes some keys of a suspect leaf untrusted again, because their files changed after repair.
+	// Recheck makes some keys of a suspect leaf (see Suspect) untrusted again. Their files changed after repair.
 	Recheck Kind = 9
-	// Suspect records that a digest leaf does not match the key files that it covers. (No kind has the number 7. An
-	// obsolete format used that number, and such entries are not decoded.)
+	// Suspect records that a leaf does not match its key files. A leaf is one hash in a partition's digest, and covers
+	// a group of keys. Each of these keys is untrusted until it is rewritten.
 	Suspect Kind = 10
 	// ClearSuspect records that a suspect leaf was recomputed from its files and is trusted again. Delta corrects the
 	// digest, and Surplus corrects the partition's record counts.
@@ -34,14 +35,14 @@ const (
 // An Entry is one change in the journal. Its kind says which fields are used.
 type Entry struct {
 	Kind    Kind
-	Part    int // the partition
-	Gen     uint32
+	Part    int    // the partition
+	Gen     uint32 // the partition's generation, which each Discard raises
 	Key     key.Key
 	Rec     register.Record
-	Prior   Prior // what Rec replaces
-	Damaged bool  // Prior describes a copy that cannot be trusted
-	Leaf    int
-	Delta   uint64
+	Prior   Prior    // what Rec replaces
+	Damaged bool     // Prior describes a copy that cannot be trusted
+	Leaf    int      // for Suspect, Recheck and ClearSuspect: the leaf's index in the digest
+	Delta   uint64   // for ClearSuspect: XORed into the leaf
 	Surplus Tally    // for ClearSuspect: subtracted from the partition's record counts; may be negative
 	Hashes  []uint64 // for Recheck: hashes of the keys that are no longer trusted
 	Ceiling register.Time

@@ -7,7 +7,7 @@ import (
 )
 
 // A Prior describes the old record that a new record replaces. The store needs it to remove the old record from the
-// partition's digest.
+// partition's digest, the hashes that summarize its records.
 type Prior struct {
 	Ballot register.Stamp
 	Kind   register.Kind

@@ -33,7 +33,8 @@ func ParseFileName(name string) (uint64, bool) {
 	return id, err == nil && len(name) == 16
 }
 
-// A Segment is a parsed journal file. Its chain is the unbroken sequence of valid batches from offset 0.
+// A Segment is a parsed journal file. It holds batches, groups of entries that were written and synced together. Its
+// chain is the unbroken sequence of valid batches from offset 0.
 type Segment struct {
 	ID    uint64
 	salt  uint32
@@ -47,7 +48,7 @@ type Segment struct {
 }
 
 // Parse follows the chain of batches from the start of a segment. Then it searches the rest of the file for remains of
-// other batches. Their headers may show that the chain was broken by damage, not by a crash (see Trim). Only the
+// other batches. The headers of those batches may show that damage, not a crash, broke the chain (see Trim). Only the
 // chain's entries stay in memory.
 func Parse(id uint64, salt uint32, r io.ReaderAt, size int64) (Segment, error) {
 	s := Segment{ID: id, salt: salt, size: size}

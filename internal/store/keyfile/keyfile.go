@@ -28,7 +28,7 @@ const (
 	footerMagic = "\nestoraje1 "
 	footerSize  = len(footerMagic) + 9 + len(" length ") + 20 + len(" trailer ") + 8 +
 		len(" ballot ") + 25 + len(" version ") + 25 + len(" crc ") + 8 + 1
-	maxTrailerSize = 1 << 20 // maximum trailer size in bytes; a larger size in the footer means that the file is damaged
+	maxTrailerSize = 1 << 20 // in bytes; a footer that claims a larger trailer is damaged
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
