@@ -84,7 +84,7 @@ type families struct {
 	QuorumDuration      telemetry.Histograms     // phase; seconds
 	ReplicaSilences     telemetry.Counters       // phase
 	TurnWait            telemetry.Histograms     // seconds
-	CoordinatorOverload telemetry.Counters       // where
+	CoordinatorOverload telemetry.Counters       // name of the limit that was reached
 	CoordinatorLate     telemetry.ScrapedCounter // peer
 	Forwards            telemetry.Counters       // reason
 	Promises            telemetry.Counters
@@ -120,7 +120,7 @@ type families struct {
 	StagingFiles       telemetry.ScrapedGauge
 	StagingBytes       telemetry.ScrapedGauge
 	StoreDamaged       telemetry.ScrapedGauge
-	StoreDamages       telemetry.Counters // detected by
+	StoreDamages       telemetry.Counters // how the damage was detected
 	StoreSuspects      telemetry.ScrapedGauge
 	ScrubFiles         telemetry.Counters // result
 	ScrubBytes         telemetry.Counters
@@ -247,10 +247,11 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 	return bounds
 }
 
-// foldRequest merges label combinations to keep the number of request series small. labels[0] is the index of the
-// route, and labels[1] is the index of the method. foldRequest rewrites labels[1] in place. On endpoints such as
-// /_health, GET and HEAD are recorded as GET, and all other methods as _OTHER. For reserved paths that are not
-// endpoints, and for malformed requests, every method is recorded as _OTHER.
+// foldRequest keeps the number of request series small by recording several methods as one. labels[0] is the index of
+// the route. labels[1] is the index of the method, and is rewritten in place:
+//   - A request for a key keeps its method.
+//   - On endpoints such as /_health, GET and HEAD become GET. All other methods become _OTHER.
+//   - On unused reserved paths and in malformed requests, every method becomes _OTHER.
 func foldRequest(labels []int) {
 	switch {
 	case labels[0] == RouteKey:
@@ -275,9 +276,9 @@ func foldRequestCode(labels []int) {
 	}
 }
 
-// foldDuration is like foldRequest, but also avoids series for status classes that cannot occur. No request ends with
-// 1xx, and only RouteKey can return 3xx. On read-only routes the method _OTHER never succeeds, so it needs no 2xx
-// series there.
+// foldDuration is like foldRequest, but also drops the series of status classes that cannot occur. labels[2] is the
+// index of the status class. No request ends with 1xx, and only RouteKey returns 3xx. The method _OTHER never gets a
+// 2xx, except on RouteKey and RouteDelete.
 func foldDuration(labels []int) {
 	foldRequest(labels)
 	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
@@ -308,8 +309,8 @@ func foldStore(labels []int) {
 	}
 }
 
-// foldCoordinatorPhase maps the phases "learn" and "purge" to "accept". A coordinator's operations never include
-// "learn" or "purge", so these two need no series.
+// foldCoordinatorPhase maps the phases "learn" and "purge" to "accept". A coordinator runs neither, so they need no
+// series.
 func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept) }
 
 // foldRepairResult maps impossible pairs of cause and result to the result "error", so that they need no series. Any

@@ -7,8 +7,9 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// ClusterEvents returns callbacks that log what happens to this node's etcd and to its connection with the cluster.
-// The callbacks update no metrics; scrapeCluster reads those from cluster.Status.
+// ClusterEvents returns callbacks that log what happens to this node's etcd and to its connection with the cluster. A
+// voter is a node that runs a voting member of etcd. The cluster's metrics come from scrapeCluster, not from these
+// callbacks.
 func (o *Observer) ClusterEvents() cluster.Events {
 	return cluster.Events{
 		Log: func(level, message string, args []any) {

@@ -16,7 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// StoreEvents returns callbacks that count the store's events and log those that may need an operator's attention.
+// StoreEvents returns callbacks that count the store's events and log those that may need an operator's attention. The
+// scrub is the store's background check of all files. A leaf is a group of keys within a partition.
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics
 	hits, misses := m.CacheHits.At(), m.CacheMisses.At()
@@ -62,7 +63,7 @@ func (o *Observer) StoreEvents() store.Events {
 		},
 		ScrubCompleted: func(status store.ScrubStatus) {
 			m.ScrubPasses.At(Done).Inc()
-			scrubFailures.isFirstFailure(nil)
+			scrubFailures.isFirstFailure(nil) // ends the streak, so the next failure is logged
 			o.logger.Info("scrub finished", "files", status.Files, "bytes", status.Bytes, "damaged", status.Damaged, "suspect_leaves", status.Suspects,
 				"strays", status.Strays, "took", status.Finished.Sub(status.Started).String())
 		},
@@ -147,7 +148,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			m.Takeovers.At(takeoverIndex(cause)).Inc()
 			node := to
 			if to == self {
-				node = 0
+				node = 0 // setCoordinator takes 0 for this node
 			}
 			setCoordinator(ctx, node)
 			if span := telemetry.SpanOf(ctx); span.Recording() {
@@ -170,7 +171,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 		Quorum: func(ctx context.Context, p register.Phase, took time.Duration) {
 			m.QuorumDuration.At(phaseIndex(p)).Observe(took.Seconds(), traceOf(ctx))
 			if p == register.Look {
-				return // a read needs no span event for its quorum, because the span ends at the same moment
+				return // a Look quorum normally ends a read, so the end of the span already shows its time
 			}
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("quorum", phaseKey.String(p.String()), millisKey.Float64(millis(took)))

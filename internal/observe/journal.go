@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// syncedCallback returns a callback that updates the metrics for each journal batch. If the batch contains sampled
-// writes, the callback also creates spans for it; see traceCommit.
+// syncedCallback returns a callback that updates the metrics for each journal batch, a group of writes that share one
+// disk sync. If the batch contains sampled writes, the callback also creates spans for it; see traceCommit.
 func (o *Observer) syncedCallback() func(store.Synced) {
 	m := o.metrics
 	syncs := [...]interface{ Inc() }{m.JournalSyncs.At(Done), m.JournalSyncs.At(Failed)}
@@ -30,10 +30,10 @@ func (o *Observer) syncedCallback() func(store.Synced) {
 	}
 }
 
-// traceCommit creates the spans for a journal batch that has already finished. A batch is a group of writes that share
-// one sync. The batch gets the span `journal commit`, which links to each sampled write. Each sampled write gets the
-// child span `journal sync`, which links back to `journal commit`. traceCommit returns the commit's trace, or the zero
-// Trace if no write is sampled.
+// traceCommit creates the spans for a journal batch that has already finished. The batch gets the span
+// `journal commit`, which links to each sampled write. Each sampled write gets the child span `journal sync`, which
+// links back to `journal commit`. traceCommit returns the trace of `journal commit`, or the zero Trace if no write is
+// sampled.
 func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {
@@ -67,7 +67,7 @@ func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	return traceOf(commitCtx)
 }
 
-// durableCallback returns a callback that records how long a journal entry waited for its batch.
+// durableCallback returns a callback that records how long a journal entry was queued before its batch was written.
 func (o *Observer) durableCallback() func(ctx context.Context, batch uint64, queued time.Duration) {
 	wait := o.metrics.JournalWait.At()
 	return func(ctx context.Context, batch uint64, queued time.Duration) {

@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Keys returns a wrapper that counts and times operations on keys. Each write also gets a span `coordinate ...`. A read
-// gets no span, because that span would only duplicate the span of the HTTP request.
+// Keys returns a wrapper that counts and times operations on keys. Each write also gets a span, `coordinate put` or
+// `coordinate delete`. A read gets none, because the HTTP request's span already covers it.
 func (o *Observer) Keys(next api.Keys) api.Keys {
 	return &instrumentedKeys{o, next}
 }

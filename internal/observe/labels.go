@@ -75,7 +75,8 @@ const (
 	ResultError
 )
 
-// Values of the "phase" label.
+// Values of the "phase" label. Look asks a replica for its accepted state. Prepare, Accept and Learn are the phases of
+// Paxos. Purge allows a replica to remove a tombstone.
 const (
 	PhaseLook = iota
 	PhasePrepare
@@ -101,13 +102,13 @@ const (
 	Failed
 )
 
-// Values of the "reason" label of forwarded operations.
+// Values of the "reason" label: why another node coordinates an operation.
 const (
-	ForwardNoCopy = iota
-	ForwardPreferred
+	ForwardNoCopy    = iota // this node has no copy of the key
+	ForwardPreferred        // the key is contended, so its first live replica coordinates all writes
 )
 
-// Values of the "cause" label of takeovers.
+// Values of the "cause" label: why one coordinator took over an operation from another.
 const (
 	TakeoverUnreachable = iota
 	TakeoverLate
@@ -121,13 +122,13 @@ const (
 	RoleReplica
 )
 
-// Values of the "state" label of impaired partitions.
+// Values of the "state" label of partitions that have a replica down.
 const (
 	ImpairedDegraded = iota
 	ImpairedUnavailable
 )
 
-// Values of the "result" label of moves.
+// Values of the "result" label: how the move of a partition to other nodes ended.
 const (
 	MoveCompleted = iota
 	MoveRolledBack
@@ -154,11 +155,11 @@ const (
 
 // Values of the "cause" label of keys that cannot be repaired.
 const (
-	BlockedDamaged = iota
-	BlockedSilent
+	BlockedDamaged = iota // other copies are damaged too
+	BlockedSilent         // other replicas do not answer
 )
 
-// Values of the "result" label in RepairRounds and RepairPartitions.
+// Values of the "result" label: how a comparison of copies with a peer ended.
 const (
 	RepairEqual = iota
 	RepairDivergent
@@ -196,8 +197,8 @@ func messageKinds() (names []string) {
 }
 
 // The labels of the metrics catalogue. Where possible, a label takes its values from the package being measured, such
-// as api.RouteKey. The values "patience" and "recovery" are never counted; they remain because released versions export
-// them.
+// as api.RouteKey. Two values are never counted: "patience" in Overloads and "recovery" in DetectedBy. They remain so
+// that existing queries keep working.
 var (
 	Routes = label("route", []string{
 		RouteKey: api.RouteKey, RouteMetrics: api.RouteMetrics, RouteHealth: api.RouteHealth, RouteReady: api.RouteReady,

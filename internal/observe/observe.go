@@ -1,9 +1,9 @@
 // Package observe makes the daemon's work visible in metrics, traces and log lines.
 //
-// It connects package telemetry with the other packages in three ways. It wraps parts, such as the store, in decorators
-// with the same interface. It provides the callbacks in each package's Events struct. It reads a part's Status during a
-// scrape. The package never changes a result or an error. It looks up each metric once, at startup. It builds spans
-// only for traces that are sampled for export.
+// It connects package telemetry with a node's components in three ways. It wraps a component, such as the store, in a
+// decorator with the same interface. It provides the callbacks in a component's Events struct. It reads a component's
+// Status during a scrape. The package never changes a result or an error. It builds spans only for traces that are
+// sampled for export.
 //
 // Catalogue returns the table of all metrics. Its rows are in rows.go and rows_*.go, its labels in labels.go.
 //
@@ -20,12 +20,12 @@
 // each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. `peer carry` is a
 // forwarded write; its children show the work of the remote coordinator.
 //
-// The following steps usually touch only memory: `store head`, `store read`, `store stage`, and the receiver's side of
-// a look or prepare request. They get a span only if they failed or took longer than Config.Quick. Such a span is
-// created after its step has ended, so it has no children.
+// The following steps usually touch only memory: `store head`, `store read`, `store stage`, and answering a peer's
+// Paxos prepare or look (a request for the key's accepted state). These steps get a span only if they failed or took
+// longer than Config.Quick. Such a span is created after its step has ended, so it has no children.
 //
 // A journal batch serves many writes, so it gets its own trace, with the root span `journal commit`. That span links to
-// each sampled write, and the write's `journal sync` links to the batch.
+// each sampled write. The write's `journal sync` span links back.
 package observe
 
 import (
@@ -73,7 +73,7 @@ type Observer struct {
 	slowThreshold  time.Duration
 	quickThreshold time.Duration
 	scrubPeriod    time.Duration
-	lateAnswers    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts the node's late answers
+	lateAnswers    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts how often that node answered too slowly
 }
 
 // New returns an Observer. It starts no goroutines.
@@ -100,8 +100,8 @@ func (*Observer) AppendTraceparent(ctx context.Context, b []byte) []byte {
 	return b
 }
 
-// Hop returns the name of the node that coordinated a request's operation, and how many hops away that node is. The
-// name is "" if no operation was started.
+// Hop returns the name of the node that coordinated a request's operation, and how many hops away that node is. The hop
+// count is 0 for this node and 1 for any other. The name is "" if no operation was started.
 func (o *Observer) Hop(ctx context.Context) (coordinator string, hops int) {
 	r := requestOf(ctx)
 	switch {

@@ -16,7 +16,8 @@ import (
 )
 
 // RepairEvents returns callbacks that count repairs and log events that may need an operator's attention. Each key
-// repair gets its own trace, with the root span `repair key`.
+// repair gets its own trace, with the root span `repair key`. A hint is a note that a peer missed a write. A leaf is a
+// group of keys within a partition.
 func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
 	stored, dropped, listed, repairedBytes := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
@@ -36,7 +37,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			}
 		},
 		HintsReplayed: func(d repair.ReplayResult) {
-			level := hclog.Debug // if !d.WasDown, the peer was slow rather than down
+			level := hclog.Debug // a peer that was merely slow is routine
 			if d.WasDown {
 				level = hclog.Info
 			}
@@ -79,8 +80,8 @@ func (o *Observer) RepairEvents() repair.Events {
 	}
 }
 
-// blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. Such keys are
-// retried repeatedly, and would otherwise flood the log. The interval applies to each repair.Obstacle separately.
+// blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. Repair keeps
+// retrying such keys, which would flood the log. Each cause (repair.Obstacle) has its own interval.
 const blockedLogInterval = time.Minute
 
 // blockedLogger returns a function that logs a key whose repair is blocked. The log line includes advice for the
@@ -117,7 +118,7 @@ func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 		case r.Divergent > 0:
 			result = RepairDivergent
 			if r.Updated+r.Settled+r.Failed == 0 {
-				break // nothing to log: writes were in progress, or the peer lags and must fetch the keys itself
+				break // this node repaired nothing: writes were in flight, or only the peer's copies are outdated
 			}
 			o.logger.Info("copies differed", "peer", o.nameOf(r.Node), "partitions", r.Divergent, "lacking", r.Lacking,
 				"taught", r.Updated, "settled", r.Settled, "failed", r.Failed, "took", r.Took.Round(time.Millisecond).String())

@@ -26,18 +26,18 @@ import (
 const DefaultSlow = time.Second
 
 // minTransferRate raises the slow-request threshold for large requests. A request counts as slow only if it takes
-// longer than Config.Slow plus the time to transfer its bytes at this rate. Time spent waiting for the client is
-// excluded, because a slow connection is not the node's fault.
+// longer than Config.Slow plus the time to transfer its bytes at this rate. Time spent waiting for the client never
+// counts, because a slow connection is not the node's fault.
 const minTransferRate = 1 << 20 // bytes a second
 
 // maxLogLinesPerSecond limits how many failed or slow requests are logged per second. If the disk is full or a quorum
 // is missing, all requests fail for the same reason and would flood the log. The metrics still count every request.
-// Internal errors are bugs and are always logged.
+// Responses with status 500 indicate bugs, and are always logged.
 const maxLogLinesPerSecond = 100
 
-// Requests returns the callbacks that instrument the API's requests. Each request is counted, timed, logged and
-// given a trace id. A sampled request also gets a server span. A request is logged at debug level, or at a higher level
-// if the request failed or was slow.
+// Requests returns the callbacks that instrument the API's requests. Each request is counted, timed, logged and given a
+// trace id. A sampled request also gets a server span. Failed and slow requests are logged as warnings or errors, all
+// others at debug level.
 func (o *Observer) Requests() api.Events {
 	ro := &requestObserver{Observer: o, logLimiter: newLogLimiter(maxLogLinesPerSecond, time.Second), handshakeLogLimiter: newLogLimiter(1, handshakeLogInterval)}
 	for status := range ro.codeIndex {
@@ -151,12 +151,12 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 	m, t := ro.metrics, traceOf(ctx)
 	route, method := state.route, Methods.Index(s.Method)
 	if s.Method == http.MethodOptions && s.Route != api.RouteKey {
-		method = MethodGet // OPTIONS here is a load balancer's probe, so count it with the GET probes
+		method = MethodGet // load balancers probe endpoints with OPTIONS or GET; count both as GET
 	}
 	m.HTTPInFlight.At(route).Add(-1)
 	m.HTTPRequests.At(route, method, int(ro.codeIndex[min(s.Status, len(ro.codeIndex)-1)])).Inc()
 	m.HTTPDuration.At(route, method, statusClass(s.Status)).Observe(s.Elapsed.Seconds(), t)
-	bodyRoute := min(route, 1) // the size histograms have only two routes: 0 for keys, 1 for the rest
+	bodyRoute := min(route, 1) // the body size histograms distinguish only keys (0) from all other routes (1)
 	if s.BytesIn > 0 {
 		m.HTTPRequestBytes.At(bodyRoute).Observe(float64(s.BytesIn), t)
 	}

@@ -79,9 +79,9 @@ func endSpan(span telemetry.Span, result int, err error, attributes ...attribute
 	span.End()
 }
 
-// backdateSpan creates a span, with a start time in the past, for a step that has already finished. A step gets such a
-// span only if it failed or took longer than Config.Quick. For other steps, and for unsampled traces, backdateSpan
-// returns the zero Span.
+// backdateSpan creates a span, with a start time in the past, for a step that has already finished. The step must
+// belong to a sampled trace, and must have failed or taken longer than Config.Quick. Otherwise backdateSpan returns the
+// zero Span.
 func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
 	if took <= o.quickThreshold && !isNodeFault(result) || !o.tracer.IsSampled(ctx) {
 		return telemetry.Span{}
@@ -90,8 +90,8 @@ func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatc
 	return span
 }
 
-// uploadReader wraps the request body of a write. It remembers read errors, so that they are blamed on the
-// client rather than the node. For an unsampled write, this wrapper is the observer's only allocation.
+// uploadReader wraps the request body of a write. It remembers read errors, so that they are blamed on the client
+// rather than the node. It is the only allocation that this package adds to an unsampled write.
 type uploadReader struct {
 	src io.Reader
 	err error // last error from reading the body; never io.EOF
@@ -114,12 +114,12 @@ func resultOfUpload(body io.Reader, err error) int {
 	return result
 }
 
-// A downloadReader wraps the body returned by a sampled read. Its span lasts until Close.
+// A downloadReader wraps the value that a read in a sampled trace returns. Close ends the read's span.
 type downloadReader struct {
 	io.ReadSeekCloser
 	getSpan   func(result int, readTime time.Duration) telemetry.Span // returns the span to end; called by Close
-	result    int
-	readTime  time.Duration // time spent inside Read, which excludes waiting for the client
+	result    int                                                     // index into Results.Values
+	readTime  time.Duration                                           // total time inside Read; waiting for the client happens between calls
 	bytesRead int64
 	err       error // error to report in the span; never io.EOF
 }

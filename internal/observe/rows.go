@@ -75,8 +75,8 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_quorum_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Fold: foldCoordinatorPhase, Buckets: telemetry.DurationBuckets(), Target: &f.QuorumDuration,
-			Help: "Time from the start of a Paxos phase until enough replicas had answered to decide the phase.",
-			Use:  "The accept phase depends on the replicas' journals. The prepare and look (read) phases depend on the network.",
+			Help: "Time from the start of a Paxos phase until enough replicas had answered.",
+			Use:  "The phase 'accept' waits for the replicas' disks. The phases 'prepare' and 'look' (reading the replicas' state) wait mainly for the network.",
 		},
 		{
 			Name: "coordinator_silences_total", Unit: "messages", Labels: []telemetry.Label{Phases}, Fold: foldCoordinatorPhase, Target: &f.ReplicaSilences,
@@ -90,7 +90,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_overloads_total", Unit: "operations", Labels: []telemetry.Label{Overloads}, Target: &f.CoordinatorOverload,
-			Help: "Operations rejected because too many were in progress, or the queue for their key was too long or too slow.",
+			Help: "Operations rejected because the node, or the queue for their key, was overloaded.",
 			Use:  "The label value 'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. The label value 'patience' is unused and always 0.",
 		},
 		{
@@ -101,11 +101,11 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Target: &f.Forwards,
 			Help: "Operations forwarded to another node, because this node has no copy of the key or the key is contended.",
-			Use:  "The label value 'preferred' marks writes of contended keys. A key is treated as contended for a short time after any write, and for 10 s after a write that changed nothing. If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy.",
+			Use:  "If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy. The reason 'preferred' means that the key was written recently, so its first live replica coordinates the write. Recently means within 50 ms, or within 10 s if the earlier write changed nothing.",
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Target: &f.Promises,
-			Help: "Always 0; in the first release, it counted forwarded writes that carried a Paxos promise.",
+			Help: "Unused; always 0.",
 			Use:  "Retained so that existing queries keep working.",
 		},
 		{
@@ -150,7 +150,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_settles_total", Unit: "rounds", Target: &f.RegisterSettles,
-			Help: "Paxos rounds that re-proposed a state not yet known to be chosen.",
+			Help: "Paxos rounds that proposed a key's state again, because it was unknown whether a majority had accepted it.",
 			Use:  "A steady rate while no node is down means that reads overlap with writes of the same keys.",
 		},
 		{
@@ -160,7 +160,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_overwrites_total", Unit: "writes", Target: &f.RegisterOverwrites,
-			Help: "Writes that replaced a value after damage to too many copies had made it unreadable.",
+			Help: "Writes that replaced a value that was unreadable because too many of its copies were damaged.",
 			Use:  "The old value is lost, unless it survives in quarantine/ or in an older copy. Check the disks.",
 		},
 	}
@@ -170,7 +170,7 @@ func (f *families) replica() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "replica_wait_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Buckets: telemetry.DurationBuckets(), Target: &f.ReplicaWait,
-			Help: "Time that messages waited for a key's lock while another message held it for disk I/O.",
+			Help: "Time that messages to this replica waited for a key's lock, which is held during disk I/O.",
 			Use:  "High values mean many concurrent requests for the same keys.",
 		},
 		{
@@ -181,7 +181,7 @@ func (f *families) replica() []telemetry.Metric {
 		{
 			Name: "replica_promises", Unit: "keys", Target: &f.ReplicaPromises,
 			Help: "Keys for which the replica holds in-memory Paxos state, such as a promise.",
-			Use:  "Indicates memory use. Promises older than a cutoff time are dropped, because the replica refuses all such old ballots anyway.",
+			Use:  "Indicates memory use. Old promises are dropped automatically.",
 		},
 		{
 			Name: "replica_proven_tombstones", Unit: "keys", Target: &f.ReplicaProven,
@@ -286,7 +286,7 @@ func (f *families) cluster() []telemetry.Metric {
 		{
 			Name: "ring_partitions", Unit: "partitions", Labels: []telemetry.Label{Roles}, Essential: true, Target: &f.RingPartitions,
 			Help: "Partitions that this node holds, as primary (first in preference order) or as another replica.",
-			Use:  "Summed over all nodes, the number of primary partitions equals -partitions. Each node's share depends on its -weight.",
+			Use:  "The primary partitions of all nodes add up to the value of the -partitions flag. Each node's share depends on its -weight.",
 		},
 		{
 			Name: "ring_expected_partitions", Unit: "partitions", Labels: []telemetry.Label{Roles}, Target: &f.RingExpected,
@@ -295,8 +295,8 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_impaired_partitions", Unit: "partitions", Labels: []telemetry.Label{Impairments}, Essential: true, Target: &f.RingImpaired,
-			Help: "Partitions of the whole ring that have a replica down, as seen by this node; the state is 'degraded' if a majority is still up, and 'unavailable' otherwise.",
-			Use:  "Keys in unavailable partitions cannot be read or written, so start the nodes that are down. A degraded partition may become unavailable if one more node fails.",
+			Help: "Partitions of the whole ring that have a replica down, as seen by this node.",
+			Use:  "The state 'degraded' means that a majority of the replicas is still up. 'unavailable' means that it is not, so the keys cannot be read or written. Start the nodes that are down.",
 		},
 	}
 }
@@ -311,7 +311,7 @@ func (f *families) rebalance() []telemetry.Metric {
 		{
 			Name: "ring_moving_partitions", Unit: "partitions", Target: &f.RingMoving,
 			Help: "Partitions of the whole ring that are being moved to other nodes.",
-			Use:  "Only a few move at a time, because writes to them need a majority of both the old and the new nodes.",
+			Use:  "Only a few move at a time. A write to a moving partition needs a majority of its old nodes and a majority of its new nodes.",
 		},
 		{
 			Name: "ring_moves_total", Unit: "moves", Labels: []telemetry.Label{MoveResults}, Target: &f.RingMoves,

@@ -30,17 +30,17 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_streams", Unit: "values", Labels: peer, Target: &f.PeerStreams,
 			Help: "Large values being streamed to or from the peer.",
-			Use:  "Long-lived streams point to slow clients or a slow disk on the peer.",
+			Use:  "A persistently high number points to slow clients or a slow disk on the peer.",
 		},
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.PeerDuration,
 			Help: "Time that another node took to answer a request; a read is timed to its first byte.",
-			Use:  "The latency of 'accept' depends on the peers' journals. The latency of 'look' (reading a replica's record) and 'prepare' depends on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
+			Use:  "The kind 'accept' waits for the peer's disk. The kinds 'prepare' and 'look' (reading a replica's state) wait mainly for the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
 		},
 		{
 			Name: "peer_messages_total", Unit: "messages", Labels: []telemetry.Label{Messages, Directions}, Target: &f.PeerMessages,
 			Help: "Requests and responses exchanged with other nodes, by kind of request.",
-			Use:  "Divide by peer_frames_total to see how well messages are batched.",
+			Use:  "Divide by peer_frames_total to get the mean number of messages per frame.",
 		},
 		{
 			Name: "peer_frames_total", Unit: "frames", Labels: []telemetry.Label{Directions}, Target: &f.PeerFrames,
@@ -64,7 +64,7 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_overloads_total", Unit: "messages", Target: &f.PeerOverloads,
-			Help: "Incoming and outgoing messages that were refused because a per-peer limit on pending messages was reached.",
+			Help: "Messages to or from a peer that were refused because too many were already pending for that peer.",
 			Use:  "Rises when a node cannot keep up with its peers' requests.",
 		},
 	}

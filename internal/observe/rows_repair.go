@@ -25,7 +25,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepairResult, Target: &f.RepairKeys,
 			Help: "Keys that repair examined, by cause and result.",
-			Use:  "The results 'taught' (a lagging copy was updated) and 'settled' (a new Paxos round was needed) are normal after an outage. The causes 'damage' and 'suspect' point to a bad disk. For the result 'blocked', see repair_blocked_keys. If there are many errors, see the log.",
+			Use:  "The results 'taught' (a lagging copy was updated) and 'settled' (a new Paxos round was needed) are normal after an outage. The causes 'damage' (a corrupt file) and 'suspect' (missing or outdated files) point to a bad disk. For the result 'blocked', see repair_blocked_keys. If there are many errors, see the log.",
 		},
 		{
 			Name: "repair_value_bytes_total", Unit: "bytes", Target: &f.RepairBytes,
@@ -49,7 +49,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_listed_entries_total", Unit: "entries", Target: &f.RepairListed,
-			Help: "Entries in the key lists that this node fetched from peers; the lists show which keys caused a digest mismatch.",
+			Help: "Entries in the key lists that this node fetched from peers to find out which keys differ.",
 			Use:  "Does not rise while the copies agree.",
 		},
 		{
@@ -64,8 +64,8 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Target: &f.TombstonesProven,
-			Help: "Tombstones that are safe to purge because every replica holds them; the result 'error' means that some replicas have not yet been told that they may purge.",
-			Use:  "The count lags behind deletes by a minute or more. Purging slows down while copies are being repaired, and stops while a node is down.",
+			Help: "Tombstones that every replica is known to hold, and that may therefore be removed.",
+			Use:  "The result 'error' means that a replica could not be told yet to remove the tombstone. The count lags behind deletes by a minute or more. Removal slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{
 			Name: "repair_leaves_acquitted_total", Unit: "leaves", Labels: []telemetry.Label{DoneFailed}, Target: &f.LeavesCleared,
@@ -85,7 +85,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_speed_ratio", Unit: "ratio", Target: &f.RepairSpeed,
 			Help: "Repair's rate limit under client load, as a multiple of the base rate (90 keys or 4 MiB per second).",
-			Use:  "Ranges from 1 to 8, and grows while the clients' p99 latency stays near normal. If it stays 1 during a long repair, either repair already slows clients down, or there are too few requests to measure the latency.",
+			Use:  "Ranges from 1 to 8, and grows while the clients' p99 latency stays near normal. It stays 1 if repair already slows clients down, or if there are too few requests to measure their latency.",
 		},
 	}
 }

@@ -31,11 +31,11 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_value_bytes", Unit: "bytes", Essential: true, Target: &f.StoreValueBytes,
 			Help: "Total size of all values on this node.",
-			Use:  "Compare with the used part of disk_size_bytes to see the storage overhead.",
+			Use:  "Compare with the used space (disk_size_bytes minus disk_free_bytes) to see the storage overhead.",
 		},
 		{
 			Name: "store_pending_files", Unit: "files", Target: &f.StorePending,
-			Help: "Key files that have yet to be written from the journal.",
+			Help: "Keys whose latest write is in the journal, but not yet in the key's own file.",
 			Use:  "Grows while key files are written more slowly than the journal. Writes block when the journal reaches its size limit.",
 		},
 		{
@@ -46,16 +46,16 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_filed_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Target: &f.StoreFiledDuration,
 			Help: "Time to write a journal entry back to its key file.",
-			Use:  "Compare with the rate of puts to see how close the file system is to saturation.",
+			Use:  "If it rises with the rate of puts, the file system is nearing saturation.",
 		},
 		{
 			Name: "store_staging_files", Unit: "files", Target: &f.StagingFiles,
-			Help: "Large values in staging: either the upload is in progress, or the outcome of the write is still open.",
+			Help: "Large values in temporary (staging) files, from the start of the upload until the write is decided.",
 			Use:  "A high count points to slow uploads.",
 		},
 		{
 			Name: "store_staging_bytes", Unit: "bytes", Target: &f.StagingBytes,
-			Help: "Bytes of the values in staging.",
+			Help: "Bytes of the large values in temporary (staging) files.",
 			Use:  "This space is freed automatically, at most two minutes after an upload.",
 		},
 		{
@@ -70,7 +70,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_suspect_leaves", Unit: "leaves", Target: &f.StoreSuspects,
-			Help: "Leaves (parts of a partition) whose files do not match their digest, because files vanished or reverted to older versions.",
+			Help: "Leaves (groups of keys within a partition) in which files vanished or reverted to older versions.",
 			Use:  "A value above 0 means that something other than the node has changed the data directory. The value returns to 0 once repair has fetched the keys from other nodes.",
 		},
 		{
@@ -85,7 +85,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_scrub_suspect_leaves_total", Unit: "leaves", Target: &f.ScrubSuspects,
-			Help: "Leaves (parts of a partition) whose files did not match their digest during a scrub.",
+			Help: "Leaves (groups of keys within a partition) whose files did not match the leaf's hash during a scrub.",
 			Use:  "Any increase means that files vanished or were replaced by older versions.",
 		},
 		{
@@ -111,7 +111,7 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_scrub_last_success_timestamp_seconds", Unit: "seconds", Essential: true, Target: &f.ScrubFinished,
 			Help: "Unix time at which the last scrub pass finished; 0 if none has.",
-			Use:  "If it is older than twice -scrub-period, either an error blocks the scrub (see the log), or there is too much data to read in one period.",
+			Use:  "If it is older than twice -scrub-period, the scrub is late. Either an error blocks the scrub (see the log), or there is too much data to read in one period.",
 		},
 		{
 			Name: "store_failed", Unit: "0 or 1", Essential: true, Target: &f.StoreFailed,

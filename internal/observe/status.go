@@ -24,10 +24,10 @@ type Status struct {
 	Repair        func() repair.Status
 	Cluster       func() cluster.Status
 	Rebalancer    func() rebalance.Status
-	Node          func() (state string, ready bool)  // state is one of States
-	CertExpiry    func() time.Time                   // when the certificate expires; zero without a certificate
-	Impaired      func() (degraded, unavailable int) // partition counts from ring.Table.Impaired
-	TokensRefused func() (refused bool)              // whether the newest version of the token file was rejected
+	Node          func() (state string, ready bool)  // state is one of States.Values
+	CertExpiry    func() time.Time                   // when the node's TLS certificate expires; zero without TLS
+	Impaired      func() (degraded, unavailable int) // partitions with a replica down; see ring.Table.Impaired
+	TokensRefused func() (refused bool)              // whether the current file of access tokens is invalid
 }
 
 // RegisterStatus registers the given functions to be called on every scrape of /metrics.
@@ -146,14 +146,14 @@ func (o *Observer) scrapeStore(s *telemetry.Scrape, status store.Status) {
 	s.Flag(m.DiskFull, status.Full)
 }
 
-// scrubDue returns the Unix time by which the running scrub pass should finish. Between passes, it returns the time for
-// the next pass. It returns 0 before the first pass.
+// scrubDue returns the Unix time by which the running scrub pass should finish. A pass checks every file of the store
+// once. Between passes, scrubDue returns the deadline of the next pass. It returns 0 before the first pass.
 func (o *Observer) scrubDue(status store.ScrubStatus) float64 {
 	if status.Started.IsZero() {
 		return 0
 	}
 	due := status.Started.Add(o.scrubPeriod)
-	if status.Done == 1 {
+	if status.Done == 1 { // the pass is complete
 		due = due.Add(o.scrubPeriod)
 	}
 	return float64(due.Unix())

@@ -13,7 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Store returns a wrapper around next that counts, times and traces calls. Spans are named "store <operation>".
+// Store returns a wrapper around next that counts, times and traces calls. Spans are named "store <operation>". Head,
+// Read and Stage usually touch only memory, so they get a span only if they fail or are slow.
 func (o *Observer) Store(next replica.Store) replica.Store {
 	return &instrumentedStore{o, next}
 }
@@ -55,7 +56,7 @@ func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Recor
 	if !traceOf(ctx).Sampled {
 		return rec, body, err
 	}
-	if body == nil || !s.tracer.IsSampled(ctx) { // without an exporter, even a sampled trace gets no spans
+	if body == nil || !s.tracer.IsSampled(ctx) { // IsSampled is also false if this node exports no spans
 		endSpan(s.backdateSpan(ctx, storeSpanNames[StoreRead], start, took, result, trace.SpanKindInternal), result, err)
 		return rec, body, err
 	}
@@ -87,7 +88,7 @@ func (s *instrumentedStore) Stage(ctx context.Context, id register.Stamp, body i
 	return v, err
 }
 
-// Unstage is too cheap to be worth measuring.
+// Unstage drops a value that Stage received. It is too cheap to be worth measuring.
 func (s *instrumentedStore) Unstage(v register.Value) { s.next.Unstage(v) }
 
 func (s *instrumentedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
@@ -120,7 +121,7 @@ func (s *instrumentedStore) Clear(ctx context.Context, k key.Key) error {
 	return err
 }
 
-// Ceiling only reads memory, so it is not instrumented.
+// Ceiling returns the upper bound of this node's Paxos ballots. It only reads memory, so it is not instrumented.
 func (s *instrumentedStore) Ceiling() register.Time { return s.next.Ceiling() }
 
 func (s *instrumentedStore) RaiseCeiling(ctx context.Context, t register.Time) error {

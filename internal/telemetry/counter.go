@@ -5,8 +5,9 @@ import (
 	"sync/atomic"
 )
 
-// Each request updates about a dozen counters and gauges. The types of client_golang are interfaces, so each update
-// would be an indirect call into code that is rarely in the CPU's cache. The methods in this file can be inlined.
+// Each request updates about a dozen counters and gauges. The Prometheus client library defines both types as
+// interfaces, so each update would be an indirect call, often with a cache miss. This file defines concrete types
+// instead, whose methods can be inlined.
 
 // A Counter counts events or bytes.
 type Counter struct{ n atomic.Int64 }
@@ -14,7 +15,7 @@ type Counter struct{ n atomic.Int64 }
 // Inc adds 1.
 func (c *Counter) Inc() { c.n.Add(1) }
 
-// Add adds n. It panics if n is negative, because Prometheus would take a decrease for a restart.
+// Add adds n. It panics if n is negative, because Prometheus would interpret a decrease as a restart.
 func (c *Counter) Add(n int64) {
 	if n < 0 {
 		panic("telemetry: a counter cannot decrease")

@@ -2,12 +2,12 @@
 //
 // Metrics are declared in a table, with one row per metric. Package observe supplies most of the rows. The registry,
 // the documentation and the tests are all derived from this table. Each series is updated through a handle: a counter,
-// gauge or histogram. Callers look up their handles once, at startup. Nearly every series exists from the start, so
-// that it reads 0 before its first event instead of being absent.
+// gauge or histogram. All handles are created at startup. So nearly every series reads 0 before its first event,
+// instead of being absent.
 //
 // The traces follow W3C Trace Context. Every request has a trace id: its caller's, or a new one. The node that receives
-// a request decides whether the trace is sampled for export. An unsampled trace costs only an id and a context. Spans
-// are exported by OTLP if an endpoint is configured, through a queue that never delays a request.
+// a request decides whether the trace is sampled for export. An unsampled trace records no spans, so it costs almost
+// nothing. Spans are exported by OTLP if an endpoint is configured, through a queue that never delays a request.
 //
 // Log lines are written by go-hclog, as text or JSON, and carry the same trace ids.
 //

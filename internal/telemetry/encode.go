@@ -16,9 +16,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Spans are encoded directly as protobuf. The OpenTelemetry SDK's exporter builds a Go message for each span and
-// attribute, which costs five times as much. The SDK's client accepts only Go messages, though. The encoded bytes are
-// therefore attached to a message as unknown fields, which protobuf marshals unchanged.
+// This file encodes spans directly as protobuf bytes. Building a generated struct for each span and attribute, as the
+// OpenTelemetry SDK does, costs five times as much. But the SDK's client accepts only those structs. So the bytes are
+// attached to an outer struct as protobuf "unknown fields", which are sent unchanged.
 
 // An exportRequest is the payload of one OTLP export call.
 type exportRequest = []*otlp.ResourceSpans
@@ -83,7 +83,8 @@ func appendContext(b []byte, c trace.SpanContext) []byte {
 	return appendBytes(appendBytes(b, 1, traceID[:]), 2, spanID[:])
 }
 
-// appendFlags appends the trace flags of c, plus a flag that says whether the parent span is remote.
+// appendFlags appends the trace flags of c, plus a flag that says whether parent is remote. For a link, pass the linked
+// span as both c and parent.
 func appendFlags(b []byte, field protowire.Number, c, parent trace.SpanContext) []byte {
 	flags := uint32(c.TraceFlags()) | uint32(otlp.SpanFlags_SPAN_FLAGS_CONTEXT_HAS_IS_REMOTE_MASK)
 	if parent.IsRemote() {
@@ -117,8 +118,8 @@ func appendValue(b []byte, v attribute.Value) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), validUTF8(v.String()))
 }
 
-// appendMessage appends a nested protobuf message, whose content is written by the given callback. One byte is reserved
-// for the length prefix. If the length needs more bytes, the message is shifted to make room.
+// appendMessage appends a nested protobuf message. The callback fill appends the content. One byte is reserved for the
+// length prefix. If the length needs more bytes, the message is shifted to make room.
 func appendMessage(b []byte, field protowire.Number, fill func([]byte) []byte) []byte {
 	b = protowire.AppendTag(b, field, protowire.BytesType)
 	start := len(b)

@@ -15,8 +15,8 @@ import (
 )
 
 // An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which Go's
-// garbage collector need not scan. The counters add up: ended = exported + failed + dropped + pending. The sum is off
-// only while exportQueue.add or exportQueue.send is updating them.
+// garbage collector need not scan. The counters add up: ended = exported + failed + dropped + pending. This equation
+// may be briefly off while the methods add and send run.
 type exportQueue struct {
 	client       otlptrace.Client
 	buildRequest func(spans []byte) exportRequest
@@ -38,7 +38,7 @@ type exportQueue struct {
 	cancel            context.CancelFunc
 
 	mu      sync.Mutex // guards the fields below
-	batches []batch    // all but the last are full
+	batches []batch    // oldest first; all but the last are full
 	pending int        // number of spans that are queued or being sent
 	spare   []byte     // buffer of the last batch sent, kept for reuse
 	closed  bool
@@ -137,14 +137,13 @@ func (q *exportQueue) run() {
 		case <-q.closing:
 			stopping = true
 		}
-		for b, ok := q.nextBatch(allowPartial); ok; b, ok = q.nextBatch(stopping) { // partial batches wait for the next tick
+		for b, ok := q.nextBatch(allowPartial); ok; b, ok = q.nextBatch(stopping) { // later partial batches wait, unless stopping
 			q.send(b)
 		}
 	}
 }
 
-// send sends one batch. Every span of a failed batch is counted in q.failed, but log lines about failures are
-// rate-limited.
+// send sends one batch. If that fails, the batch is discarded and its spans are counted in q.failed.
 func (q *exportQueue) send(b batch) {
 	ctx, cancel := context.WithTimeout(q.ctx, q.exportTimeout)
 	defer cancel()
@@ -216,8 +215,8 @@ type exportErrorLogger struct {
 	interval time.Duration
 
 	mu      sync.Mutex // guards the fields below
-	next    time.Time
-	skipped int
+	next    time.Time  // earliest time for the next log line
+	skipped int        // errors suppressed since the last line
 }
 
 // Handle logs err, unless another error was logged less than l.interval ago.

@@ -25,7 +25,7 @@ const (
 	retryTimeout         = 10 * time.Second // how long a failed batch is retried before it is dropped
 	initialRetryInterval = time.Second      // pause before the second try; doubles up to maxRetryInterval
 	maxRetryInterval     = 5 * time.Second
-	errorLogInterval     = 30 * time.Second // pause between two log lines about failed exports
+	errorLogInterval     = 30 * time.Second // minimum time between two log lines about failed exports
 )
 
 // newResource returns the OpenTelemetry resource, which describes this process in every export.
@@ -110,7 +110,7 @@ func tracingDisabled(getenv func(string) string, warn warnFunc) bool {
 }
 
 // collectorURL returns the collector's URL, or nil if none is configured. If fullPath is true, the caller must not
-// append v1/traces. An invalid -otlp-endpoint is an error. An invalid environment variable causes only a warning.
+// append v1/traces. An invalid -otlp-endpoint is an error. An invalid environment variable is skipped with a warning.
 func collectorURL(cfg TraceConfig, warn warnFunc) (u *url.URL, fullPath bool, err error) {
 	if flag := strings.TrimSpace(cfg.Endpoint); flag != "" {
 		if u, err = parseEndpoint(flag); err != nil {
@@ -135,7 +135,7 @@ func collectorURL(cfg TraceConfig, warn warnFunc) (u *url.URL, fullPath bool, er
 // grpcPort is the port that IANA assigns to OTLP over gRPC. OTLP over HTTP uses 4318.
 const grpcPort = "4317"
 
-// protocolOf guesses the protocol from an endpoint. An endpoint with a path speaks HTTP, because gRPC has no paths.
+// protocolOf guesses the protocol: gRPC if the endpoint has grpcPort and no path, HTTP otherwise.
 func protocolOf(endpoint *url.URL) string {
 	if endpoint.Port() == grpcPort && strings.Trim(endpoint.Path, "/") == "" {
 		return "grpc"

@@ -5,12 +5,12 @@ import (
 )
 
 // A Family holds the handles of one metric, one for each combination of its label values. A handle is the counter,
-// gauge or histogram through which code updates one series. All handles exist from the start, so no hot path ever looks
-// up a label. Each series is exported as 0 from the start, unless Metric.Lazy hides it until its first observation.
+// gauge or histogram through which code updates one series. All handles are created at startup, so finding one takes
+// only an array index. An unused series is exported as 0, unless Metric.Lazy hides it.
 type Family[H any] struct {
 	sizes    []int // number of values of each label, in the order of Metric.Labels
 	handles  []H
-	sizesBuf [3]int // backing array of the sizes slice; saves a cache miss in Family.At
+	sizesBuf [3]int // holds the elements of sizes, which saves a cache miss in Family.At
 }
 
 // These families are updated as events happen, rather than during a scrape.
@@ -79,7 +79,7 @@ func forEachCombination(sizes []int, fn func(indexes []int)) {
 	}
 }
 
-// A Scraped is a metric whose values are read from a component's Status during a scrape; see Metrics.OnScrape.
+// A Scraped is a metric that stores no values. A callback reports them during each scrape; see Metrics.OnScrape.
 type Scraped struct {
 	metric *Metric
 	desc   *prometheus.Desc

@@ -13,15 +13,15 @@ import (
 // A Histogram records the distribution of observed values. If a value's trace is sampled, the trace id can be attached
 // to the value's bucket as an exemplar.
 //
-// Each request observes about thirty values, so Observe must be cheap. client_golang counts classic and native buckets
-// separately, and keeps the native buckets in a map. To avoid that cost, a Histogram uses a single array of counters. A
-// scrape derives both kinds of buckets from the array.
+// Each request observes about thirty values, so Observe must be cheap. Prometheus has two kinds of buckets, classic and
+// native. Its client library counts them separately, and keeps the native ones in a map. A Histogram instead uses a
+// single array of counters, from which a scrape derives both kinds.
 type Histogram struct {
 	series *series
 }
 
-// Prometheus histograms have two kinds of buckets. Classic buckets have explicitly listed bounds. Native buckets grow
-// exponentially, at a resolution called the schema. With schema 3, bucket i ends at 2^(i/8).
+// Classic buckets have explicitly listed bounds. Native buckets grow exponentially, at a resolution called the schema.
+// With schema 3, bucket i ends at 2^(i/8).
 const (
 	nativeSchema       = 3
 	bucketsPerDoubling = 1 << nativeSchema
@@ -34,8 +34,8 @@ const (
 	exponentBias = 1023
 )
 
-// boundMantissas are the mantissas of the native buckets' bounds. They repeat in every doubling: from 1 to 2, from 2 to
-// 4, and so on.
+// boundMantissas are the mantissas of the native buckets' bounds between 1 and 2. The bounds between any other two
+// consecutive powers of 2 have the same mantissas.
 var boundMantissas = func() (m [bucketsPerDoubling]uint64) {
 	for i := range m {
 		m[i] = math.Float64bits(math.Exp2(float64(i)/bucketsPerDoubling-1)) & mantissaMask
@@ -58,8 +58,8 @@ func nativeIndex(v float64) int {
 // A scale defines the buckets of a histogram. Classic bounds must be far enough apart that no native bucket contains
 // two of them.
 type scale struct {
-	lowest int       // index of the first native bucket, which also counts all lower values and is exported as the zero bucket
-	splits []float64 // the classic bound inside each native bucket, or +Inf
+	lowest int       // index of the first native bucket; it also takes all smaller values (Prometheus's zero bucket)
+	splits []float64 // for each native bucket, the classic bound inside it; +Inf if there is none
 	bounds []float64 // upper bounds of the classic buckets
 }
 
@@ -140,8 +140,8 @@ func (h Histogram) Observe(v float64, t Trace) {
 }
 
 // exemplarInterval is the minimum time between two exemplars of a series. Storing an exemplar is slower than ten calls
-// to Observe, and a scrape reports only one exemplar per bucket anyway. As an exception, a value is stored at once if
-// it is larger than the latest exemplar.
+// to Observe, and a scrape reports only one exemplar per bucket anyway. The interval does not apply to a value larger
+// than the latest exemplar.
 const exemplarInterval = time.Second
 
 // recordExemplar stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls

@@ -24,7 +24,7 @@ type journalSink struct {
 	buf       bytes.Buffer
 }
 
-// newJournalLogger makes the logger for a process whose standard error stream is the journal.
+// newJournalLogger makes the logger for a process whose standard error stream goes to systemd's journal.
 func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, w *logWriter) hclog.Logger {
 	options.Output = countingWriter{w}
 	logger := hclog.NewInterceptLogger(options)
@@ -42,8 +42,8 @@ func (c countingWriter) LevelWrite(level hclog.Level, p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Accept writes one message to the journal. It checks the log level itself, because hclog passes every message to its
-// sinks.
+// Accept writes one message to the journal. It checks the log level itself, because hclog passes messages of all levels
+// to its sinks.
 func (s *journalSink) Accept(name string, level hclog.Level, message string, args ...any) {
 	if level < s.level() {
 		return

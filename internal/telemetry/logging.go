@@ -20,13 +20,13 @@ type LogConfig struct {
 	Output io.Writer // log destination; the daemon uses standard error
 	Getenv func(string) string
 
-	// Journal is used only if Output is systemd's journal. Log entries are then sent through this JournalSender. If it
-	// is nil, lines are written to Output with a priority prefix instead.
+	// Journal sends structured entries to systemd's journal. It is used only if Format is text and Output goes to the
+	// journal. If Journal is nil in that case, lines are written to Output with a priority prefix.
 	Journal JournalSender
 }
 
 // NewLogger makes the logger of a node. Messages are counted by level. If the output is systemd's journal, text
-// messages contain neither priority nor time, because the journal has both as fields.
+// messages omit the time, because the journal adds its own.
 func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = os.Getenv
@@ -106,7 +106,7 @@ func (w *logWriter) withPriorityPrefix(level hclog.Level, p []byte) []byte {
 // A timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. For example, a write
 // blocks if the output is a paused terminal, or a pipe that nobody reads.
 type timeoutGuard struct {
-	blocked   chan struct{}      // closed when the blocked message has been written; nil if none is blocked
+	blocked   chan struct{}      // closed when the write that timed out returns; nil while the output works
 	dropped   int                // number of messages dropped while the output was blocked
 	onDropped func(messages int) // called with the number of dropped messages once the log works again
 }
@@ -140,8 +140,8 @@ func (g *timeoutGuard) runWithTimeout(write func()) {
 	}
 }
 
-// IsJournal reports whether output is the stream that systemd connected to its journal. The second argument is the
-// value of JOURNAL_STREAM, which has the form device:inode.
+// IsJournal reports whether output is the stream that systemd connected to its journal. The stream argument is the
+// value of the environment variable JOURNAL_STREAM, which has the form device:inode.
 func IsJournal(output io.Writer, stream string) bool {
 	f, ok := output.(*os.File)
 	if !ok {

@@ -20,8 +20,8 @@ type Metric struct {
 
 	Buckets []float64 // upper bounds of a histogram's classic buckets
 
-	// Fold, if set, reduces the number of series. It receives a combination of label values, as one index per label. To
-	// merge that combination into another series, Fold overwrites the indexes with those of the target series.
+	// Fold, if set, reduces the number of series. It receives a combination of label values, as one index per label.
+	// Fold may overwrite the indexes; the combination is then recorded in the series with the new indexes.
 	Fold func(indexes []int)
 
 	// Lazy, if set, reports whether a series is hidden until its first observation. It applies to histograms only.
@@ -86,8 +86,8 @@ func (m *Metric) folded(indexes []int) []int {
 // IsPerPeer reports whether the metric has one series for each peer.
 func (m *Metric) IsPerPeer() bool { return len(m.Labels) == 1 && m.Labels[0].Values == nil }
 
-// SeriesCount returns how many time series the metric exports at startup. A classic histogram's buckets, sums and
-// counts are included. For a metric with the "peer" label, it returns the number per peer.
+// SeriesCount returns how many time series the metric exports at startup. In a histogram, each classic bucket, the sum
+// and the count are separate series. For a metric with the "peer" label, it returns the number per peer.
 func (m *Metric) SeriesCount() int {
 	if m.IsPerPeer() {
 		return 1
@@ -105,7 +105,7 @@ func (m *Metric) SeriesCount() int {
 }
 
 // A Label is one dimension of a metric: its name, and every value that it can have. If the set of values is open-ended
-// (methods, status codes), the last value stands for all that are not listed. Keys, addresses and raw paths are never
+// (HTTP methods, status codes), the last value is a catch-all such as "other". Keys, addresses and raw paths are never
 // labels.
 //
 // The values of the "peer" label are few, but known only at run time. So its Values field is nil. Only ScrapedCounter

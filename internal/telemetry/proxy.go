@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY.
-// OpenTelemetry's exporters would normally use the process-wide proxy settings, but the daemon disables those.
+// proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The
+// daemon sets NO_PROXY=* for the whole process, so the exporters need getenv to see the original settings.
 func proxyFromEnv(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	_, httpProxy := firstEnv(getenv, "HTTP_PROXY", "http_proxy")
 	_, httpsProxy := firstEnv(getenv, "HTTPS_PROXY", "https_proxy")
@@ -42,8 +42,8 @@ func grpcOptions(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptrace
 	))
 }
 
-// A tunnel is a connection through a proxy. Its reader may have buffered bytes that followed the proxy's response to
-// CONNECT.
+// A tunnel is a connection through a proxy. All reads go through reader, which may have buffered bytes beyond the
+// proxy's response to CONNECT.
 type tunnel struct {
 	net.Conn
 	reader *bufio.Reader

@@ -62,8 +62,9 @@ func NewMetrics(table []Metric) *Metrics {
 	return m
 }
 
-// register registers one metric and stores its series in row.Target. For a ScrapedCounter or ScrapedGauge, it skips the
-// registration and returns the descriptor. The caller registers all such metrics as one collector.
+// register registers one metric and stores its series in row.Target. It normally returns nil. A ScrapedCounter or
+// ScrapedGauge is not registered here: register returns its descriptor, and the caller registers all these descriptors
+// as one collector.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
 	c := &familyCollector{desc: prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)}
 	switch into := row.Target.(type) {
@@ -85,7 +86,8 @@ func (m *Metrics) register(row *Metric) *prometheus.Desc {
 	return nil
 }
 
-// OnScrape registers a function that each scrape calls. No series may be reported twice, not even by two functions.
+// OnScrape registers a function that each scrape calls. Together, these functions must report each series at most once
+// per scrape.
 func (m *Metrics) OnScrape(fn func(*Scrape)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

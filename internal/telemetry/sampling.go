@@ -21,8 +21,8 @@ func ratioSampler(fraction float64, parentBased bool) sampler {
 }
 
 // newSampler builds a sampler from OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG, as OpenTelemetry specifies. If the
-// sampler name is unset or unknown, newSampler returns the default sampler. That sampler picks the given fraction of
-// new traces. If a trace came with a request, the sampler follows the remote caller's decision.
+// sampler name is unset or unknown, newSampler returns the default sampler. The default samples the given fraction of
+// new traces, and follows the remote caller's decision for all others.
 func newSampler(fraction float64, getenv func(string) string, warn warnFunc) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
 	fallback := ratioSampler(fraction, true)
@@ -56,7 +56,8 @@ func parseRatio(text string, warn warnFunc) float64 {
 	return ratio
 }
 
-// shouldSample decides whether t is sampled. fromCaller is true if t came with the request.
+// shouldSample decides whether t is sampled. fromCaller is true if t carries a remote caller's decision that may be
+// followed.
 func (s sampler) shouldSample(t Trace, fromCaller bool) bool {
 	if fromCaller && s.parentBased {
 		return t.Sampled

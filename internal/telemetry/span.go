@@ -11,15 +11,15 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// A Span records one step of a trace. The zero Span is safe to use and records nothing. A Span is safe
-// for concurrent use.
+// A Span records one step of a trace. The zero Span is safe to use and records nothing. A Span is safe for concurrent
+// use.
 type Span struct {
 	ctx *Context // the context that StartWithOptions returned
 }
 
-// A record holds a span's data until the span ends and is encoded. The OpenTelemetry SDK's span type is not used,
-// because it costs several times as much. The record of an ended span is reused for another span. So access a record
-// only through Span.lock, which returns nil for an ended span.
+// A record holds a span's data until the span ends and is encoded. A record is several times cheaper than the
+// OpenTelemetry SDK's span type. Records are reused after their span ends. So code must get a record through Span.lock,
+// which returns nil for an ended span.
 type record struct {
 	tracer              *Tracer
 	spanContext, parent trace.SpanContext
@@ -31,7 +31,7 @@ type record struct {
 	attributes          []attribute.KeyValue
 	events              []event
 	failed              bool
-	failure             string
+	failure             string                                  // the error's text, if failed is set
 	dropped             struct{ attributes, events, links int } // numbers of items dropped for exceeding the span limits
 }
 
@@ -160,7 +160,7 @@ func (s Span) Event(name string, attributes ...attribute.KeyValue) {
 	e.dropped = len(attributes) - len(e.attributes)
 }
 
-// Fail marks the span as failed with err. The parent span is not affected.
+// Fail marks the span as failed with err, and sets the attribute error.type to kind. The parent span is not affected.
 func (s Span) Fail(kind string, err error) {
 	if r := s.lock(); r != nil {
 		defer s.unlock()

@@ -12,19 +12,19 @@ import (
 )
 
 // A Trace identifies a request. It appears in the response, in log lines, in exemplars and in messages to other nodes.
-// Every request has a Trace, whether or not it is sampled for export. The zero Trace stands for work that belongs
-// to no request.
+// Every request has a Trace, whether or not it is sampled for export. The zero Trace stands for work that belongs to no
+// request.
 type Trace struct {
 	ID      trace.TraceID
-	Span    trace.SpanID // the span that this node is recording, if any; otherwise the caller's span or a random id
-	Sampled bool         // this node or another service records the trace's spans
+	Span    trace.SpanID // this node's current span, else the remote caller's span, else a random id
+	Sampled bool         // whether the trace's spans are recorded, by this node or by another service
 	Flags   byte         // the caller's trace flags without the sampled bit; propagated unchanged
 }
 
 // IsZero reports whether t has no trace id.
 func (t Trace) IsZero() bool { return !t.ID.IsValid() }
 
-// Traceparent formats t for the header traceparent (W3C Trace Context). The header traceresponse has the same form.
+// Traceparent formats t as the value of a traceparent or traceresponse header (W3C Trace Context).
 func (t Trace) Traceparent() string {
 	return string(t.AppendTraceparent(make([]byte, 0, traceparentLength)))
 }
@@ -112,14 +112,14 @@ func randomSpanID() (id trace.SpanID) {
 	return id
 }
 
-// A Context is a context.Context that carries a trace. Another context type can embed it, so that both share one
-// allocation; see Tracer.Begin.
+// A Context is a context.Context that carries a trace. It is exported so that another context type can embed it and
+// save an allocation; see Tracer.Begin.
 type Context struct {
 	context.Context
 	state      trace.TraceState // the caller's tracestate, if it is valid and the trace is sampled
 	trace      Trace
-	localSpan  bool // the Span id in the trace field belongs to this node
-	callerSpan bool // the Span id in the trace field belongs to the remote caller
+	localSpan  bool // whether trace.Span is a span of this node
+	callerSpan bool // whether trace.Span is the remote caller's span
 
 	mu     sync.Mutex // guards record and its contents
 	record *record    // this node's span; nil once it has ended

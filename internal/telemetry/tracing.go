@@ -23,31 +23,31 @@ type TraceConfig struct {
 	// those are unset too, no traces are exported.
 	Endpoint string
 
-	Sample  float64 // -trace-sample: the fraction of new traces to sample, 0 to 1
-	Node    string
-	Cluster string // omitted from spans if empty
-	Version string
-	Getenv  func(string) string
+	Sample  float64             // -trace-sample: the fraction of new traces to sample, 0 to 1
+	Node    string              // this node's name
+	Cluster string              // the cluster's name; omitted from spans if empty
+	Version string              // the program's version
+	Getenv  func(string) string // nil means os.Getenv
 }
 
 // A warnFunc reports an environment variable with an invalid value, and lists the valid values.
 type warnFunc func(setting, value, validValues string)
 
-// A Tracer gives every request a trace, and records the spans of sampled traces. Without an export
-// endpoint, a Tracer records no spans and uses neither memory nor goroutines.
+// A Tracer gives every request a trace, and records the spans of sampled traces. Without an export endpoint, a Tracer
+// records no spans and starts no goroutine.
 type Tracer struct {
 	sampler atomic.Pointer[sampler]
 	getenv  func(string) string
 
-	clientSampleLimiter *rate.Limiter // limits the traces that are sampled at a client's request
+	clientSampleLimiter *rate.Limiter // enforces maxClientSampleRate
 
 	queue *exportQueue // export queue; nil without an endpoint
 
 	limits sdktrace.SpanLimits // per-span limits, from OpenTelemetry's environment variables
 }
 
-// maxClientSampleRate limits how many traces per second are sampled at the request of clients. A client asks for
-// sampling with the sampled flag of its traceparent header.
+// maxClientSampleRate limits how many traces per second clients can force this node to sample. A client does so by
+// setting the sampled flag in its traceparent header.
 const maxClientSampleRate = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
@@ -151,8 +151,7 @@ func (t *Tracer) Continue(ctx context.Context, traceparent string) context.Conte
 	return c
 }
 
-// begin does the work of Begin and Continue. If the sender set the sampled flag, begin calls allowSampling to check
-// the rate limit.
+// begin does the work of Begin and Continue. It honors the sender's sampled flag only if allowSampling returns true.
 func (t *Tracer) begin(c *Context, traceparent, tracestate string, allowSampling func() bool) {
 	if c.trace, c.callerSpan = parseTraceparent(traceparent); !c.callerSpan {
 		c.trace = randomTrace()

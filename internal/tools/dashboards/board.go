@@ -19,7 +19,7 @@ const (
 
 // A board describes one dashboard. board.build converts it to Grafana's model.
 type board struct {
-	name        string // the uid without its prefix
+	name        string // the dashboard's uid in Grafana, without uidPrefix
 	title       string
 	description string
 	variables   []cog.Builder[dashboard.VariableModel] // added to the variables that all dashboards share
@@ -151,12 +151,14 @@ func stringArray(values ...string) dashboard.StringOrArrayOfString {
 	return dashboard.StringOrArrayOfString{ArrayOfString: values}
 }
 
-// restarted selects the nodes that started within the last minute. The first part does not depend on the node's clock.
-// The second part catches a node that was down for so long that the window holds no earlier sample.
+// restarted selects the nodes that started within the last minute. The changes() term works even if the node's clock is
+// wrong, but needs a sample from before the restart. The time() term catches a node that was down too long to have one
+// in the window.
 const restarted = `changes(estorajed_start_timestamp_seconds{$cluster}[1m]) > 0 or time() - estorajed_start_timestamp_seconds{$cluster} < 60`
 
-// newVersion selects the nodes whose version has appeared within the last minute. The second line leaves out nodes that
-// were merely down: they were seen earlier in the day, and only with this version.
+// newVersion selects the nodes whose version has appeared within the last minute. A node that merely returns from an
+// outage would match too. So the second "unless" excludes nodes that were already seen in the last day, and only with
+// this version.
 const newVersion = `estorajed_build_info{$cluster} unless estorajed_build_info{$cluster} offset 1m unless ` +
 	`(last_over_time(estorajed_build_info{$cluster}[1d] offset 1m) and on (instance) count by (instance) (last_over_time(estorajed_build_info{$cluster}[1d])) == 1)`
 

@@ -9,14 +9,14 @@ import (
 func caddyBoard() board {
 	const (
 		instanceMatcher = `instance=~"$balancer"`
-		// Select only the outermost handler, which is subroute or reverse_proxy. Inner handlers count the same requests
-		// again.
+		// Caddy counts a request once in each nested handler. To count it only once, select the outermost handler,
+		// which is subroute or reverse_proxy.
 		requestMatchers = instanceMatcher + `,handler=~"subroute|reverse_proxy"`
 	)
 	return board{
 		name:        "caddy",
 		title:       "Caddy",
-		description: "What clients get through the balancer, and which nodes it uses.",
+		description: "How the load balancer answers clients, and which nodes it uses.",
 		variables: []cog.Builder[dashboard.VariableModel]{
 			labelValuesVariable("balancer", "Balancer", "caddy_http_requests_in_flight", "instance").Description("The Caddy instances to compare.").
 				Multi(true).IncludeAll(true).Current(dashboard.VariableOption{Text: stringArray("All"), Value: stringArray("$__all")}),
@@ -53,7 +53,7 @@ func caddyBoard() board {
 					query("balancer", p99("caddy_http_request_duration_seconds", requestMatchers)),
 					query("nodes", p99("estorajed_http_request_duration_seconds", `$cluster,route="/{key}"`))),
 				timeline(12, "Upstream health",
-					"Normal: green for every node of the cluster. Spare names in BALANCER_NODES are always red, such as node4 and node5 under 'make start'. They need no action. If a node of the cluster is red, run 'estorajed health' on its machine. If it is ready, check that the balancer can reach it.",
+					"Normal: green for every node of the cluster. If a node is red, run 'estorajed health' on its machine. If the node is ready, check that the balancer can reach it. BALANCER_NODES may also list nodes that do not exist yet, such as node4 and node5 after 'make start'. These are always red and need no action.",
 					textMapping(map[string]colouredText{"0": {"left out", "red"}, "1": {"in use", "green"}}),
 					query("{{upstream}}", `min by (upstream) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`})`)).Span(third),
 			}},

@@ -44,8 +44,8 @@ func JSON(d dashboard.Dashboard) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// A Panel lists the PromQL expressions of one dashboard panel. Annotations and variables also query Prometheus, so they
-// are listed as Panels with ID 0.
+// A Panel lists the PromQL expressions of one dashboard panel. A dashboard's annotations and variables also contain
+// PromQL, so each is represented as a Panel with ID 0.
 type Panel struct {
 	Dashboard   string // the dashboard's uid
 	ID          uint32 // an alert links to the panel as /d/<Dashboard>?viewPanel=<ID>

@@ -21,16 +21,17 @@ const (
 	stateNoMetrics = 99 // other nodes can reach the node, but Prometheus cannot
 )
 
-// nodeStateExpr returns an expression that encodes the state of each node as a number. A node that is down reports
-// nothing, so its state comes from the other nodes' estorajed_peer_up. If they all report 0, the state is stateDown. If
-// any reports 1, the state is stateNoMetrics.
+// nodeStateExpr returns an expression that encodes the state of each node as a number. If Prometheus has no metrics
+// from a node, the state comes from estorajed_peer_up on the other nodes. The state is stateDown if none of them
+// reaches the node, and stateNoMetrics otherwise.
 func nodeStateExpr() string {
 	var selfReported []string
 	for i, state := range observe.States.Values {
 		selfReported = append(selfReported, fmt.Sprintf(`%d * sum by (instance) (estorajed_state{$nodes,state=%q})`, i, state))
 	}
 	peerReported := `max by (instance) (label_replace(max by (peer) (estorajed_peer_up{$cluster}), "instance", "$1", "peer", "(.+)"))`
-	// Without the "unless", a healthy node that is not selected on the dashboard would show as stateNoMetrics.
+	// The arithmetic maps a peerReported value of 0 to stateDown, and 1 to stateNoMetrics. The "unless" hides healthy
+	// nodes that are not selected on the dashboard; they would otherwise show as stateNoMetrics.
 	return fmt.Sprintf("%s or %d * %s %d unless on (instance) estorajed_state{$cluster}", strings.Join(selfReported, " + "), stateNoMetrics-stateDown, peerReported, stateDown)
 }
 

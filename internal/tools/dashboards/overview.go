@@ -43,7 +43,7 @@ func overviewBoard() board {
 					Thresholds(warnAt(threshold{0.1, "orange"}, threshold{0.25, "red"})).NoValue("no requests"),
 			}},
 			{title: "Node comparison", panels: panels{
-				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. The column 'Undelivered' counts the keys for which the node missed a write. Other nodes still have to send it these keys. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
+				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. 'Ring share' is the node's number of partitions relative to its target. 'Undelivered' counts the keys for which the node missed a write and still awaits it. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
 					column{title: "State", unit: units.NoUnit, expr: nodeStateExpr(), states: new(nodeStateMapping())},
 					column{title: "Requests", unit: units.RequestsPerSecond, expr: rate("estorajed_http_requests_total", keyRequests, "instance")},
 					column{
@@ -101,13 +101,13 @@ func overviewBoard() board {
 					"Share of requests that did not fail, over the last 30 days. Normal: 99.9 % or more. If not, fix the most common cause of failures before working on new features.",
 					instantQuery("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster})`)).Decimals(3).Thresholds(baseColour("red", threshold{0.999, "green"})),
 				statPanel(31, "Error budget left", units.PercentUnit,
-					"Remaining share of the 30-day error budget. Normal: above 0 %. If not, postpone risky changes. The panel turns orange below 25 %, as an early warning.",
+					"The error budget allows 0.1 % of requests to fail in 30 days. This panel shows how much of it is left. Normal: above 0 %. If not, postpone risky changes. The panel turns orange below 25 %, as an early warning.",
 					instantQuery("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster}) / 0.001`)).Decimals(0).Thresholds(baseColour("red", threshold{0, "orange"}, threshold{0.25, "green"})),
 				statPanel(32, "Within latency target", units.PercentUnit,
 					"Share of operations that took at most 250 ms, over the last 30 days. Normal: 99 % or more. If not, see the dashboard Latency.",
 					instantQuery("", `1 - max(estorajed:slo_slow:ratio_rate30d{$cluster})`)).Decimals(2).Thresholds(baseColour("red", threshold{0.99, "green"})),
 				graph(33, "Error budget burn rate", units.NoUnit,
-					"Burn rate of the error budget. At a rate of 1, the budget lasts exactly 30 days. Normal: below 1. An alert fires at a rate of 14.4 over one hour, or 6 over six hours. See EstorajedErrorsHigh in the runbook.",
+					"How fast failed requests use up the error budget. At a rate of 1, the budget lasts exactly 30 days. Normal: below 1. An alert fires at a rate of 14.4 over one hour, or 6 over six hours. See EstorajedErrorsHigh in the runbook.",
 					query("1h window", `max(estorajed:slo_errors:ratio_rate1h{$cluster}) / 0.001`),
 					query("6h window", `max(estorajed:slo_errors:ratio_rate6h{$cluster}) / 0.001`),
 					query("3d window", `max(estorajed:slo_errors:ratio_rate3d{$cluster}) / 0.001`)).

@@ -21,7 +21,7 @@ type (
 	target = *prometheus.DataqueryBuilder
 )
 
-// Panel widths, on a grid of 24 columns. Single-number panels are 4 grid rows high, and graphs are 8 rows high.
+// Panel widths, on a grid of 24 columns.
 const (
 	sixth   = gridColumns / 6
 	quarter = gridColumns / 4
@@ -32,8 +32,8 @@ const (
 // byNode is the legend of a query with one series per node.
 const byNode = "{{instance}}"
 
-// orZero is appended to an expression to turn an empty result into 0. The result stays empty if no node delivers
-// metrics, because the value is then unknown rather than 0.
+// orZero is appended to an expression to turn an empty result into 0. If Prometheus has metrics from no node at all,
+// the value is unknown, and the result stays empty.
 const orZero = ` or 0 * max(estorajed_ready{$cluster})`
 
 // firingAlerts selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus

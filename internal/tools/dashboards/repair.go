@@ -10,7 +10,7 @@ func repairBoard() board {
 		sections: []section{
 			{panels: panels{
 				statPanel(1, "Undelivered writes", units.Short,
-					"Keys whose writes have yet to reach a node that was down or too slow. Normal: 0. The number falls as soon as the node that missed the writes is up. Start that node; the panel 'Undelivered writes, by target node' names it.",
+					"Keys for which a node missed a write, because it was down or too slow. Normal: 0. The number falls once that node is up. Start it; the panel 'Undelivered writes, by target node' names it.",
 					instantQuery("", `sum(estorajed_repair_hints_pending_keys{$cluster})`)).Thresholds(warnAt(threshold{1, "orange"})),
 				statPanel(2, "Out-of-sync partitions", units.Short,
 					"Partitions whose copies differed at the last comparison between two running nodes. Normal: 0. Repair removes differences automatically. If differences last for hours, see EstorajedCopiesDiffer in the runbook.",
@@ -25,7 +25,7 @@ func repairBoard() board {
 					"Nodes that are still catching up after an outage. Normal: 0, except for a while after a restart. If catching up takes hours, see EstorajedCopiesDiffer in the runbook.",
 					instantQuery("", `sum(estorajed_repair_catching_up{$cluster})`)).Thresholds(warnAt(threshold{1, "orange"})),
 				statPanel(6, "Time since last match", units.Seconds,
-					"Time since two running nodes last found their copies equal, for the worst pair of nodes. Normal: a few minutes. If the time is longer, the copies differ or are not being compared. The panel turns orange after two hours. See EstorajedCopiesDiffer in the runbook.",
+					"Nodes regularly compare their copies in pairs. This panel shows the longest time that any pair of running nodes has gone without a match. Normal: a few minutes. If the time is longer, the copies differ or are not being compared. The panel turns orange after two hours. See EstorajedCopiesDiffer in the runbook.",
 					instantQuery("", `time() - min((estorajed_repair_last_agreement_timestamp_seconds{$cluster} > 0) and estorajed_peer_up{$cluster} == 1)`)).
 					Decimals(0).Thresholds(warnAt(threshold{7200, "orange"})).NoValue("not yet"),
 			}},
@@ -40,7 +40,7 @@ func repairBoard() board {
 					"Bytes transferred to update outdated copies. Repair is rate-limited, and the limit is lower while clients are being served. Normal: 0 while all copies agree. If the rate is 0 although partitions differ, repair is stuck. See EstorajedCopiesDiffer in the runbook.",
 					query(byNode, rate("estorajed_repair_value_bytes_total", "$nodes", "instance"))).Span(quarter),
 				graph(13, "Repair rate limit multiplier", units.Short,
-					"Repair's rate limit, as a multiple of the base limit (90 keys or 4 MiB per second). Normal: 1. During a long repair the multiplier can rise to 8, provided that the clients' p99 latency stays normal. If the multiplier stays at 1 during a long repair, either repair already slows clients down, or there are too few requests to measure their latency. No action is needed while the backlog shrinks.",
+					"Repair's rate limit, as a multiple of the base limit (90 keys or 4 MiB per second). Normal: 1. During a long repair the multiplier can rise to 8, provided that the clients' p99 latency stays normal. It stays at 1 if repair already slows clients down, or if there are too few requests to measure their latency. No action is needed while the backlog shrinks.",
 					query(byNode, `max by (instance) (estorajed_repair_speed_ratio{$nodes})`)).Span(quarter),
 			}},
 			{title: "Repair activity", panels: panels{
@@ -81,7 +81,7 @@ func repairBoard() board {
 					query("{{instance}}: stored", `sum by (instance) (estorajed_store_tombstones{$nodes})`),
 					query("{{instance}}: about to be purged", `sum by (instance) (estorajed_replica_proven_tombstones{$nodes})`)),
 				graph(41, "Deletes confirmed by all replicas", units.OpsPerSecond,
-					"Deletes that every replica is known to have seen. Their tombstones can be removed. Normal: follows the rate of deletes, a few minutes later. The result 'error' means that some replicas have not yet been told that they may remove the tombstone. If errors last, run 'estorajed status', and start the nodes that are down.",
+					"Deletes that every replica is known to have seen. Their tombstones can be removed. Normal: follows the rate of deletes, a few minutes later. The result 'error' means that a replica could not be told yet to remove the tombstone. If errors last, run 'estorajed status', and start the nodes that are down.",
 					query("{{result}}", rate("estorajed_repair_tombstones_proven_total", "$nodes", "result"))),
 				graph(42, "Partitions compared", units.OpsPerSecond,
 					"Partitions are compared by digest, which needs little traffic. Normal: the result is 'equal'. The result 'divergent' means that the digests differed in two checks a second apart. If it persists, see EstorajedCopiesDiffer in the runbook.",

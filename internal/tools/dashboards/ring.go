@@ -37,7 +37,7 @@ func ringBoard() board {
 					instantQuery(byNode, `topk(1, sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m])) / on () group_left () (avg(sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m]))) > 0))`)).
 					Decimals(0).Thresholds(warnAt(threshold{1.5, "orange"})).NoValue("no requests"),
 				namedStatPanel(5, "Fullest node", units.PercentUnit,
-					"Bytes of values per partition on the fullest node, relative to the cluster's mean. Normal: below 120 %. If not, a few values are very large. No action is needed while the node's disk has room.",
+					"Each node's mean partition size, in bytes, is compared with the cluster's mean. This panel shows the highest ratio. Normal: below 120 %. If not, a few values are very large. No action is needed while the node's disk has room.",
 					instantQuery(byNode, `topk(1, sum by (instance) (estorajed_store_value_bytes{$cluster}) / (sum by (instance) (estorajed_ring_partitions{$cluster}) > 0) / on () group_left () (sum(estorajed_store_value_bytes{$cluster}) / sum(estorajed_ring_partitions{$cluster}) > 0))`)).
 					Decimals(0).Thresholds(warnAt(threshold{1.2, "orange"})).NoValue("no values"),
 				statPanel(6, "Nodes with an old ring", units.Short,
@@ -67,7 +67,7 @@ func ringBoard() board {
 					"Partitions that are being copied to other nodes. Normal: 0, or a few dozen while there are partitions to move. If partitions should move but none does, 'estorajed status' says why.",
 					instantQuery("", `max(estorajed_ring_moving_partitions{$cluster})`)),
 				statPanel(32, "Time remaining", units.Seconds,
-					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: a dash. The dash means that nothing is moving, or that no move has finished yet. If the estimate grows, the nodes are busy: client requests take priority over moves. No action is needed unless 'Oldest active move' turns orange.",
+					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: '-', which means that nothing is moving, or that there is no estimate yet. If the estimate grows, the nodes are busy: client requests take priority over moves. No action is needed unless 'Oldest active move' turns orange.",
 					instantQuery("", `max(estorajed_ring_moves_expected_seconds{$cluster})`)).
 					Mappings([]dashboard.ValueMapping{textMapping(map[string]colouredText{"0": {"-", "transparent"}})}),
 				statPanel(33, "Oldest active move", units.Seconds,
@@ -88,7 +88,7 @@ func ringBoard() board {
 					"Normal: only completed moves. The result 'taken_back' means that a receiving node went down, or that somebody changed the plan. If a receiving node is down, start it, and look in its log for why it stopped.",
 					query("{{result}}", `max by (result) (increase(estorajed_ring_moves_total{$cluster}[5m]))`)),
 				withLimitLine(graph(38, "Age of the oldest move", units.Seconds,
-					"Normal: seconds to minutes, the time to copy a partition. An alert fires if the age is above the dashed line, no moves are completing, and little data is being copied. 'estorajed status' says what the move is waiting for.",
+					"Normal: seconds to minutes, the time to copy a partition. An alert fires if the age is above the dashed line and the moves have stalled: none completes, and little data is copied. 'estorajed status' says what the move is waiting for.",
 					query("oldest", `max(estorajed_ring_oldest_move_seconds{$cluster})`)), moveStuckSeconds),
 			}},
 			{title: "Over time", panels: panels{

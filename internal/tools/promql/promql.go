@@ -28,8 +28,8 @@ var externalMetricRE = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prome
 // capture group, such as $1.
 var grafanaVariableRE = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
 
-// ExpandVariables replaces Grafana's variables, so that Prometheus accepts the expression. Duration variables become
-// the given window, such as "1m". All other variables become the pattern ".+".
+// ExpandVariables replaces Grafana's variables, so that Prometheus accepts the expression. Built-in variables like
+// $__rate_interval become the given window, such as "1m". All other variables become the pattern ".+".
 func ExpandVariables(expr, window string) string {
 	return grafanaVariableRE.ReplaceAllStringFunc(expr, func(name string) string {
 		if strings.HasPrefix(name, "$__") || strings.HasPrefix(name, "${__") {
@@ -160,8 +160,8 @@ func alternatives(m *labels.Matcher) []*labels.Matcher {
 }
 
 // checkBound checks a matcher on the "le" label: its value must be the upper bound of one of the histogram's classic
-// buckets. The check refuses whole numbers, because Prometheus 2 stores "1" where Prometheus 3 stores "1.0". Such a
-// matcher would work with only one of the two versions.
+// buckets. Whole numbers are refused: Prometheus 2 stores the bound 1 as "1", and Prometheus 3 as "1.0". No equality
+// matcher would work with both.
 func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 	if matcher.Value == "+Inf" {
 		return nil
@@ -199,8 +199,8 @@ func checkGrouping(tree parser.Expr, ruleNames []string) (err error) {
 	return err
 }
 
-// mayHaveLabel reports whether the label may occur in the syntax tree. The label can come from a metric, or from a
-// function that creates it.
+// mayHaveLabel reports whether any part of the expression can produce the label. A label comes from a metric, or from a
+// function such as label_replace. Recording rules and external metrics are assumed to have every label.
 func mayHaveLabel(tree parser.Node, label string, ruleNames []string) (found bool) {
 	if slices.Contains(targetLabels(), label) {
 		return true
