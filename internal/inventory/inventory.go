@@ -21,22 +21,23 @@ type Entry struct {
 	Damaged bool // the copy is not trusted; the other fields may be empty or out of date
 }
 
-// A LeafID identifies a leaf, which is one hash in a partition's digest. A leaf is suspect if it does not match its key
-// files. The files that exist are intact, so the mismatch means that a file is missing or outdated. The hash does not
-// reveal which file.
+// A LeafID identifies a leaf. A partition's digest is a list of leaves, each a hash over a subset of the partition's
+// keys. A leaf is suspect if it does not match the files of those keys, although each file is intact. A file must then
+// be missing or outdated. The hash does not reveal which file.
 type LeafID struct {
 	Partition, Leaf int
 }
 
-// A DigestRequest asks for digests. Depth determines what the numbers in Indexes refer to, and which digests are returned:
+// A DigestRequest asks for digests. Depth determines the meaning of Indexes and of the answer:
 //
 //   - 0: each index is a partition. The answer has one digest per partition.
 //   - 1: each index is a partition. The answer has one digest per group of leaves in that partition.
 //   - 2: each index is a group of leaves; group g of partition p has the number p*Fanout+g. The answer has one digest
 //     per leaf.
 //
-// If Indexes is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if the
-// partitions' replica sets have not changed since Epoch.
+// If Indexes is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if
+// the partitions' replica sets have not changed since Epoch. An epoch is a version number of the ring table, which
+// assigns partitions to nodes.
 type DigestRequest struct {
 	Epoch   uint64 // highest epoch of the partitions' replica sets, as the requester knows them
 	Depth   int
@@ -48,17 +49,17 @@ const Fanout = 16
 
 // Digests is the answer to a DigestRequest.
 type Digests struct {
-	Epoch  uint64   // DigestRequest.Epoch if the responder accepts the DigestRequest; otherwise the responder's table epoch
+	Epoch  uint64   // the request's Epoch if the responder accepts it; otherwise the responder's table epoch
 	Values []uint64 // the digests, in the order of DigestRequest.Indexes
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
 	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if
 	// the responder is not catching up.
 	CatchingUpFor time.Duration
 	// Floor is the time up to which the responder may have purged tombstones. The responder reads its floor after
-	// computing the digests. Nodes of the first release do not set it.
+	// computing the digests. Nodes that run the first release of estorajed leave it 0.
 	Floor register.Time
-	// Moves lists the moving partitions that the responder will hold after the move. Obstacle is the reason, if known,
-	// why the responder has not caught up with some of them. Both fields are set only for a DigestRequest without indexes.
+	// Moves lists the moving partitions that the responder will hold after the move. Obstacle says, if known, why the
+	// responder cannot finish copying some of them. Both fields are set only for a DigestRequest without indexes.
 	Moves    []Move
 	Obstacle string
 }
@@ -71,8 +72,9 @@ type Move struct {
 	Keys      int64  // number of keys that the responder holds in the partition
 }
 
-// A ListRequest asks for the entries in some leaves of a partition. It may divide those entries into slices by key hash,
-// and ask for just one slice. A node lists the entries only if the partition's replica set has not changed since Epoch.
+// A ListRequest asks for the entries in some leaves of a partition. It may divide those entries into slices by key
+// hash, and ask for just one slice. A node lists the entries only if the partition's replica set has not changed since
+// Epoch.
 type ListRequest struct {
 	Epoch         uint64 // epoch of the partition's replica set, as the requester knows it
 	Partition     int
@@ -82,7 +84,7 @@ type ListRequest struct {
 
 // Entries is the answer to a ListRequest.
 type Entries struct {
-	Epoch    uint64 // ListRequest.Epoch if the responder accepts the ListRequest; otherwise the responder's table epoch
+	Epoch    uint64 // the request's Epoch if the responder accepts it; otherwise the responder's table epoch
 	List     []Entry
 	TooLarge bool // the entries do not fit in one answer: ask for fewer
 
@@ -92,7 +94,7 @@ type Entries struct {
 	Floor register.Time
 }
 
-// Halves splits a listing in two, each with half of the leaves. A single leaf is split by key hash instead.
+// Halves splits a request in two, each with half of the leaves. A single leaf is split by key hash instead.
 func (l ListRequest) Halves() [2]ListRequest {
 	a, b := l, l
 	if n := len(l.Leaves); n > 1 {
@@ -110,7 +112,7 @@ func (l ListRequest) Halves() [2]ListRequest {
 // is taken from those bits.
 const SliceShift = 16
 
-// InSlice reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's
+// InSlice reports whether a key with the given hash is in the requested slice. The key must be in one of the requested
 // leaves.
 func (l ListRequest) InSlice(hash uint64) bool {
 	return l.Slices == 0 || uint32(hash>>SliceShift)%l.Slices == l.Slice

@@ -31,7 +31,7 @@ type parts struct {
 	peers           *peer.Peers
 	repair          *repair.Repairer
 	rebalancer      *rebalance.Rebalancer
-	progressAtStart peer.Progress // how up to date the data directory was at startup; see rollback.go
+	progressAtStart peer.Progress // the data directory's state at startup; peers compare it to detect a rollback
 	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 
@@ -138,7 +138,7 @@ func (n *Node) member(id ring.NodeID) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// incarnationOf returns a member's incarnation number as etcd last reported it, or 0 for an unknown node.
+// incarnationOf returns how often a member has started, as etcd last reported it. It returns 0 for an unknown node.
 func (n *Node) incarnationOf(id ring.NodeID) uint64 {
 	m, _ := n.member(id)
 	return m.Start

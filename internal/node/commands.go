@@ -59,8 +59,9 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 	return c.drainNode(ctx, node, 0)
 }
 
-// drainNode asks for a drain. If incarnation is the node's current one, the drain ends when the node restarts.
-// If incarnation is 0, the drain lasts until 'estorajed undrain'.
+// drainNode asks for all partitions to be moved off a node. A node's incarnation is the count of its starts. If
+// incarnation is the node's current one, the drain ends when the node restarts. If incarnation is 0, the drain lasts
+// until 'estorajed undrain'.
 func (n *Node) drainNode(ctx context.Context, node string, incarnation uint64) (string, error) {
 	err := n.updateIntent(ctx, "drain "+node, func(intent *cluster.Intent, members []cluster.Member) error {
 		return requestDrain(intent, members, node, incarnation, n.view.Load().Settings.Replicas)
@@ -132,8 +133,8 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	return msg + c.progressHint(), nil
 }
 
-// requestRemoval adds the node's removal to intent. It returns the new number of copies per key, or 0 if that number
-// does not drop.
+// requestRemoval adds the node's removal to intent. If the removal lowers the number of copies per key, it returns the
+// new number. Otherwise it returns 0.
 func requestRemoval(intent *cluster.Intent, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
 	before := countHolders(intent.RingMembers(members))
 	nodeIntent, _, err := nodeIntentFor(intent, members, node)
@@ -150,7 +151,8 @@ func requestRemoval(intent *cluster.Intent, members []cluster.Member, node strin
 		copies = after
 	}
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Name == node && lost(m) })
-	return copies, checkMoveSupport(others) // if the node to remove is dead, ignore its release: a dead node cannot be upgraded
+	// If the node to remove is dead, ignore its release: a dead node cannot be upgraded.
+	return copies, checkMoveSupport(others)
 }
 
 // Forget ends the membership of a node whose disk is lost. If confirmed is false, it only reports what would be lost.

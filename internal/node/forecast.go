@@ -62,8 +62,8 @@ type forecast struct {
 	incoming   map[ring.NodeID]journal.Tally // keys and bytes that each node receives, estimated from local partitions
 	moves      map[ring.NodeID]int           // number of moves that each node takes part in
 	sizeKnown  bool                          // false if this node holds no partitions from which to estimate sizes
-	minCopies  int                           // fewest reachable copies of any partition during the change
-	partitions int                           // number of partitions
+	minCopies  int                           // fewest reachable copies that any partition has during the change
+	partitions int                           // number of partitions in the ring
 }
 
 func newForecast(current, target *ring.Table, self ring.NodeID, up func(ring.NodeID) bool, sizeOf func(part int) journal.Tally) forecast {

@@ -13,7 +13,8 @@ const foreignClaimTimeout = 1500 * time.Millisecond // time for another cluster'
 
 // awaitForeignClaim delays the first start of a single-node cluster. This node may in fact be part of an existing
 // cluster, and look new only because it lost its disk. The delay gives that cluster's nodes time to connect and reveal
-// the mistake (see Node.onForeignClaim). A node on a loopback address without -initialCluster does not wait.
+// the mistake (see Node.onForeignClaim). There is no delay if the node has a loopback address and was started without
+// -initialCluster.
 func (n *Node) awaitForeignClaim(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
 	localOnly := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0

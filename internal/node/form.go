@@ -11,7 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/datadir"
 )
 
-// loadStoredView loads the stored view. It returns nil if this node has never been in a cluster.
+// loadStoredView loads the view from the data directory: the cluster's settings, members and ring table. It returns nil
+// if this node has never been in a cluster.
 func (n *Node) loadStoredView() (*cluster.View, error) {
 	if n.identity.Node == 0 {
 		return nil, nil
@@ -33,7 +34,8 @@ func (n *Node) loadStoredView() (*cluster.View, error) {
 // the membership of an existing cluster. A mismatch is usually only a warning. If it were an error, no node could
 // restart after an edit to -initialCluster. Unknown nodes in the list are an error in only two cases:
 //
-//   - This node is its cluster's only member. It would keep running alone, but the operator expects a larger cluster.
+//   - This node is its cluster's only member. It would keep running alone, although the operator expects a larger
+//     cluster.
 //   - The list names none of this node's peers, which suggests the wrong data directory.
 func (n *Node) checkInitialCluster(view *cluster.View) error {
 	isMember := func(name string) bool {

@@ -23,9 +23,11 @@ const (
 	discardInterval       = 5 * time.Second
 )
 
-// epoch returns the epoch of the key's partition, or 0 while this node refuses requests for that partition. A nonzero
-// result is never lower than the epoch at which the store last discarded the partition. That holds even if the node
-// crashed after the discard but before it saved the new ring table.
+// epoch returns the epoch of the key's partition: the version of the ring table that last changed its replicas. It
+// returns 0 while this node refuses requests for that partition.
+//
+// The store remembers the epoch at which it last discarded the partition (Generation). The result is never lower than
+// that. This matters if the node crashed after the discard but before it saved the new ring table.
 func (n *Node) epoch(k key.Key) uint64 {
 	_, part := n.locate(k)
 	if joining := n.tables.joining.Load(); joining != nil && slices.Contains(*joining, part) {

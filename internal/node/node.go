@@ -14,8 +14,9 @@
 // need no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node
 // uses it. So a restart never takes the node back to an older ring table.
 //
-// The data directory could have been replaced by an older copy. To detect this, the node asks its peers what progress
-// they have recorded for it (rollback.go). The node and its etcd take part in the cluster only after that check.
+// The data directory could have been replaced by an older copy. To detect this, the node asks its peers how far its
+// directory had advanced when they last heard from it (rollback.go). The node and its etcd take part in the cluster
+// only after that check.
 //
 // commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node
@@ -108,10 +109,10 @@ type Node struct {
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
-	peersReady      chan struct{}                // closed once all peers are connected, or the wait for them has timed out
-	startupWaitDone chan struct{}                // once closed, requests fail instead of awaiting startup
+	peersReady      chan struct{}                // closed once all peers are connected, or that wait has timed out
+	startupWaitDone chan struct{}                // once closed, requests fail instead of waiting for peersReady
 	endStartupWait  func()                       // closes n.startupWaitDone; idempotent
-	refusal         atomic.Pointer[string]       // why the checks in rollback.go refuse requests, or nil
+	refusal         atomic.Pointer[string]       // set while the data directory is in doubt: why requests are refused
 	haltCtx         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
 	tables          tableState

@@ -63,8 +63,8 @@ func (l localHandler) List(ctx context.Context, req inventory.ListRequest) (inve
 }
 
 // onPeerState handles a peer's reported state: it merges the peer's hybrid logical clock into this node's, and checks
-// whether the peer has a newer ring table. The merge fails if the peer's clock is too far ahead. That error can be
-// ignored, because this node also refuses messages that carry such a time.
+// whether the peer has a newer ring table. The merge fails if the peer's clock is too far ahead. onPeerState ignores
+// that error: the clock stays unchanged, and this node refuses messages that carry such a time.
 func (n *Node) onPeerState(s peer.State) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)

@@ -74,8 +74,8 @@ func (n *Node) publishTable(ctx context.Context, prev, next *ring.Table) error {
 
 const retireInterval = time.Second
 
-// retireRemoved unregisters the nodes that are being removed. A node stays registered while it appears in any ring
-// table that is still in use.
+// retireRemoved unregisters the nodes that are being removed. A node stays registered until it holds no partition, and
+// all live nodes use the current ring table.
 func (n *Node) retireRemoved(ctx context.Context) error {
 	tick := time.NewTicker(retireInterval)
 	defer tick.Stop()
@@ -105,8 +105,8 @@ const (
 	drainMoveTimeout  = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
 )
 
-// handOffPartitions drains this node, and waits until other nodes have taken over its partitions or the moves stall.
-// The node stays marked as drained until its next start.
+// handOffPartitions drains this node: it asks for its partitions to be moved to other nodes. It waits until the moves
+// finish or stall. The node stays marked as drained until its next start.
 func (n *Node) handOffPartitions(ctx context.Context) {
 	if n.parts.Load() == nil {
 		return

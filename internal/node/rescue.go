@@ -14,10 +14,10 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Rescue recovers a cluster whose etcd has permanently lost its majority. The "lost" list names the nodes whose disks
-// are gone; Rescue removes these nodes. Rescue works on the data directory of a stopped node, and creates a new etcd
-// from the cluster state stored there. If confirmed is false, this is a dry run. In either case, the result describes
-// the data that is lost with the removed nodes.
+// Rescue recovers a cluster whose etcd has permanently lost its majority. It removes the nodes named in "lost", whose
+// disks are gone. Rescue works on the data directory of a stopped node, and creates a new etcd from the cluster state
+// stored there. If confirmed is false, this is a dry run. In either case, the result describes the data that is lost
+// with the removed nodes.
 func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.Loss, error) {
 	n := &Node{config: c, logger: c.Logger, identity: c.Directory.Identity}
 	if n.identity == nil || n.identity.Node == 0 {

@@ -15,12 +15,12 @@ import (
 )
 
 // The ring table may change at any time. etcd reports each change, and so do other nodes: every message and every
-// heartbeat names the epoch that its sender uses. A node uses a new table only after writing it to disk, so a restart
-// never goes back to an older table.
+// heartbeat names the epoch (the table's version number) that its sender uses. A node uses a new table only after
+// writing it to disk, so a restart never goes back to an older table.
 //
 // A node that cannot write the table goes on with the old one. As a replica, it still answers for partitions that have
 // not changed. But once other nodes use a newer table, they would refuse many of this node's messages as outdated. So
-// this node must stop coordinating requests, and leaves them to other nodes; see outdatedTable.
+// the node stops coordinating requests, and leaves them to other nodes; see outdatedTable.
 
 // tableState holds the state for fetching and storing new ring tables.
 type tableState struct {
@@ -195,9 +195,10 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		// A rescued table must come from etcd, so that package cluster can refuse a rescue that started from an older
-		// table than this node's. A rescue adds RescueGap to the epoch that it started from. So a table that is half of
-		// RescueGap ahead counts as rescued. This recognizes a rescue by a node that lagged by up to the other half.
+		// Skip a table made by 'estorajed rescue', which rebuilds etcd from one node's stored view. Such a table must
+		// come from etcd, so that package cluster can refuse it if that view was older than this node's. A rescue adds
+		// RescueGap to the epoch. The threshold is half of that gap, because the rescuing node may have lagged behind
+		// this one.
 		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap/2 {
 			continue
 		}

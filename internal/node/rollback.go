@@ -20,10 +20,11 @@ import (
 
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
 // writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
-// known progress of every other node (peer.KnownProgress). Progress includes the incarnation number, the log sequence
-// number and the ring epoch. A starting node first asks its peers for its own last known progress. The node waits for
-// answers from a majority, counting itself. If any peer has recorded more progress than the directory shows, the node
-// refuses to start. Waiting for a majority costs little, since the node could not serve without one anyway.
+// known progress of every other node (peer.KnownProgress). Progress includes the node's count of starts, its journal's
+// log sequence number and the epoch of its ring table. A starting node first asks its peers for its own last known
+// progress. The node waits for answers from a majority, counting itself. If any peer has recorded more progress than
+// the directory shows, the node refuses to start. Waiting for a majority costs little, since the node could not serve
+// without one anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. Those nodes may be starting too, for example after a
@@ -31,9 +32,9 @@ import (
 // are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
 // Node.onRollbackReported).
 //
-// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). When the
-// node coordinates a write itself, it stores its own copy without answering any peer, so it sends no report. The node
-// may acknowledge that write to the client, and die before the next report. A rollback that loses only these
+// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). That leaves
+// a second gap. A node that coordinates a write stores its own copy without answering any peer, so it sends no report.
+// The node may acknowledge that write to the client, and die before the next report. A rollback that loses only these
 // unreported writes goes undetected.
 
 // Timing of the rollback check, and of storing the peers' progress.
@@ -41,8 +42,8 @@ const (
 	probeTimeout         = time.Second            // timeout of one request
 	probeRetryDelay      = 100 * time.Millisecond // delay between attempts
 	majorityGracePeriod  = 300 * time.Millisecond // extra wait for the remaining nodes once a majority has answered
-	startingPeerTimeout  = 10 * time.Second       // longest extra wait for nodes whose port is open; they may be starting
-	startupWaitTimeout   = 2 * time.Second        // if the check takes longer, the node refuses clients and logs a warning
+	startingPeerTimeout  = 10 * time.Second       // longest extra wait for silent nodes whose port is open
+	startupWaitTimeout   = 2 * time.Second        // after this long in the check, the node refuses clients and warns
 	progressSaveInterval = 2 * time.Second
 )
 
@@ -96,7 +97,8 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 	var grace <-chan time.Time
 	var majorityAt time.Time // when a majority had answered
 	pending := others
-	hasMajority := func() bool { return len(members)-len(pending) > len(members)/2 } // this node counts as having answered
+	// This node counts as having answered.
+	hasMajority := func() bool { return len(members)-len(pending) > len(members)/2 }
 	mayBeStarting := func(m cluster.Member) bool { return probes[m.Node].portOpen.Load() }
 	for len(pending) > 0 {
 		if grace == nil && hasMajority() {
@@ -141,8 +143,8 @@ type viewResult struct {
 	err  error // non-nil if this node is no longer a member
 }
 
-// checkMembersChanged reads the members from etcd. It sends a result only if Node.membersToAsk now returns other
-// members than those that were asked, or if the cluster refuses this node.
+// checkMembersChanged reads the members from etcd. It sends a result only if the members to ask have changed, or if the
+// cluster refuses this node.
 func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
@@ -305,8 +307,8 @@ func expelledError(reporter string) error {
 	return &cluster.RefusalError{Removed: true, Reason: reporter + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
 }
 
-// onRollbackReported stops this node when a peer reports that this node's directory was rolled back. That can happen if
-// the peer was unreachable during the check at startup.
+// onRollbackReported stops this node when a peer reports that this node's directory was rolled back. Such a late report
+// comes from a peer that was unreachable during the check at startup.
 func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
 	if errors.Is(cause, peer.ErrExpelled) {
 		// The peer claims that this node was removed. Only log the claim, because it may stem from a mistaken

@@ -28,21 +28,21 @@ type Status struct {
 	Epoch       uint64     `json:"epoch"`
 	Partitions  int        `json:"partitions"`
 	Replicas    int        `json:"replicas"`               // number of copies of the least replicated partition
-	Degraded    int        `json:"degraded_partitions"`    // partitions with an unreachable replica, but a reachable majority
-	Unavailable int        `json:"unavailable_partitions"` // partitions without a reachable majority; their keys cannot be served
+	Degraded    int        `json:"degraded_partitions"`    // a replica is unreachable, but a majority is reachable
+	Unavailable int        `json:"unavailable_partitions"` // no majority of the replicas is reachable
 	Waiting     string     `json:"waiting,omitempty"`
 	Members     []Member   `json:"members"`
 	Moves       []string   `json:"moves"` // one line per moving partition: reason, age, and what it waits for
 	Rebalance   *Rebalance `json:"rebalance,omitempty"`
 	Etcd        Etcd       `json:"etcd"`
 	Repair      *Repair    `json:"repair,omitempty"` // the answering node's repair state
-	Tokens      string     `json:"tokens,omitempty"` // digest of the answering node's token file
+	Tokens      string     `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
 }
 
 // Rebalance is the progress of moving partitions between nodes.
 type Rebalance struct {
-	Decider         string  `json:"decides"`                    // the node that currently starts and completes moves
-	Hold            string  `json:"hold,omitempty"`             // paused or canceled
+	Decider         string  `json:"decides"`                    // the node that starts and completes moves
+	Hold            string  `json:"hold,omitempty"`             // "paused", "canceled", or empty
 	Left            int     `json:"partitions_left"`            // partitions that still have to move
 	Done            int     `json:"partitions_done"`            // partitions moved since this rebalancing began
 	ExpectedSeconds float64 `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
@@ -84,7 +84,7 @@ type Voter struct {
 	Leader  bool   `json:"leader,omitempty"`
 }
 
-// A Member describes one node in a Status.
+// A Member describes one node in a Status. Expected, Storage and Requests are set only for the answering node.
 type Member struct {
 	api.Node
 	State       string  `json:"state"` // "down", "unknown", or one of observe.States
@@ -100,10 +100,10 @@ type Member struct {
 	Epoch       uint64  `json:"epoch,omitempty"` // epoch of the node's ring table
 
 	Partitions int      `json:"partitions"`                    // partitions that the node holds
-	Primary    int      `json:"primary"`                       // partitions for which the node is first in preference order
-	Expected   float64  `json:"expected_partitions,omitempty"` // the node's fair share of partitions; set only for the answering node
-	Storage    *Storage `json:"storage,omitempty"`             // set only for the answering node
-	Requests   uint64   `json:"requests_total,omitempty"`      // requests for keys since startup; set only for the answering node
+	Primary    int      `json:"primary"`                       // partitions whose first replica is this node
+	Expected   float64  `json:"expected_partitions,omitempty"` // the node's fair share of partitions
+	Storage    *Storage `json:"storage,omitempty"`             // the node's disk
+	Requests   uint64   `json:"requests_total,omitempty"`      // requests for keys since startup
 }
 
 // Storage is the state of a node's disk.

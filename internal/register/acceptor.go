@@ -36,11 +36,11 @@ type Acceptor struct {
 	floor     Time
 	ceiling   Time
 	maxStored Stamp               // upper bound of all ballots that this replica has ever stored
-	keys      map[string]keyState // per-key state; at most Acceptor.maxKeys entries, plus keys that are currently locked
+	keys      map[string]keyState // at most maxKeys entries, plus keys that are currently locked
 	maxKeys   int
 	proofs    map[string]tombstoneProof // tombstones that every replica is known to hold, by key; at most MaxProven
-	// mends holds, for each damaged key, the sequence number of the latest mend in progress. Storing a record removes
-	// the key's entry.
+	// mends holds, for each damaged key, the sequence number of the latest mend in progress. A mend is a Paxos round
+	// that replaces a damaged copy. Storing a record removes the key's entry, which cancels the mend.
 	mends   map[string]uint64
 	mendSeq uint64 // number of mends started so far
 }
@@ -48,14 +48,14 @@ type Acceptor struct {
 // A keyState is the acceptor's in-memory state for one key.
 type keyState struct {
 	promised      Stamp // an accept needs at least this ballot; a prepare needs a higher one
-	accepted      Stamp // ballot of the newest durable record, or zero if there is none; valid only if acceptedKnown is set
+	accepted      Stamp // ballot of the newest durable record, or zero if there is none; valid only if acceptedKnown
 	acceptedKnown bool
 	// If the copy is damaged, lostBound is an upper bound of the ballots that the copy had accepted. The replica
 	// treats this bound as a promised ballot. The field is zero if the copy is intact.
 	lostBound Stamp
 	writing   Stamp // ballot of the record that is being made durable, or zero
 	locked    bool  // a request has locked the key (holds its turn) for disk I/O
-	discarded bool  // the copy was discarded while the key was locked; do not cache the lock holder's result
+	discarded bool  // Forget ran while the key was locked, so what the lock holder read or wrote is gone
 }
 
 // NewAcceptor makes the acceptor of a node that has just started. The floor begins at the durable ceiling.
@@ -146,8 +146,8 @@ func (a *Acceptor) unlockKey(k string, ks keyState) {
 	a.keys[k] = ks
 }
 
-// Forget drops the cached record state of keys whose copies were discarded. It keeps the promises for those keys, which
-// remain binding.
+// Forget drops what the acceptor knows about the records of keys whose copies were discarded from the disk. It keeps
+// the promises for those keys, which remain binding.
 func (a *Acceptor) Forget(discarded func(k string) bool) {
 	for k, ks := range a.keys {
 		if discarded(k) {

@@ -14,9 +14,9 @@ type Time uint64
 
 const counterBits = 16
 
-// While hybrid time is ahead of the wall clock, the counter advances by one for every 32 ns of real time. Each step
-// adds only 15 ns of hybrid time (1 ms / 65536), so hybrid time runs at just under half speed until the wall clock
-// catches up.
+// counterTick is the real time per step of the counter, while hybrid time is ahead of the wall clock. A step is worth
+// only 15 ns of hybrid time (1 ms / 65536). So hybrid time runs at just under half speed until the wall clock catches
+// up.
 const counterTick = 32 * time.Nanosecond
 
 // maxElapsed caps the elapsed time that the counter takes into account between two readings of the wall clock. A longer
@@ -42,8 +42,8 @@ const MaxAhead = 24 * time.Hour
 // ceiling. So no stamp is generated twice, even if the wall clock was set back.
 //
 // If the wall clock was ahead and is set back, hybrid time may stay ahead for hours. Hybrid time then advances slowly
-// until the wall clock has caught up. Hybrid time must not stand still, because it drives Acceptor.Floor, and
-// tombstones are purged only as that floor rises.
+// until the wall clock has caught up. Hybrid time must not stand still, because a tombstone is purged only after hybrid
+// time has moved well past it (see Acceptor.Floor).
 //
 // A Clock is not safe for concurrent use: its owner must serialize calls.
 type Clock struct {
@@ -79,7 +79,8 @@ func (c *Clock) Time(wall time.Time) Time {
 // accepted. A later time is rejected with *SkewError if it exceeds the wall clock by more than MaxAhead. The caller
 // must then ignore the message that carried the time.
 func (c *Clock) Merge(remote Time, wall time.Time) error {
-	if remote <= c.Time(wall) { // advance the clock first, or the time already elapsed would later be added on top of remote
+	// Advance the clock first. Otherwise the time that has already elapsed would later be added on top of remote.
+	if remote <= c.Time(wall) {
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}
 	if remote > TimeOf(wall.Add(MaxAhead)) {

@@ -14,14 +14,13 @@ type Report struct {
 	// completes the same proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
-	// Sent says that this coordinator's own proposal may have reached a replica. Sent stays false if this coordinator
-	// only completes an earlier coordinator's proposal. That is safe: the Delegation already knows that the earlier
-	// proposal may have been sent.
+	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
+	// proposal does not set Sent, because the Delegation already knows about that proposal.
 	Sent           bool
 	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
-	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time. This
-	// ensures that the next ballot limit (Assignment.MaxBallot) lies above this coordinator's clock.
+	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time, so
+	// that the next ballot limit (Assignment.MaxBallot) lies above this coordinator's clock.
 	Clock Time
 }
 
@@ -47,7 +46,7 @@ type Assignment struct {
 type Order struct {
 	Assignment Assignment
 	Change     Change
-	Value      Value // inline, or staged at the replicas
+	Value      Value // holds the bytes of a short value; a long value was uploaded to the replicas before
 	Clock      Time  // the entry node's time when it sent the order; the coordinator's ballots lie above it
 }
 
@@ -107,8 +106,8 @@ func LastBallot(t Time) Stamp { return Stamp{Time: t, Node: ^ring.NodeID(0)} }
 // Assignments is how many assignments have begun.
 func (d *Delegation) Assignments() int { return d.assignments }
 
-// HandleReport processes the report for the assignment with the given number, which may be over already. If the
-// coordinator never started the write, r.Err says why, and r.Sent is false.
+// HandleReport processes the report for the assignment with the given number. A later assignment may have begun by now.
+// If the coordinator never started the write, r.Err says why, and r.Sent is false.
 func (d *Delegation) HandleReport(number int, r Report) {
 	current := number == d.assignments
 	switch {

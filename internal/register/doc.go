@@ -2,35 +2,42 @@
 // without a leader.
 //
 // Each key runs Paxos on its own, in the variant described by Rystsov ('CASPaxos: Replicated State Machines without
-// logs', 2018). The state of a key at one replica is one accepted Record. A write takes two phases, each of which needs
-// a majority:
+// logs', 2018). Keys are grouped into partitions, and each partition has its own set of replicas. The state of a key at
+// one replica is one accepted Record. Any node can act as the proposer, here called the coordinator. A write is a round
+// of two phases, each of which needs a majority:
 //
 //  1. Prepare collects promises. Each promise carries the replica's record, so the coordinator finds the newest one.
 //  2. The coordinator applies the change to that record. Accept then stores the new record.
 //
-// So a later round may replace a chosen record, but only with a record that was derived from the chosen one. The only
-// exception is a write that replaces damaged copies; see "Blind writes" below.
+// Classic Paxos chooses one value forever. Here a later round may replace a chosen record, but only with a record that
+// was derived from the chosen one. The only exception is a write that replaces damaged copies; see "Blind writes"
+// below.
 //
 // # Terms
 //
-//   - A Stamp is a hybrid logical time and a node number. Stamps serve as ballots, as versions and as the IDs of
-//     writes. Stamps increase with time, but safety does not depend on accurate clocks. To draw a stamp is to generate
-//     a new one.
-//   - A record's version is the ballot at which the record was first proposed. Clients see the version as the ETag.
-//     Retries, repairs and settling raise a record's ballot but keep its version. A write that starts over, for example
+//   - A Stamp is a time and a node number. Every time in this package comes from a hybrid logical clock. Such a clock
+//     follows the wall clock, never runs backwards, and jumps ahead to each time that its node receives. Stamps serve
+//     as ballots, as versions and as the IDs of writes. Safety does not depend on accurate clocks. To draw a stamp is
+//     to generate a new one.
+//   - A record's version is the ballot at which the record was first proposed. Clients see the version as the ETag. A
+//     record that is proposed again gets a higher ballot but keeps its version. A write that starts over, for example
 //     because the key has changed, proposes a new record with a new version.
 //   - A record's operation is the unique ID of its write. The node where the write entered the cluster (the entry
 //     node) draws this ID before any ballot for that write.
-//   - A record's history lists the last eight states that the record replaced. Each state has a higher version than the
-//     states before it.
-//   - An epoch identifies the set of replicas that hold a key (ring.Set). Every message names its epoch, and a replica
-//     refuses any other epoch.
-//   - A replica's floor is a time: the replica promises and accepts nothing at or below it. Its ceiling is a time that
-//     it keeps on disk. The ceiling lies above all ballots that the replica has promised or stored, and above all
-//     stamps that its node has given out.
-//   - A key's turn is the lock on that key at one replica. A look is a request that only reads, and needs no turn.
+//   - A record's history lists the key's last eight states before that record, each by its version and its operation. A
+//     later state always has a higher version.
+//   - An epoch is a number that identifies a partition's replica set (ring.Set). It rises when that set changes. Every
+//     message names an epoch, and a replica refuses any epoch but its own. While a partition moves to other nodes, it
+//     has an old and a new set. A quorum is then a majority of each set. Read 'a majority' below as such a quorum.
+//   - A replica's floor is a time: the replica promises and accepts nothing at or below it. The floor only rises, and
+//     normally trails the clock by PromiseWindow. The replica's ceiling is a time that it keeps on disk. The ceiling
+//     lies above all ballots that the replica has promised or stored, and above all stamps that its node has given out.
+//   - A replica shows its record by sending it in a promise, or in the answer to a look. A look is a request that only
+//     reads. All other requests first take the key's turn, which is the lock on that key at that replica.
 //   - To settle a state is to propose it again, unchanged, at a new ballot. Afterwards the state is known to be chosen.
-//   - A learn message (Learn) gives a replica a record that is known to be chosen.
+//   - Repair is the background work that makes copies equal. It surveys a key: it sends a look to the replicas and
+//     compares the answers. It may then send a learn message (Learn), which gives a replica a record that is known to
+//     be chosen.
 //   - A tombstone is the record of a delete. It is proven once every replica is known to hold it. Only a proven
 //     tombstone may be purged, that is, removed from the disks.
 //   - To mend a damaged copy is to replace it with the result of a Paxos round among the other replicas. An undamaged
@@ -39,16 +46,18 @@
 // # Takeover
 //
 // A coordinator may fail in the middle of a write. To make a takeover safe, the entry node sets a ballot limit when it
-// delegates a write to another node. That node becomes the coordinator, and may use no ballot above the ballot limit.
-// If the coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each
-// later coordinator uses ballots above those of its predecessors. The later coordinator collects promises from a
-// majority, which show it the key's state. From then on, its predecessors cannot change that state. The later
-// coordinator completes the write, or proves that the write was never applied and never will be, or reports that the
-// outcome is unknown. To recognize an earlier attempt, it searches the newest record and its history for the write's
-// unique ID (Record.Operation). So a write is applied at most once.
+// delegates a write to another node. That node becomes the coordinator, and may use no ballot above the limit. If the
+// coordinator does not answer, the entry node delegates the write again, to another node or to itself. Each later
+// coordinator uses ballots above the limits of its predecessors.
 //
-// An entry node that holds a copy may begin with one optimistic round of its own (Assignment.Optimistic). If that round
-// fails, the next coordinator takes over by the same rules.
+// A takeover works as follows. The later coordinator collects promises from a majority, which show it the key's state.
+// From then on, its predecessors cannot change that state. The later coordinator searches the newest record and its
+// history for the write's unique ID (Record.Operation). If it finds the ID, it completes that earlier attempt. If the
+// search proves that no attempt was applied, it carries the write out itself. Otherwise it reports that the outcome is
+// unknown. So a write is applied at most once.
+//
+// An entry node that holds a copy may try one round itself before it delegates the write (Assignment.Optimistic). If
+// that round fails, the next coordinator takes over by the same rules.
 //
 // # Structure of the package
 //
@@ -64,16 +73,16 @@
 //   - Survey compares all copies of a key for repair. It decides which learn messages to send, and which tombstones may
 //     be purged.
 //
-// Runners in the packages coordinator, replica and repair carry out the steps. A simulation carries out the same steps
-// and injects faults.
+// The packages coordinator, replica and repair carry out the steps. A simulation carries out the same steps and injects
+// faults.
 //
 // # Invariants, and why they hold
 //
 // Chosen records persist. A record is chosen once a majority has accepted it at the same ballot. While a partition
 // moves, a majority of the old set and a majority of the new set must both accept it (ring.Set). Any record accepted at
-// a higher ballot is either the chosen record or one of its descendants. This is Lamport's P2c ('Paxos Made Simple',
-// 2001, 2.2): a round builds its proposal on the newest record in a majority of promises, and a replica that has
-// promised a ballot refuses all lower ones. Two conditions must hold:
+// a higher ballot is either the chosen record or a descendant: a record derived from it by one or more writes. This is
+// Lamport's P2c ('Paxos Made Simple', 2001, 2.2): a round builds its proposal on the newest record in a majority of
+// promises, and a replica that has promised a ballot refuses all lower ones. Two conditions must hold:
 //
 //   - A replica's answers are durable and in order. To ensure this, requests for one key run one at a time, except for
 //     looks (see [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
@@ -84,25 +93,29 @@
 // to refuse. An acceptor also forgets old promises as time passes, or when it holds too many. Before it forgets such a
 // promise, it raises its floor above that promise (see [Acceptor]).
 //
-// Reads return chosen records. If a majority shows the same ballot, the record is chosen, and its proposer has seen
-// whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. The same
-// rules apply to a write whose condition fails. The condition is checked against the newest state that the quorum
-// showed. An older state is never used, even if it is known to be chosen.
+// Reads return chosen records. If a majority shows the same ballot, that record is chosen. By the previous invariant,
+// it reflects everything that was chosen at a lower ballot. If the answers differ, the read settles the newest record
+// itself. The same rules apply to a write whose condition fails. The condition is checked against the newest state that
+// the quorum showed. An older state is never used, even if it is known to be chosen.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is the
 // stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. This
-// stamp is drawn before any of the write's ballots, so it is lower than any version that the write can get. Suppose
-// that a history reaches back to a version below the stamp, but does not contain the stamp. Then the write was not
-// applied. Nor will it be applied later: no earlier coordinator prepares above its ballot limit, and the later
-// coordinator uses only higher ballots (see [Delegation]). A coordinator may extend a history with earlier chosen
-// records that it remembers (see [Lineage]). This is safe, because the predecessor of a chosen state never changes.
+// stamp is drawn before any of the write's ballots, so it is lower than any version that the write can get. So a
+// history that reaches back to a version below the stamp covers every state that the write could have produced. If the
+// stamp is missing from the newest record and from such a history, the write was not applied. An earlier coordinator
+// cannot apply it later either, because a majority has promised a ballot above that coordinator's limit (see
+// [Delegation]). A coordinator may extend a history with earlier chosen records that it remembers (see [Lineage]). This
+// is safe, because the predecessor of a chosen state never changes.
 //
 // Learn messages are safe. If a record is known to be chosen, a replica may store it even after promising a higher
 // ballot. This cannot mislead a round at a higher ballot: some replica in that round's majority shows this record or a
 // descendant. A record that is not known to be chosen is only ever sent as a proposal.
 //
 // # Why no deleted key returns
+//
+// Purging a tombstone is dangerous: afterwards, nothing on disk shows that an older value was deleted. From then on,
+// only the floor keeps that value from coming back.
 //
 // Take a tombstone T at ballot t. T is purged only after a proof that all replicas hold it (Survey.Proof). The proof
 // consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All
@@ -113,27 +126,28 @@
 //
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
-//   - By a late accept, at ballot b. If b is at or below P, the floor of i refuses it. Otherwise take any replica j
-//     that promised b. When j answered for the proof, its clock was at or below P. So j had not promised b yet, because
-//     a replica's clock is never behind a ballot that it has promised. The clock advances to each timestamp that the
-//     replica receives (Kulkarni and others, 'Logical Physical Clocks', 2014), and after a restart it begins at the
-//     ceiling. So j promised b later. With its promise j showed T, or a successor of T, or no record if j had purged T.
-//     The round at b therefore neither found V nor built on V.
+//   - By a late accept, at ballot b. If b is at or below P, i refuses it, because its floor has passed P. If b is above
+//     P, take any replica j that promised b. A replica's clock is never behind a ballot that it has promised. This is
+//     because the clock advances to each time that the replica receives (Kulkarni and others, 'Logical Physical
+//     Clocks', 2014), and restarts at the ceiling. When j answered for the proof, its clock was at or below P, and thus
+//     below b. So j promised b only after that answer. With its promise j showed T, or a successor of T, or no record
+//     if j had purged T. The round at b therefore neither found V nor built on V.
 //   - By a learn message. A learn message is based on evidence: the replicas' answers to a survey that started at time
 //     E. If E is below the floor of i, i refuses the learn message. Otherwise E is above P, because the floor of i is
-//     above P. Each replica j that gave evidence had advanced its clock to E before it read its copy, since the
-//     survey's request carries E. A restart does not set the clock back below E, since the ceiling lies above E. But
-//     when j answered for the proof, its clock was at most P, and thus below E. So j answered for the proof first, and
-//     gave its evidence afterwards. By then j had stored T, so the evidence does not show V. This is why evidence
-//     carries the survey's start time. It is also why the proof needs an answer from every replica, and why P is the
-//     latest of their clock readings.
-//   - By a message of another epoch. In that epoch, the key may have other replicas, which lack the tombstone. But such
-//     a message cannot bring V back, because messages and proofs are valid in one epoch only. That includes proofs that
-//     a replica has already recorded. Also, a partition must have finished moving before a proof starts.
+//     above P. Take any replica j that gave evidence. The survey's request carries E, so j advanced its clock to E
+//     before it read its copy. It also raised its ceiling above E, so even a restart keeps its clock above E. But when
+//     j answered for the proof, its clock was at most P, and thus below E. So j answered for the proof first, and gave
+//     its evidence afterwards. By then j had stored T, so the evidence does not show V. This is why evidence carries
+//     the survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
+//     their clock readings.
+//   - By a message of another epoch. In another epoch, the key may have other replicas, which lack T and still hold V.
+//     But i refuses messages of any epoch but its own. A proof also counts only in its own epoch, even after a replica
+//     has recorded it. And no proof starts while the partition moves.
 //   - From the store of i itself. The purge holds the key's lock, so it comes after all queued writes of that key. The
-//     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that
-//     entry only after the key's files are gone (package store). A staged value (bytes uploaded ahead of their record)
-//     is used only if a journal entry refers to it. A file that was quarantined as damaged is never used again.
+//     store logs the purge in its journal, like a write. So a recovery that replays V and T replays the purge after
+//     them. The store drops the purge's entry only after the key's files are gone (package store). A staged value
+//     (bytes uploaded ahead of their record) is used only if a journal entry refers to it. A file that was quarantined
+//     as damaged is never used again.
 //   - From a disk that comes back empty or with older contents. Such a node is refused before it answers anything. For
 //     a disk that corrupts data, see the next section.
 //
@@ -144,17 +158,19 @@
 //   - An unproven tombstone is a different state. A replica that shows no record may have missed writes, and the
 //     tombstone may be newer than those writes.
 //
-// Records at or below the floor may have been purged. So 'no record' gets a version that covers them all: the highest
-// floor in the quorum. A write on top of 'no record' puts that version into its history. Without that entry, a
-// coordinator that searches the history for a purged write would wrongly conclude that the write was never applied.
+// A purge also erases the key's history, which a coordinator may need to find an earlier attempt of its write. But
+// every purged version lies at or below the replica's floor. So a write on top of 'no record' starts its history with
+// one entry, whose version is the highest floor in the quorum. The entry tells later coordinators that the states up to
+// this version are unknown. Without it, they could wrongly conclude that a purged write was never applied.
 //
 // # Damaged copies
 //
 // A replica does not answer from a damaged copy. The lost record may have been acknowledged, and may be newer than any
 // that the other replicas show. Instead of answering, the replica runs a round among the other replicas and stores the
 // outcome (NewMend). With n replicas, the round needs a majority of the n-1 others, that is, ceil(n/2) replicas.
-// Consider any other round R whose majority included the damaged copy. R's majority shares a replica with the mend's
-// majority, and the shared replica is never the damaged one. There are two cases:
+// Consider any other round R, even one whose majority included the damaged copy. The two majorities together count more
+// than n replicas, so they share one. The shared replica is not the damaged one, which the mend does not ask. There are
+// two cases:
 //
 //   - If R's ballot is below the mend's, the shared replica either shows R's record to the mend or refuses R's
 //     remaining messages.
@@ -163,23 +179,24 @@
 // A mend needs a full round, not just a read of the other replicas. The damaged replica may have acknowledged an accept
 // that is still on its way to the others.
 //
-// A mend's outcome replaces only the damaged copy that the mend began with. Suppose that the replica stores a newer
-// record during the mend, and this record is damaged too. It might be a tombstone that the other replicas have purged
-// by now. Storing the outcome could then bring back a deleted value. So a mend is valid only for the damaged copy that
-// it found (Acceptor.mends), and only in the epoch of its round. While the copy stays damaged, no new tombstone of this
-// key can be proven: a proof needs an answer from every replica, and a damaged copy gives none.
+// A mend's outcome replaces only the damaged copy that the mend began with. Suppose that the replica stores a tombstone
+// during the mend, the other replicas purge that tombstone, and the replica's copy is damaged again. Storing the older
+// outcome would then bring back a deleted value. So storing any record cancels the mend (Acceptor.mends). A mend is
+// also valid only in the epoch of its round. While the original copy stays damaged, no new tombstone of this key can be
+// proven: a proof needs an answer from every replica, and a damaged copy gives none.
 //
 // The outcome may be 'no record'. Let F be the highest floor of the replicas that showed no record. Whatever they have
 // purged lies below F. The mended replica durably raises its own floor to F before it applies the outcome.
 //
-// A partition's digest consists of leaves, each a hash over a subset of the keys. If a key's file vanishes, the digest
-// shows which leaf has changed, but not which key is missing. So the whole leaf is suspect. The node and a majority of
-// the other replicas list their keys of that leaf (package repair, KeyUnion). Every key on any of the lists is mended.
-// A key on none of the lists becomes 'no record' without a round, for two reasons:
+// A key's file may also vanish without a trace. To notice this, a node keeps a digest of each partition: a list of
+// hashes, called leaves, each over a subset of the keys. A leaf that no longer matches the files is called suspect. It
+// shows that a key is missing, but not which one. The node and a majority of the other replicas list their keys of that
+// leaf (package repair, KeyUnion). Every key on any of the lists is mended. A key on none of the lists becomes 'no
+// record' without a round, for two reasons:
 //
 //   - Any quorum that included the lost copy also included another replica that sent a list. If that quorum's record
-//     still existed, the key would be on that list. The lists are requested only after every earlier accept has arrived
-//     or been abandoned.
+//     still existed, the key would be on that list. The node waits before it requests the lists, so that accepts sent
+//     before the loss have arrived or been abandoned.
 //   - Whatever these replicas have purged lies below their floors, and the node raises its own floor to theirs first.
 //
 // # Blind writes
@@ -189,19 +206,20 @@
 // not depend on the old state, so it may replace whatever was there. Such a write is called blind.
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
-// accepted. Everything stored since the node's start lies at or below Acceptor.maxStored; everything stored earlier
-// lies below the ceiling that the node read at startup. When it answers the first prepare of an unconditional write,
-// the damaged replica treats this bound as a promised ballot (Acceptor.markDamaged). From then on it can truthfully
-// promise and accept any ballot above the bound. It behaves like any other replica, except that it shows the bound
-// instead of a record.
+// accepted. Everything stored since the node's start lies at or below a maximum that the node keeps in memory
+// (Acceptor.maxStored). Everything stored earlier lies below the ceiling that the node read at startup. When it answers
+// the first prepare of an unconditional write, the damaged replica treats this bound as a promised ballot
+// (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound. It behaves like
+// any other replica, except that it shows the bound instead of a record.
 //
 // This is still Paxos. Call the blind write's record the blind record. The replicas that promised its ballot accept
 // nothing more from rounds at lower ballots. A round at a higher ballot shares a replica with every majority that could
 // accept the blind record. There are three cases:
 //
 //   - The shared replica shows the blind record.
-//   - It has promised the higher ballot before the blind record arrived. Then it refuses the blind record.
-//   - It is damaged again. Then it reports a bound at least as high as the blind record's ballot.
+//   - The shared replica promised the higher ballot before the blind record arrived. Then it refuses the blind record.
+//   - The shared replica accepted the blind record, and its copy is damaged again. Then it reports a bound at least as
+//     high as the blind record's ballot.
 //
 // A round that has promises from damaged replicas continues in one of two ways. If the ballot of an intact copy lies
 // above all reported bounds, that copy is the newest record of the majority, and the round continues as usual.
@@ -213,15 +231,15 @@
 //     after the old state, whether or not that state is known. An earlier write may still succeed, if its accepts are
 //     on their way to the intact replicas. That write is then ordered right before the blind one.
 //   - Other writes are applied at most once. Suppose that all attempts of a write W used ballots at or below the bound.
-//     The blind write may or may not have replaced W. The coordinator of W cannot tell which, because the history
-//     reaches back only to the bound. So it reports an unknown outcome. If an attempt of W used a ballot above the
-//     bound, the blind write did not replace that attempt.
+//     W may have been applied and then replaced by the blind write, or may never have been applied. The coordinator of
+//     W cannot tell which, because the history reaches back only to the bound. So it reports an unknown outcome. If an
+//     attempt of W used a ballot above the bound, the blind write did not replace that attempt.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
 //     collects new bounds. If the retry finds an earlier attempt whose ballot lies above all the new bounds, it
 //     completes that attempt. If the new bounds all lie below the ballot of the first attempt, no attempt is among the
-//     lost records, so the coordinator may try again. In all other cases the outcome is unknown. Even if the retry
-//     finds an attempt, a lost record may have replaced that attempt.
+//     lost records, so the coordinator may try again. In all other cases the outcome is unknown. That includes finding
+//     an attempt at or below a new bound, because a lost record may have replaced that attempt.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
 //     bound is at least the tombstone's ballot. No round builds on a record older than the tombstone, or settles such a
 //     record. A blind delete leaves a tombstone, which needs the same proof.

@@ -17,7 +17,7 @@ var (
 	// repaired.
 	ErrFailed = errors.New("the store takes no writes because its disk failed")
 	// ErrStateUnknown: a write of the key was in progress when the disk failed. The key's state on this node is unknown
-	// until the node restarts. ErrStateUnknown is always accompanied by ErrFailed.
+	// until the node restarts. An error that wraps ErrStateUnknown also wraps ErrFailed.
 	ErrStateUnknown = errors.New("a write of the key was interrupted when the disk failed")
 	// ErrOverload: too many operations are in progress; nothing was started.
 	ErrOverload = errors.New("too many operations are under way")

@@ -6,11 +6,12 @@ import (
 
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
 // the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum,
-// even a quorum that included this node. While the partition moves, this overlap holds for both the current and the
-// next replica set. Consider a proposal with a lower ballot than the mend. Its quorum shares a replica with the mend's
-// quorum. If the proposal reaches that replica first, the replica shows the accepted record to the mend. If the mend's
-// prepare arrives first, the replica refuses the proposal. So if the proposal ever succeeds, the mend has seen its
-// record.
+// even a quorum that included this node. While the key's partition moves to other nodes, this overlap holds for both
+// the current and the next replica set.
+//
+// So a proposal with a lower ballot than the mend shares a replica with the mend. If the proposal reaches that replica
+// first, the replica shows the accepted record to the mend. If the mend's prepare arrives first, the replica refuses
+// the proposal. So if the proposal ever succeeds, the mend has seen its record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
 // record, while the same accept is still on its way to another replica. That replica could then complete the write,
@@ -21,8 +22,7 @@ import (
 // which it may have purged tombstones.
 func NewMend(self ring.NodeID) *Operation { return &Operation{task: task{damagedNode: self}} }
 
-// Floor is the highest floor among the answers that decided the operation. It is set only if the operation found no
-// record.
+// Floor is the highest floor among the answers that decided the operation. It is 0 if the operation found a record.
 func (o *Operation) Floor() Time { return o.result.floor }
 
 // A MendResult is the outcome of a mend's round.
@@ -43,11 +43,11 @@ func (q *Request) Gathered(res MendResult) {
 	q.Message.Record = &res.Record
 }
 
-// install replaces a damaged copy, in two steps. First it registers the mend, releases the key's turn and asks the
-// caller to run the round. The round cannot start earlier: only a ballot generated after the damage was found is sure
-// to exceed the lost record's ballot. Second, install stores the round's outcome, but only if nothing else was stored
-// meanwhile. A record stored meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is
-// now damaged too.
+// install replaces a damaged copy, in two steps. First it registers the mend, unlocks the key and asks the caller to
+// run the round. The round cannot start earlier: only a ballot generated after the damage was found is sure to exceed
+// the lost record's ballot. Second, install stores the round's outcome, but only if nothing else was stored meanwhile.
+// A record stored meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is now
+// damaged too.
 func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged

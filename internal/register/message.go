@@ -30,13 +30,13 @@ func (p Phase) String() string {
 type Message struct {
 	To    ring.NodeID
 	Epoch uint64 // epoch of the replica set that the operation uses
-	Round uint32 // matches answers to this message; answers to earlier rounds are ignored
+	Round uint32 // rises with each phase of the operation, so that late answers can be ignored
 	Phase Phase
 	// Unconditional is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy
 	// is damaged, so that the key can be overwritten.
 	Unconditional bool
-	// If NoWait is set, the request does not block. If the replica would have to wait for the key's lock or for a
-	// RaiseCeiling step, the request ends without an answer. The field is never sent to another node.
+	// If NoWait is set, the request does not block. It ends without an answer if it would have to wait for the key's
+	// lock, or for the disk write of a RaiseCeiling step. The field is never sent to another node.
 	NoWait bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
@@ -65,9 +65,9 @@ func (m *Message) Time() Time { return max(m.ballot().Time, m.Evidence) }
 // Reply is how a replica answers a message.
 type Reply uint8
 
-// The replies. Shown answers a Look and promises nothing. After Refused, nothing has changed at the replica. Stale
-// gives no such guarantee: the replica also checks the epoch after processing a message, so it may have stored the
-// message's record.
+// The replies. Shown answers a Look and promises nothing. After Refused, nothing has changed at the replica. After
+// Stale, the replica may have stored the message's record, because the epoch can change while the replica processes the
+// message.
 const (
 	Refused  Reply = iota + 1 // rejected because of a higher ballot or the replica's floor
 	Stale                     // the message's epoch differs from the replica's epoch

@@ -12,7 +12,7 @@ import (
 const (
 	roundsMax           = 64                   // rounds before the operation gives up
 	staleTableRoundsMax = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
-	looksMax            = 2                    // how often a read retries when replicas disagree, before it starts a Paxos round
+	looksMax            = 2                    // retries of a read whose replicas disagree, before it runs Paxos
 	initialPause        = 2 * time.Millisecond // longest pause after the first round; doubles with each round
 	pauseDoublingsMax   = 5                    // maximum number of times that the pause doubles
 )
@@ -31,9 +31,9 @@ const (
 //	}
 //	return op.Outcome()
 //
-// Each round uses one Set. If the ring changes during an operation, the next round uses the new set. This file starts
-// and ends rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is specific to writes and
-// reads.
+// Each round uses one set of replicas. If the key's replicas change during an operation, the next round uses the new
+// set. This file starts and ends rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is
+// specific to writes and reads.
 //
 // To look is to ask the replicas for their states without requesting promises. To settle a state is to propose it again
 // at a new ballot, so that it becomes chosen. A mend is an operation that repairs a damaged copy.
@@ -51,7 +51,7 @@ type Operation struct {
 	lineage  Lineage  // used by writes only; may be nil
 
 	lookNext    bool // the next round sends Look instead of Prepare; set only for reads
-	failedLooks int  // Look rounds in which the replicas disagreed; reset when the read tries to settle
+	failedLooks int  // Look rounds in which the replicas disagreed, since the read last tried to settle
 
 	result result // set once the operation is decided
 }
@@ -63,7 +63,7 @@ type task struct {
 	value         Value
 	assignment    Assignment
 	damagedNode   ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
-	waitForRecord bool        // set by NewSettle; see awaitsRecord
+	waitForRecord bool        // wait for more than a quorum while no replica shows a record; set by NewSettle
 }
 
 // rounds describes the current round, and what the operation has learned from earlier rounds.
@@ -305,7 +305,7 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 	}
 	o.rounds.cause = cause
 	if _, notWritten := errors.AsType[*NotWrittenError](cause); notWritten && o.stage == accepting && o.hasSingleReplica() && o.proposal.count == 1 {
-		o.attempts.sent = false // this was the only proposal, and the replica will never accept it
+		o.attempts.sent = false // this was the only proposal, and the only replica will never accept it
 	}
 	o.exclude(from)
 }
@@ -340,7 +340,8 @@ func (o *Operation) exclude(from ring.NodeID) {
 func (o *Operation) Timeout() {
 	switch {
 	case o.stage == decided || o.stage == idle:
-	case o.stage == preparing && !o.rounds.refused && o.tally.promises.Verdict() == ring.Won: // stop waiting for undamaged copies
+	case o.stage == preparing && !o.rounds.refused && o.tally.promises.Verdict() == ring.Won:
+		// With the promises of damaged copies there is a quorum, so stop waiting for undamaged ones.
 		o.rounds.quorums++
 		o.decide()
 	default:
@@ -348,7 +349,8 @@ func (o *Operation) Timeout() {
 	}
 }
 
-// failRound ends the round without a result. Another round will follow, unless the write is optimistic.
+// failRound ends the round without a result. Another round will follow, unless the write is limited to one round
+// (Assignment.Optimistic).
 func (o *Operation) failRound() {
 	if o.task.assignment.Optimistic {
 		o.giveUp()
@@ -357,7 +359,8 @@ func (o *Operation) failRound() {
 	o.stage = idle
 	o.phaseID++ // late answers are ignored
 	o.outbox.taken = true
-	o.lookNext = !o.task.isWrite && o.task.damagedNode == 0 // a read returns to Look: the conflicting write may be complete by now
+	// A read returns to Look, because the conflicting write may be complete by now.
+	o.lookNext = !o.task.isWrite && o.task.damagedNode == 0
 }
 
 // Expire ends the operation, since its time is up.

@@ -11,8 +11,8 @@ import (
 const MaxProven = 1 << 16
 
 // A tombstoneProof records that every replica of the key durably held a tombstone. The tombstone is due for removal
-// once Acceptor.Floor has passed the time of the proof (the field tombstoneProof.provenAt). From then on, the acceptor
-// refuses all ballots and Learn messages that predate the proof, so no late message can bring back the deleted value.
+// once the acceptor's floor has passed provenAt, the time of the proof. The acceptor refuses all ballots and Learn
+// messages that are older than its floor. So from then on, no late message can bring back the deleted value.
 type tombstoneProof struct {
 	ballot    Stamp
 	epoch     uint64 // the proof holds in this epoch only; other epochs may have other replicas
@@ -78,9 +78,9 @@ func (q *Request) markProven(ks keyState) Step {
 	return q.acknowledge()
 }
 
-// unlink handles an Unlink request. It tells the runner to remove a proven tombstone, but only if the floor has passed
-// tombstoneProof.provenAt. The request holds the key's lock. So no write of the key is queued in the store, and none
-// can arrive before the tombstone is gone.
+// unlink handles an Unlink request. It tells the caller to remove a proven tombstone from the disk, if that tombstone
+// is due. The request holds the key's lock. So no write of the key is queued in the store, and none can arrive before
+// the tombstone is gone.
 func (q *Request) unlink(ks keyState) Step {
 	p, newest := q.acceptor.proofs[q.Key], &q.answer.Record
 	if !q.acceptor.isProven(q.Key, newest, q.Message.Epoch) || newest.Ballot != q.Message.Ballot || !p.due(q.acceptor.floor) {

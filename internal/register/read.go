@@ -16,8 +16,8 @@ func NewRead() *Operation { return &Operation{lookNext: true} }
 func NewSettle() *Operation { return &Operation{task: task{waitForRecord: true}} }
 
 // awaitsRecord reports whether an operation from NewSettle must wait for more promises even if it has a quorum. It
-// waits as long as no replica has shown a record. Without this wait, the operation would never find a record held only
-// by the slowest replica.
+// waits until a replica shows a record, or until every replica has answered or failed. Without this wait, the operation
+// would never find a record held only by the slowest replica.
 func (o *Operation) awaitsRecord() bool {
 	if !o.task.waitForRecord || o.stage != preparing {
 		return false

@@ -27,8 +27,8 @@ func (k Kind) String() string {
 // HistoryDepth is how many replaced states a record remembers.
 const HistoryDepth = 8
 
-// InlineMax is the longest value, in bytes, that is sent and journalled inside its record. Longer values are staged in
-// files of their own.
+// InlineMax is the longest value, in bytes, that is sent and journalled inside its record. Longer values are staged:
+// uploaded to the replicas ahead of their record, into files of their own.
 const InlineMax = 64 << 10
 
 // StageTTL is how long a staged value waits at a replica for its accept message. StageTTL is longer than the

@@ -32,7 +32,7 @@ type Request struct {
 	pending   Step // the step whose result the caller has yet to report, or Done
 	loaded    bool // answer.Record is what the disk holds
 	stored    bool
-	mendSeq   uint64 // sequence number of a Mend; 0 until Step has returned GatherRecord
+	mendSeq   uint64 // this Mend's number in Acceptor.mends; 0 until Step has returned GatherRecord
 	gathered  bool   // Gathered has reported what a Mend must install
 	done      bool
 	answer    Answer
@@ -65,7 +65,7 @@ func (q *Request) next() Step {
 	case q.loaded:
 		return q.evaluate(q.acceptor.keys[q.Key])
 	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):
-		return RaiseCeiling // the clock must stay above the survey's start time, even after a restart
+		return RaiseCeiling // a restart must not set the clock back below Evidence, the start time of a Survey
 	case q.Message.Phase == Look:
 		return q.await(LoadRecord)
 	default:
@@ -241,8 +241,8 @@ func (q *Request) write(ks keyState) Step {
 // The start time is checked only once, while the request has the key's turn. Storing the record may be slow, because
 // the value's bytes may come from another replica. So the floor may pass the start time before the record is durable.
 // That is safe:
-//   - Before the check, no tombstone newer than the record was purged here. Such a purge requires a floor above the
-//     start time (Survey explains why). With that floor, the check would have failed.
+//   - The check passed, so no newer tombstone had been purged here before. Such a purge requires a floor above the
+//     start time (Survey explains why).
 //   - After the check, the turn is kept until the record is durable. Until then, this replica cannot store a newer
 //     tombstone, and so cannot show one to a Look. A tombstone is purged only after all replicas have shown it. So no
 //     replica can purge a newer tombstone meanwhile. A purge at this replica would also have to wait for the turn.
@@ -301,9 +301,9 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// replyWithRecord answers with the record. If there is no record, the coordinator takes the floor as an upper bound of
-// any purged version. So the floor must be read after the record. If the floor were read first, it might not cover a
-// purge between the two reads.
+// replyWithRecord answers with the record. It also reports the floor, which the coordinator takes as an upper bound of
+// any purged version. So the floor must be read after the record. A floor read earlier might not cover a purge between
+// the two reads.
 func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.acceptor.floor
 	q.answer.Proven = q.acceptor.isProven(q.Key, &q.answer.Record, q.Message.Epoch)

@@ -14,11 +14,13 @@ import (
 // start time, and the replica advances its clock to that time before it reads its copy.
 //
 // Suppose that a replica shows a value, and that the key is then deleted. When the replica stores the tombstone, its
-// clock is already past the survey's start. A proof of the tombstone (see Proof) needs that replica to confirm that it
-// holds the tombstone. Each confirmation carries its sender's clock, and the proof's time is no earlier than any of
-// these clocks. So the proof's time is also past the survey's start. No replica purges the tombstone until its own
-// floor (Acceptor.Floor) has passed the proof's time. So a replica that has purged the tombstone has a floor above the
-// survey's start, and refuses the survey's result. The older state cannot come back.
+// clock is already past the survey's start. Before the tombstone is purged, every replica must confirm that it holds
+// the tombstone. These confirmations are the proof (see Proof). Each confirmation carries its sender's clock, and the
+// proof's time is no earlier than any of these clocks. So the proof's time is also past the survey's start.
+//
+// Each replica has a floor, and refuses the result of any survey that started below it (Acceptor.Floor). A replica
+// purges the tombstone only after its floor has passed the proof's time. So a replica that has purged the tombstone has
+// a floor above the survey's start, and refuses the survey's result. The older state cannot come back.
 type Survey struct {
 	set       ring.Set
 	began     Time
@@ -40,8 +42,8 @@ func (s *Survey) Outbox() []Message {
 }
 
 // Deliver records an answer and returns false if the answer was ignored. Only the first valid answer from each replica
-// is used. An answer is also ignored if its clock lies below the survey's start time. Such a replica has failed to
-// advance its clock, or to report it. A proof based on its answer could let a tombstone be purged too early.
+// is used. An answer is invalid if its clock lies below the survey's start time. Its sender has failed to advance its
+// clock, or to report it. A proof based on its answer could let a tombstone be purged too early.
 func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	if a.Reply != Shown || a.Clock < s.began || s.response(from) != nil || !s.set.Holds(from) {
 		return false

@@ -119,7 +119,7 @@ func (t *tally) recordAt(i int) *Record {
 }
 
 // newest returns the record with the highest ballot among the answers, or the zero Record. It also returns the highest
-// Answer.Floor among the answers.
+// Answer.Floor among the answers, an upper bound of the versions that those replicas have purged.
 func (t *tally) newest() (newest *Record, floor Stamp) {
 	newest = &t.noRecord
 	for i := range t.responses {
@@ -153,8 +153,8 @@ func (t *tally) isKnownChosen(newest *Record) bool {
 	return false
 }
 
-// holders returns the replicas whose record has the same version as the newest record. It returns nil if the value is
-// inline or empty, since no bytes need to be fetched.
+// holders returns the replicas whose record has the same version as the newest record. It returns nil if the record
+// carries the value's bytes, or if the value is empty. Nobody needs to fetch the bytes then.
 func (t *tally) holders(newest *Record) (nodes []ring.NodeID) {
 	if newest.Value.Inline != nil || newest.Value.Length == 0 {
 		return nil

@@ -55,9 +55,9 @@ func (o *Operation) decide() {
 var errTooManyDamaged = errors.New("cannot tell whether the write was applied: too many copies are damaged")
 
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. lostBound is an upper
-// bound of the ballots that those copies had accepted. If an earlier attempt of this write has a version at or below
-// lostBound, a damaged copy may have held that attempt. Clients may have read that attempt, so writing again could
-// apply the change twice. In this case the write ends with an unknown outcome instead.
+// bound of the ballots that those copies had accepted. An earlier attempt of this write may be among the lost records,
+// if its version can lie at or below lostBound. That attempt may have been applied, so writing again could apply the
+// change twice. In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lostBound Stamp) {
 	if o.anySent() && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
@@ -99,8 +99,8 @@ func (o *Operation) finishUndecidable(reason error) {
 //   - The search cannot tell whether an attempt was applied. The write ends with an unknown outcome.
 //   - No attempt was applied or ever will be. Only then is notApplied true, and the caller evaluates the change.
 //
-// The returned version is usually zero. If the newest state has not changed since the last attempt, it is that
-// attempt's version, for the caller to reuse.
+// If the newest state is the one that the last attempt built on, the returned version is that attempt's version, for
+// the caller to reuse. Otherwise it is zero.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -168,10 +168,10 @@ func (o *Operation) minVersion() Stamp {
 }
 
 // finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. The result
-// depends on the newest state, so it must not be reported until that state is chosen. finishUnchanged first settles the
-// state in two cases: if the state is not known to be chosen, or if an earlier attempt of this write may have reached a
-// replica. Settling uses a higher ballot, which prevents the earlier attempt from ever being chosen. If such an attempt
-// may exist but there is no record to settle, the outcome is unknown.
+// depends on the newest state, so it must not be reported until that state is chosen. So finishUnchanged first settles
+// a state that is not known to be chosen. It also settles the state if an earlier attempt of this write may have
+// reached a replica. Settling uses a higher ballot, which prevents that attempt from ever being chosen. If such an
+// attempt may exist but there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, noRecord := o.anySent(), newest.Ballot.IsZero()

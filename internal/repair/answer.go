@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	entriesMax    = 4 << 10 // entries in one listing
-	entryBytesMax = 1 << 20 // total size of the keys in one listing
+	entriesMax    = 4 << 10 // most entries in one answer to a ListRequest
+	entryBytesMax = 1 << 20 // most bytes of keys in one such answer
 )
 
 // Digests answers another node's DigestRequest about this node's copies.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.DigestRequest) inventory.Digests {
 	d := r.localDigests(i)
-	d.Floor = max(r.config.Clock.Floor(), 1) // never send 0: it means an old release without this field
+	d.Floor = max(r.config.Clock.Floor(), 1) // the requester takes 0 to mean a release that reports no floor
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
@@ -31,8 +31,8 @@ func (r *Repairer) localDigests(i inventory.DigestRequest) inventory.Digests {
 	return ComputeDigests(r.config.Table(), r.config.Store.Digest, i)
 }
 
-// ComputeDigests computes the digests that a DigestRequest asks for. The digest callback returns the leaf hashes of a
-// partition.
+// ComputeDigests computes the digests that a DigestRequest asks for. The digest callback returns a partition's leaves,
+// each a hash over a subset of its keys.
 func ComputeDigests(t *ring.Table, digest func(part int) []uint64, i inventory.DigestRequest) inventory.Digests {
 	d := inventory.Digests{Epoch: i.Epoch}
 	for _, index := range i.Indexes {
@@ -98,7 +98,7 @@ func (r *Repairer) localEntries(ctx context.Context, l inventory.ListRequest) (i
 		e.List = append(e.List, entry)
 		return nil
 	})
-	for leaf := range wanted { // check after Store.List, which may find files missing and mark a leaf as suspect
+	for leaf := range wanted { // check after Store.List, which marks a leaf as suspect if it finds files missing
 		e.Suspect = e.Suspect || r.config.Store.IsSuspect(inventory.LeafID{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.config.Clock.Floor()

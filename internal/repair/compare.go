@@ -65,8 +65,9 @@ func (r *Repairer) compareWith(ctx context.Context, node ring.NodeID, up map[rin
 	}
 }
 
-// askForHints reports whether any reachable peer has hints for this node. Such a peer will replay writes that this node
-// missed. askForHints also returns how long roundPeer has been catching up after a restart or disconnection.
+// askForHints reports whether any reachable peer has hints for this node: notes of writes that this node missed, which
+// the peer will replay. roundPeer is the node that this node is about to compare with. peerBehind is how long roundPeer
+// has been catching up after a restart or disconnection.
 func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up map[ring.NodeID]bool) (hasHints bool, peerBehind time.Duration) {
 	for node, isUp := range up {
 		if !isUp {
@@ -93,7 +94,7 @@ func (r *Repairer) sharedPartitions(t *ring.Table, node ring.NodeID) (parts []in
 	return parts
 }
 
-// runRound runs the steps of a round.
+// runRound carries out the steps of c, a comparison with the given node.
 func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison) error {
 	for ctx.Err() == nil {
 		var err error
@@ -230,7 +231,7 @@ func (r *Repairer) peerEntries(ctx context.Context, node ring.NodeID, l inventor
 }
 
 // pull checks and repairs this node's copies of the keys. A copy may lag behind, or may hold a newer state that Paxos
-// never chose.
+// never chose. The results are in the order of the keys.
 func (r *Repairer) pull(ctx context.Context, keys []key.Key) (results []Result, firstErr error) {
 	results, errs := make([]Result, len(keys)), make([]error, len(keys))
 	var g errgroup.Group

@@ -30,10 +30,9 @@ var (
 // has chosen a state, that state is sent to the lagging replica. If not, the key is settled: a new Paxos round chooses
 // a state.
 //
-// A survey expires within seconds, because replicas refuse updates that are based on an old survey. A repair may
-// therefore need two surveys. The first finds the value's size, and the repair waits until the rate limit grants that
-// many bytes. If that survey expires during the wait, a second one follows. The bytes are granted by then, so the state
-// is sent immediately.
+// A survey expires within seconds, because replicas refuse updates that are based on an old survey. The first survey
+// finds the value's size, and the repair waits until the rate limit grants that many bytes. If that survey expires
+// during the wait, a second one follows. The bytes are granted by then, so the state is sent immediately.
 type CopyRepair struct {
 	node    ring.NodeID // node whose copy is being repaired
 	askLast ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
@@ -103,8 +102,8 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 }
 
 // Begin starts a survey of the given replica set. The stamp is sent with the update, so that the receiver can tell how
-// old the survey is. Step measures the survey's age from the argument now, and must never underestimate that age. So
-// the caller must read the wall clock before it generates the stamp.
+// old the survey is. The argument "now" is the start time from which Step measures the survey's age. The caller must
+// read it before it generates the stamp, so that Step never underestimates the age.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -157,9 +156,9 @@ func (c *CopyRepair) Asked() {
 	}
 }
 
-// compare compares the copy with the chosen state. A proven tombstone counts as no record, because it is being purged.
-// If the chosen state is "no record", the copy gets no update, even if it still holds the tombstone. If a replica
-// missed the purge, the purging node resends the Purge message.
+// compare compares the copy with the chosen state. A tombstone that every replica is known to hold counts as no record,
+// because it is being purged. If the chosen state is "no record", the copy gets no update, even if it still holds the
+// tombstone. If a replica missed the purge, the purging node resends the Purge message.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {

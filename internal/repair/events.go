@@ -18,7 +18,7 @@ const (
 	CauseHint    Cause = "hint"    // a replica missed a write
 	CauseRound   Cause = "round"   // digests differed
 	CauseDamage  Cause = "damage"  // this node's copy was damaged
-	CauseSuspect Cause = "suspect" // the key lies in a leaf whose hash did not match this node's files
+	CauseSuspect Cause = "suspect" // the key's leaf (a hash over many keys) is suspect: it does not match the files
 )
 
 // Result is the outcome of the work on one key.
@@ -98,7 +98,7 @@ type Round struct {
 	Divergent  int // partitions that still differed after the wait for writes in flight
 	Lacking    int // keys that the listings showed as missing or outdated on this node
 	Updated    int // keys brought up to date here
-	Settled    int
+	Settled    int // keys for which a new Paxos round chose a state
 	Failed     int // keys whose repair failed
 	Took       time.Duration
 	Err        error // why the round ended early
@@ -108,7 +108,7 @@ type Round struct {
 type Status struct {
 	CatchingUp bool             // this node has not caught up yet after a restart or disconnection
 	Blocked    map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by obstacle
-	Speed      float64          // scales the lower rate limits that apply while clients keep the node busy; see governor
+	Speed      float64          // factor on repair's rate limits while clients keep the node busy; at least 1
 	Peers      []PeerStatus
 }
 

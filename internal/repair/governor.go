@@ -26,7 +26,7 @@ type p99s [2]time.Duration
 // rises too far, the governor halves the rate.
 //
 // All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort
-// their measurements. Without a measurement, the governor uses its base limits, keysPerSecondBusy and
+// their measurements. Without a measurement, the governor falls back to its base limits, keysPerSecondBusy and
 // bytesPerSecondBusy. These limits are so low that few clients notice the repair.
 type governor struct {
 	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
@@ -87,9 +87,9 @@ func (g *governor) updateBaseline(measured p99s) {
 	g.latest = measured
 }
 
-// slowdown divides the p99 of reads and of writes by their baselines, and returns the higher ratio. A kind of request
-// without a baseline is skipped. slowdown returns 0 (unknown) if neither kind has a baseline. It also returns 0 if a
-// kind has a baseline but too few of its requests finished, perhaps because they hang.
+// slowdown divides the p99 of reads and of writes by their baselines, and returns the higher ratio. It skips reads or
+// writes if they have no baseline, and returns 0 (unknown) if it skips both. It also returns 0 if there is a baseline
+// but no current p99. Too few requests have finished then, perhaps because they hang.
 func (g *governor) slowdown() (worst float64) {
 	reads, writes := g.p99()
 	for i, measured := range (p99s{reads, writes}) {

@@ -13,11 +13,11 @@ import (
 const (
 	hintsMax     = 64 << 10 // hints for one peer
 	hintBytesMax = 4 << 20  // total size of the keys in one peer's hints
-	hintTriesMax = 4        // attempts to deliver a hint that the replica keeps refusing
+	hintTriesMax = 4        // attempts to replay a hint, if each is refused or comes too late
 )
 
-// The type hints holds one queue of hints per peer. A hint is a note that a replica missed a write to a key. The type
-// is not safe for concurrent use.
+// The hints type holds one queue per peer. A hint is a note that a replica missed a write to a key. To replay a hint is
+// to send that replica the key's current state. The type is not safe for concurrent use.
 type hints struct {
 	queues map[ring.NodeID]*hintQueue
 }
@@ -34,7 +34,7 @@ type hintQueue struct {
 }
 
 // add stores a hint, or returns false if there is no space for it. Dropping a hint is safe: the replica finds the key
-// in its next repair round.
+// in its next repair round, when it compares its copies with those of other nodes.
 func (h *hints) add(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
 	if q == nil {
@@ -76,9 +76,9 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTriesMax attempts.
-//   - Anything else: the hint is dropped, and a repair round will find the key. If the replay failed for lack of
-//     a quorum, the caller must still pause. The failed Paxos round has created new hints for the key. Without a pause,
-//     they would be replayed at once and fail again.
+//   - Anything else: the hint is dropped, and a repair round will find the key. If the replay failed for lack of a
+//     quorum, the caller must still pause. Such a replay ran a Paxos round, which failed and created new hints for the
+//     key. Without a pause, they would be replayed at once and fail again.
 func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:

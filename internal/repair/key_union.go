@@ -14,9 +14,9 @@ import (
 // other replicas.
 //
 // The union needs listings from a quorum of the other replicas. Suppose that this node was in the quorum of a write,
-// and then lost the key. The two quorums share a replica, so at least one listing has that key. A replica whose own
-// leaf is suspect does not count, because it may have lost the same keys. However, listings from all replicas are
-// always enough: if no replica lists a key, there is no copy left to restore it from.
+// and then lost the key. The write's quorum shares a replica with the quorum of listings, so at least one listing has
+// that key. A replica whose own leaf is suspect does not count, because it may have lost the same keys. However,
+// listings from all replicas are always enough: if no replica lists a key, there is no copy left to restore it from.
 type KeyUnion struct {
 	self         ring.NodeID
 	epoch        uint64               // epoch of the replica set
@@ -40,8 +40,8 @@ func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	return u
 }
 
-// AddListing adds a node's listing. A listing from another epoch is rejected, because such a listing is empty even if
-// the node has keys.
+// AddListing adds a node's listing. It rejects a listing from another epoch (another version of the replica set),
+// because such a listing is empty even if the node has keys.
 func (u *KeyUnion) AddListing(from ring.NodeID, e inventory.Entries) error {
 	if e.Epoch != u.epoch {
 		return errStaleEpoch

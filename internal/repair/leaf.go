@@ -13,7 +13,8 @@ import (
 
 // A LeafRepair repairs a suspect leaf. A leaf is one hash in a partition's digest, and is suspect if it does not match
 // this node's files. The LeafRepair repairs every key that this node or another replica lists for the leaf. Then it
-// marks the leaf as healthy (ClearLeaf). A leaf with many keys is processed in pieces.
+// marks the leaf as healthy (ClearLeaf). A leaf with many keys is processed in pieces, each small enough for one
+// listing of its keys.
 //
 // A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and reports the result
 // through the method listed for that LeafStep.
@@ -122,10 +123,10 @@ func (l *LeafRepair) Repaired(failed int) {
 	l.pushPieces()
 }
 
-// Floor returns the highest floor of the nodes that listed their keys. The other nodes may have purged tombstones up to
-// that time. Once a tombstone is purged, only the floor stops a delayed write from bringing a deleted value back. So
-// before reporting that a key has no record, this node must raise its own floor to the returned time. The node then
-// refuses ballots at or below that time.
+// Floor returns the highest floor of the nodes that listed their keys. A node refuses ballots at or below its floor,
+// and may have purged tombstones up to that time. Once a tombstone is purged, only the floor stops a delayed write from
+// bringing a deleted value back. So before reporting that a key has no record, this node must raise its own floor to
+// the returned time.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

@@ -16,8 +16,8 @@ const (
 	purgeRetryTimeout = 2 * time.Second  // time limit for one pass over the purge retries
 )
 
-// purgeLoop purges the tombstones that every replica holds. For each partition, only the first node of the replica set
-// starts purges.
+// purgeLoop purges the tombstones that every replica holds: it tells the replicas to remove them from their disks. For
+// each partition, only the first node of the replica set starts purges.
 func (r *Repairer) purgeLoop(ctx context.Context) {
 	visited := map[int]time.Time{} // when each partition was last scanned for tombstones
 	for sleep(ctx, pollInterval) {

@@ -17,8 +17,8 @@ const (
 )
 
 // A PurgeRetry is a purge message that has not reached its replica yet. The message certifies that all replicas held
-// the same tombstone. The message stays valid as long as the replica set's epoch is unchanged. A replica that still
-// holds exactly that tombstone may remove it.
+// the same tombstone, so a replica that still holds it may remove it. The message stays valid until the key's replica
+// set changes, which gives the set a new epoch.
 type PurgeRetry struct {
 	Key     key.Key
 	Message register.Message
@@ -35,8 +35,8 @@ type purgeTarget struct {
 func (r *PurgeRetry) target() purgeTarget { return purgeTarget{r.Key, r.Message.To} }
 
 // PurgeRetries holds at most purgeMax undelivered purges, and allows maxPurgeRetries attempts for each. Dropping a
-// purge is safe: a later repair round notices that the copies differ. The type reads no clock, and is not safe for
-// concurrent use.
+// purge is safe: a later comparison of the replicas notices that their copies differ. The type reads no clock, and is
+// not safe for concurrent use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 
 // Add queues an undelivered purge. Queuing the same purge again does not reset its backoff.

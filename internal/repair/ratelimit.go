@@ -72,8 +72,7 @@ func (rl *rateLimiter) refund(keys, bytes float64) {
 
 // acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
 // first; then nothing is reserved. Callers with bytes > 0 wait in a queue, and only the caller at the front takes
-// tokens. That caller's wait therefore depends only on how much it asked for and on the current rate, never on the
-// callers behind it.
+// tokens. So later callers cannot prolong its wait.
 func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
@@ -112,10 +111,11 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 	return r.limiter.take(now, keys, float64(bytes), l), false
 }
 
-// waitForGroup batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key on its own
-// costs several times as much CPU time as repairing it in a group. The keys of a group share messages, wake-ups and
-// journal syncs, here and at the other nodes. Groups are small, so they delay client requests only briefly. If ctx ends
-// first, waitForGroup returns false and gives back what r.acquireTokens reserved for the key.
+// waitForGroup batches repairs on a busy node. It waits for the next multiple of groupInterval, so that the keys
+// waiting by then start as one group. Repairing a key on its own costs several times as much CPU time as repairing it
+// in a group. The keys of a group share messages, wake-ups and journal syncs, here and at the other nodes. Groups are
+// small, so they delay client requests only briefly. If ctx ends first, waitForGroup returns false and gives back what
+// r.acquireTokens reserved for the key.
 func (r *Repairer) waitForGroup(ctx context.Context) bool {
 	if !r.config.Busy() {
 		return true

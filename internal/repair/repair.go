@@ -6,10 +6,10 @@
 //   - Hints. A coordinator notes which replicas missed a write. As soon as such a replica is up again, repair sends it
 //     the affected records (replay.go). Hints are kept in memory, and their number is limited. They make repair quick,
 //     but correctness does not depend on them.
-//   - Rounds. Each node compares the digests of its copies with those of every other holder. It compares one hash per
-//     partition first, then the leaves of partitions that differ, then the entries of leaves that differ (round.go,
-//     compare.go). Where nothing differs, only digests are sent. Each of the two nodes pulls only the records that it
-//     lacks.
+//   - Rounds. Each node compares the digests of its copies with those of every other holder. A partition's digest is a
+//     list of hashes, called leaves, each over a subset of the keys. A round compares one hash per partition first,
+//     then the leaves of partitions that differ, then the keys of leaves that differ (round.go, compare.go). Where
+//     nothing differs, only digests are sent. Each of the two nodes pulls only the records that it lacks.
 //
 // While a partition moves, its future holders compare their copies immediately, and report when their copies are
 // complete (verify.go).
@@ -18,11 +18,11 @@
 // state (copy.go). If a quorum holds the same state, that state is known to be chosen (in the Paxos sense). Repair may
 // then send the state as an update to any replica that lags behind. The update carries the survey's start time
 // (Message.Evidence), so that the receiver can refuse outdated updates. A state that is not known to be chosen is never
-// copied. Instead, the coordinator settles the key: it runs a Paxos round to choose a state.
+// copied. Instead, repair has this node's coordinator settle the key: run a Paxos round to choose a state.
 //
 // The package has two more duties. Each node repairs its own damaged copies (leaf.go, sweep.go). The first node of each
-// replica set also purges tombstones: it checks that every replica holds a tombstone, and then sends each replica a
-// purge (purge.go). An undelivered purge is retried. Losing or abandoning the retries is safe: a later repair round
+// replica set also purges tombstones: it checks that every replica holds a tombstone, and then tells each replica to
+// remove it (purge.go). An undelivered purge is retried. Losing or abandoning the retries is safe: a later repair round
 // notices that the copies differ, and settles the key again.
 //
 // Client requests take priority over repair. Repair has rate limits for keys and bytes, which are lower while the node
@@ -57,7 +57,7 @@ const (
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
 	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
 
-	purgeMax = 1 << 10 // tombstones in one pass; also the limit for queued purge retries
+	purgeMax = 1 << 10 // tombstones per partition in one purge pass; also the limit for queued purge retries
 )
 
 // TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its
@@ -98,9 +98,9 @@ type Repairer struct {
 	limiter      rateLimiter
 	governor     governor
 	moves        Verification
-	moveError    string // error of the latest comparison of moving partitions; empty if there was none
+	moveError    string // why the latest comparison of moving partitions failed; empty if it succeeded
 	purgeRetries PurgeRetries
-	blocked      map[Obstacle]int // damaged keys that the latest sweep could not repair, counted by cause
+	blocked      map[Obstacle]int // damaged keys that sweepLoop could not repair in its latest pass, by obstacle
 }
 
 // New makes a repairer; it starts nothing.

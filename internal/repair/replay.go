@@ -54,7 +54,8 @@ func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 }
 
 // replayTo replays one replica's hints. Each hint is a key for which the replica missed a write. replayTo stops when no
-// hints are left, the replica goes down, or replayKey asks for a pause.
+// hints are left, the replica goes down, or replayKey asks for a pause. replayLoop calls it again for any hints that
+// remain.
 func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 	for pause := false; !pause && r.isUp(node) && ctx.Err() == nil; {
 		r.mu.Lock()

@@ -13,7 +13,8 @@ const (
 	keyBatchSize    = 64  // keys that a round collects before it examines them
 )
 
-// A Comparison compares this node's copies with another node's, from the digests down to the entries. It reads no clock
+// A Comparison compares this node's copies with another node's, from the digests down to the entries (one per key). A
+// partition's digest is a list of hashes, called leaves, each over a subset of the keys. A Comparison reads no clock
 // and sends nothing. The caller asks Step what to do next, does that, and reports the result. The comment on each
 // ComparisonStep names the method that takes the result.
 type Comparison struct {
@@ -30,7 +31,7 @@ type Comparison struct {
 	divergent  map[int]bool  // partitions with leaves that differ
 	lacking    map[int]int   // number of keys listed as newer at the other node, by partition
 	incomplete map[int]bool  // partitions where this node may still lack something that the other one has
-	floor      register.Time // highest floor that the other node reported; see Compare
+	floor      register.Time // the other node may have purged tombstones up to this time
 	result     Round
 	firstErr   error // first error from repairing a key
 }
@@ -74,8 +75,8 @@ func (c *Comparison) Step() ComparisonStep {
 	return ComparisonDone
 }
 
-// DigestRequest returns the next request for digests. Successive requests narrow down the differences: first to partitions,
-// then to groups of leaves, then to single leaves.
+// DigestRequest returns the next request for digests. Successive requests narrow down the differences: first to
+// partitions, then to groups of leaves, then to single leaves.
 func (c *Comparison) DigestRequest() inventory.DigestRequest {
 	switch {
 	case !c.begun:
@@ -89,10 +90,12 @@ func (c *Comparison) DigestRequest() inventory.DigestRequest {
 // nextBatch returns the next batch to compare: at most the first digestBatchSize elements.
 func nextBatch(indexes []int) []int { return indexes[:min(len(indexes), digestBatchSize)] }
 
-// Compare compares both nodes' answers to DigestRequest. The last argument is the other node's floor: that node may have
-// purged tombstones up to this time. A floor of 0 means that the other node runs the first release of estorajed. After
-// sending its digests, such a node may still acknowledge writes from an earlier epoch. The digests do not cover those
-// writes. So a comparison with such a node never proves that this node's copies are complete.
+// Compare compares both nodes' answers to DigestRequest. The last argument is the other node's floor: that node refuses
+// ballots at or below this time, and may have purged tombstones up to it.
+//
+// A floor of 0 means that the other node runs the first release of estorajed. After sending its digests, such a node
+// may still acknowledge writes addressed to an earlier replica set. The digests do not cover those writes. So a
+// comparison with such a node never proves that this node's copies are complete.
 func (c *Comparison) Compare(local, remote []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
@@ -173,7 +176,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // after this many splits a listing always fits in one answer, so TooLarge is wrong
+			c.result.Failed++ // a slice this small should always fit in one answer, so stop splitting
 			return
 		}
 		halves := l.Halves()

@@ -9,8 +9,8 @@ import (
 const (
 	roundInterval         = 1 * time.Minute  // interval between rounds while the copies agree
 	roundDelayAfterRepair = 3 * time.Second  // delay after a round that repaired something
-	roundBackoffMin       = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundInterval
-	firstRoundJitter      = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
+	roundBackoffMin       = 5 * time.Second  // delay after a round that repaired nothing; doubles up to roundInterval
+	firstRoundJitter      = 1 * time.Second  // longest delay before the first round with a peer, while catching up
 	firstRoundDelay       = 15 * time.Second // delay before the first round with a peer, if this node has caught up
 	postponeDelay         = 1 * time.Second  // delay before a postponed round is considered again
 	maxPostponement       = 2 * time.Minute  // longest time for which a round is postponed
@@ -24,8 +24,8 @@ type schedule struct {
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up. Catching
 	// up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the copies
 	// agree with those of all other nodes that are up. While this node catches up, the others postpone their rounds
-	// with it. Their rounds would be useless: a round only pulls records, and the others already have this node's
-	// records. If two nodes are catching up, the one that came back later fetches its missing keys first.
+	// with it. Their rounds would be useless: a round only pulls records, and a node that is behind has little to give.
+	// If two nodes are catching up, the one that came back later fetches its missing keys first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
 }
@@ -40,7 +40,7 @@ type peerSchedule struct {
 	differing   int           // partitions that differed in the latest round
 	settled     bool          // the latest round ran Paxos for some keys, but copied none
 	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. Either
-	// the other node has yet to fetch its missing keys, or this node holds newer states that were never chosen. To tell
+	// the other node has yet to fetch its missing keys, or this node holds newer states that Paxos never chose. To tell
 	// which, the next round also examines the keys that are newer on this node (Comparison.bothWays).
 	nothingToPull map[int]bool
 }
@@ -144,8 +144,8 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 		ps.agreedAt, ps.backoff = now, 0
 		ps.due = now.Add(roundInterval/2 + s.jitter(roundInterval))
 		s.checkCaughtUp()
-	// Run the next round soon if this one made progress. A round that settled keys but copied none counts as progress,
-	// though not twice in a row.
+	// Run the next round soon if this one made progress. Copying a key is progress. Running Paxos for a key (Settled)
+	// counts too, but not in two rounds in a row.
 	case r.Err == nil && (r.Updated > 0 || r.Settled > 0 && !ps.settled):
 		ps.backoff = 0
 		ps.due = now.Add(roundDelayAfterRepair)

@@ -22,7 +22,7 @@ const (
 
 // A sweep is one attempt to repair everything that is damaged on this node.
 type sweep struct {
-	tried, failed int              // repairs attempted and failed; one per damaged key or suspect leaf
+	tried, failed int              // repairs attempted and failed; one per damaged key or suspect leaf (see repairLeaf)
 	damaged       map[key.Key]bool // the damaged keys; at most sweepKeysMax
 	blocked       map[Obstacle]int // keys that cannot be repaired for now, counted by cause
 }
@@ -111,8 +111,8 @@ func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, ca
 	return len(keys), failed
 }
 
-// repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is suspect if its
-// hash does not match those keys' files.
+// repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is a hash over a
+// subset of a partition's keys, and is suspect if it does not match their files.
 func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.LeafID) error {
 	t := r.config.Table()
 	l := NewLeafRepair(s, r.config.Node, t.Sets[s.Partition], time.Now())

@@ -18,15 +18,15 @@ import (
 //
 // A complete copy has every record that was chosen before the move. A majority of the current set holds each such
 // record, and any two majorities share a node. Concurrent writes do not break this guarantee. During the move, a write
-// needs a majority of both sets (the joint set). A delayed write from before the move carries an earlier epoch. A
-// replica answers the comparison only after it has entered the joint set's epoch. From then on, the replica
-// acknowledges no write from an earlier epoch.
+// needs a majority of both sets (the joint set). Each replica set has a number, its epoch, and a delayed write from
+// before the move carries an earlier epoch. A replica answers the comparison only after it has entered the joint set's
+// epoch. From then on, the replica acknowledges no write from an earlier epoch.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
 	node       ring.NodeID
 	moves      map[int]*move       // by partition
-	lastPicked map[ring.NodeID]int // when Next last picked each node, counted in picks
+	lastPicked map[ring.NodeID]int // for each node, the value of picks when Next last picked that node
 	picks      int                 // number of times that Next has picked a node
 }
 
