@@ -91,12 +91,16 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 	}
 	slices.SortFunc(o.Members, func(a, b nodeRow) int { return strings.Compare(a.Name, b.Name) })
 	o.nodesByTokenDigest = map[string][]string{}
+	haveConnectedDecider := false
 	for _, status := range statuses {
 		if status.Node != "" {
 			o.nodesByTokenDigest[status.Tokens] = append(o.nodesByTokenDigest[status.Tokens], status.Node)
 		}
-		if status.Rebalance != nil && status.Node == status.Rebalance.Decider {
-			o.Rebalance, o.Moves = status.Rebalance, status.Moves // the node that schedules moves has the best data
+		// Only a node that schedules moves knows what blocks them. Several nodes may claim that role, so prefer the
+		// first one that is connected to etcd.
+		if !haveConnectedDecider && status.Rebalance != nil && status.Node == status.Rebalance.Decider {
+			o.Rebalance, o.Moves = status.Rebalance, status.Moves
+			haveConnectedDecider = status.Etcd.Connected
 		}
 		if status.Repair == nil {
 			continue

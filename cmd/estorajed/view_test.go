@@ -98,6 +98,41 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 	}
 }
 
+func TestStatusShowsMovesOfConnectedDecider(t *testing.T) {
+	type peer struct {
+		decider   string
+		connected bool
+	}
+	for _, tc := range []struct {
+		name  string
+		peers [2]peer // n1 and n2; the command asks n3
+		want  string
+	}{
+		{"the first node has lost etcd", [2]peer{{"n1", false}, {"n2", true}}, "n2"},
+		{"the second node has lost etcd", [2]peer{{"n1", true}, {"n2", false}}, "n1"},
+		{"the first of two connected deciders wins", [2]peer{{"n1", true}, {"n2", true}}, "n1"},
+		{"no node has taken over yet", [2]peer{{"n1", false}, {"n1", true}}, "n1"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var members []string
+			for i, p := range tc.peers {
+				port := startFakeNode(t, map[string]string{"/_cluster_status": fmt.Sprintf(
+					`{"node":"n%d","moves":["seen by n%[1]d"],"rebalance":{"decides":%q},"etcd":{"connected":%t}}`,
+					i+1, p.decider, p.connected)})
+				members = append(members, fmt.Sprintf(`{"name":"n%d","address":"127.0.0.1:%d"}`, i+1, port))
+			}
+			port := startFakeNode(t, map[string]string{"/_cluster_status": `{"node":"n3","members":[` + strings.Join(members, ",") + `]}`})
+			o, err := fetchOverview(t.Context(), client{}, fmt.Sprint("127.0.0.1:", port), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if want := []string{"seen by " + tc.want}; !slices.Equal(o.Moves, want) {
+				t.Errorf("the moves are %q, want %q", o.Moves, want)
+			}
+		})
+	}
+}
+
 func TestWatchShowsRatesBetweenSamples(t *testing.T) {
 	began := time.Now()
 	row := func(requests uint64, start uint64, seconds int) nodeRow {

@@ -87,6 +87,7 @@ type Rebalancer struct {
 	lastViewAt     time.Time     // when Config.View last succeeded; only step uses it
 	lastPublish    time.Time     // when this node last published a table; only step uses it
 	offline        time.Duration // how long etcd has been unreachable; 0 while connected
+	deciding       bool          // this node was a deciding node in the latest step
 
 	// The fields below are updated only while this node is the deciding node.
 	obstacles  map[ring.NodeID]string // why each node cannot finish copying; "" if it is not blocked
@@ -144,6 +145,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	r.recordView(v, now)
 	target := r.target()
 	deciding := r.isDeciding(now)
+	r.deciding = deciding
 	r.mu.Unlock()
 	if !deciding || target == nil || len(v.Table.Sets) > largeRingSize && now.Sub(r.lastPublish) < publishInterval(len(v.Table.Sets)) {
 		return
@@ -220,7 +222,7 @@ func (r *Rebalancer) recordOffline(t *ring.Table, now time.Time) {
 	if r.view.Table == nil {
 		return
 	}
-	r.offline = now.Sub(r.lastViewAt)
+	r.offline, r.deciding = now.Sub(r.lastViewAt), false
 	r.recordTable(t, now)
 	r.tracker.update(r.countRemaining(), r.view.Paused || r.view.Canceled, now)
 }

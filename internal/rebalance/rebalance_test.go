@@ -206,6 +206,21 @@ func TestNextNodeDecidesAfterSilence(t *testing.T) {
 	}
 }
 
+func TestNodeThatTakesOverReportsItselfAsDecider(t *testing.T) {
+	c := newFakeCluster(t, 4, 64)
+	c.offline[1] = true
+	c.view.Members[3].State, c.incomplete[3] = ring.Draining, true
+	c.advance(33)
+	if got := c.nodes[1].Status().Decider; got != 2 {
+		t.Errorf("tables were published by %v, but n2 reports %v as the decider; want n2", c.publishers, got)
+	}
+	c.offline[2] = true
+	c.advance(1)
+	if got := c.nodes[1].Status().Decider; got != 1 {
+		t.Errorf("without etcd, n2 reports %v as the decider; want n1, the first live node", got)
+	}
+}
+
 func TestImpossibleDrainSaysWhy(t *testing.T) {
 	c := newFakeCluster(t, 3, 64)
 	for i := range c.view.Members {

@@ -11,7 +11,7 @@ import (
 
 // A Status describes the progress of rebalancing, and what blocks it.
 type Status struct {
-	Decider    ring.NodeID // the lowest-numbered live node, which normally publishes ring tables; 0 if none is up
+	Decider    ring.NodeID // this node if it publishes ring tables, else the lowest-numbered live node; 0 if none is up
 	Paused     bool
 	Canceled   bool
 	Left       int           // partitions that are not yet where they should be, including those now moving
@@ -53,7 +53,9 @@ func (r *Rebalancer) Status() Status {
 		Paused: v.Paused, Canceled: v.Canceled, Left: r.tracker.remaining, Done: r.tracker.peak - r.tracker.remaining, TimeLeft: r.tracker.estimateRemaining(now),
 		WaitReason: r.blockedReason(), Completed: r.tracker.completed, RolledBack: r.tracker.rolledBack, Offline: r.offline,
 	}
-	if first := slices.IndexFunc(v.Members, func(m Member) bool { return m.Up }); first >= 0 {
+	if r.deciding {
+		s.Decider = r.config.Node
+	} else if first := slices.IndexFunc(v.Members, func(m Member) bool { return m.Up }); first >= 0 {
 		s.Decider = v.Members[first].ID
 	}
 	if s.WaitReason != "" && len(r.moves) == 0 {
