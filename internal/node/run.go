@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store"
 )
 
@@ -106,11 +107,16 @@ func (n *Node) stop(t *tasks) error {
 func (n *Node) watchCertificates(ctx context.Context) error {
 	if c := n.config.Certificates; c != nil {
 		c.Watch(ctx, func(expires time.Time, err error) {
-			if err != nil {
+			switch {
+			case errors.Is(err, security.ErrEtcdCopy):
+				n.logger.Warn("the node uses the new certificates, but its etcd does not yet", "error", err, "expires", expires,
+					"hint", "make sure that the data directory is writable and has free space; the node retries every few seconds")
+			case err != nil:
 				n.logger.Warn("the certificates in the folder cannot be used; the previous ones stay in use", "error", err, "expires", expires)
 				return
+			default:
+				n.logger.Info("new certificates are in use", "expires", expires)
 			}
-			n.logger.Info("new certificates are in use", "expires", expires)
 			if c.CAsChanged() {
 				n.logger.Warn("etcd reads the CAs only when it starts: restart each node before any node gets a certificate from a new CA")
 			}

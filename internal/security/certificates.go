@@ -34,6 +34,9 @@ const (
 // same contents, so that half-replaced files are not used.
 const certPollInterval = 2 * time.Second
 
+// ErrEtcdCopy means that the certificate files could not be copied for etcd. See Certificates.Copy.
+var ErrEtcdCopy = errors.New("cannot copy the certificates for etcd")
+
 // Certificates are a node's own certificate and the CAs that it trusts.
 type Certificates struct {
 	folder   string
@@ -145,20 +148,30 @@ func (creds *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usag
 	return err
 }
 
-// Watch reloads the files when they change, until ctx ends. It calls onChange after each change. If the new files are
-// rejected, err says why, and the old files stay in use. If only the copy for etcd fails (see Copy), err is set too,
-// but the node uses the new files. Watch keeps retrying after an error, because a certificate may become valid later. A
-// retry calls onChange only if it succeeds.
+// Watch reloads the files when they change, until ctx ends. It calls onChange after each change, with one of these:
+//   - nil: the new files are in use.
+//   - An error that wraps ErrEtcdCopy: the node uses the new files, but etcd does not. Watch retries the copy.
+//   - Any other error: the new files were rejected, and the old ones stay in use. Watch retries the new files, because
+//     a certificate may become valid later.
+//
+// A retry that fails in the same way does not call onChange.
 func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Time, err error)) {
 	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()
 	var latest snapshot
 	reported, rejected := snapshot{files: c.current.Load().files}, false
+	copyPending := false // etcd's copy is older than the certificate in use
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		}
+		if copyPending && c.copyFiles() == nil {
+			copyPending = false
+			if !rejected { // otherwise the report would suggest that the rejected files are in use
+				onChange(c.Expires(), nil)
+			}
 		}
 		prev := latest
 		if latest = c.snapshot(); !latest.equal(prev) {
@@ -169,14 +182,18 @@ func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Tim
 			continue
 		}
 		err := c.reload(latest)
-		if changed || err == nil {
+		reported, rejected = latest, err != nil && !errors.Is(err, ErrEtcdCopy)
+		if !rejected {
+			copyPending = err != nil
+		}
+		if changed || !rejected {
 			onChange(c.Expires(), err)
 		}
-		reported, rejected = latest, err != nil
 	}
 }
 
-// reload validates the files of a snapshot and puts them into use.
+// reload validates the files of a snapshot and puts them into use. It copies them for etcd last, so that a full disk
+// cannot block a renewal.
 func (c *Certificates) reload(s snapshot) error {
 	if s.err != nil {
 		return s.err
@@ -303,7 +320,7 @@ func (c *Certificates) copyFiles() error {
 	}
 	for i, name := range []string{caFile, certificateFile, keyFile} {
 		if err := writeFileAtomic(filepath.Join(dst.folder, name), c.current.Load().files[i], 0o600); err != nil {
-			return fmt.Errorf("copy %s for etcd: %w", name, err)
+			return fmt.Errorf("%w: %w", ErrEtcdCopy, err)
 		}
 	}
 	return nil

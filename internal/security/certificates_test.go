@@ -224,6 +224,57 @@ func TestWatchLoadsOnlyUsableCertificates(t *testing.T) {
 	})
 }
 
+// blockFile makes every attempt to replace a file fail, until the returned function puts the file back.
+func blockFile(t *testing.T, path string) (restore func()) {
+	t.Helper()
+	if err := errors.Join(os.Rename(path, path+".saved"), os.Mkdir(path, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		t.Helper()
+		if err := errors.Join(os.Remove(path), os.Rename(path+".saved", path)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestFailedCopyIsReportedAndRetried(t *testing.T) {
+	current, future := t.TempDir(), t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		mustIssue(t, current, node1)
+		<-time.After(clockSlack + time.Minute)
+		mustIssue(t, future, node1)
+	})
+	synctest.Test(t, func(t *testing.T) { // the clock starts over, so the second certificate becomes valid in a minute
+		folder := filepath.Join(current, "node_1")
+		c := mustOpen(t, folder)
+		first := c.Expires()
+		_, certificate, key, err := c.Copy(t.TempDir())
+		if err = errors.Join(err, os.RemoveAll(folder), os.Rename(filepath.Join(future, "node_1"), folder)); err != nil {
+			t.Fatal(err)
+		}
+		restore := blockFile(t, key)
+		reports := make(chan error, 1000)
+		go c.Watch(t.Context(), func(_ time.Time, err error) { reports <- err })
+		<-time.After(2 * time.Minute)
+		if !c.Expires().After(first) {
+			t.Error("the failed copy blocked the renewal")
+		}
+		if len(reports) != 2 || errors.Is(<-reports, ErrEtcdCopy) || !errors.Is(<-reports, ErrEtcdCopy) {
+			t.Error("want one report of the rejection, followed by one of the failed copy")
+		}
+
+		os.Remove(filepath.Join(folder, "tls.key")) // an unusable folder must not end the retries
+		<-time.After(5 * certPollInterval)
+		synctest.Wait()
+		restore()
+		<-time.After(5 * certPollInterval)
+		if pair, err := tls.LoadX509KeyPair(certificate, key); err != nil || !pair.Leaf.NotAfter.Equal(c.Expires()) {
+			t.Errorf("etcd's copy is not the certificate in use; error: %v", err)
+		}
+	})
+}
+
 // runHandshake performs a TLS handshake, and returns the error that each side saw.
 func runHandshake(t *testing.T, server, client *tls.Config) (serverErr, clientErr error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
