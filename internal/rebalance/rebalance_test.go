@@ -191,6 +191,33 @@ func TestMovesToDeadNodeAreRolledBack(t *testing.T) {
 	}
 }
 
+func TestObstacleOnStayingNodeIsShown(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		nodes int
+		want  string
+	}{
+		{"no node joins", 3, "the copies are being compared"},
+		{"another node joins", 4, "is copying the missing keys"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			c := newFakeCluster(t, tc.nodes, 64)
+			c.incomplete[2], c.obstacle = true, "the disk is full"
+			c.view.Members[0].State = ring.Draining
+			c.advance(2)
+			moves := c.nodes[0].Status().Moves
+			i := slices.IndexFunc(moves, func(m Move) bool { return slices.Contains(m.Set.Current, 2) })
+			if i < 0 {
+				t.Fatalf("node_2 stays in none of the moves: %+v", moves)
+			}
+			want := tc.want + "; node_2 cannot finish copying yet: the disk is full"
+			if got := moves[i].WaitReason; !strings.HasSuffix(got, want) {
+				t.Errorf("WaitReason is %q, want it to end in %q", got, want)
+			}
+		})
+	}
+}
+
 // The node that publishes ring tables may lose its connection to etcd. The next node must then take over after a delay.
 func TestNextNodeDecidesAfterSilence(t *testing.T) {
 	c := newFakeCluster(t, 4, 64)

@@ -111,6 +111,19 @@ func (r *Rebalancer) moveWaitReason(part int, m *move, now time.Time) string {
 			return fmt.Sprintf("%s cannot finish copying yet: %s", r.config.Name(n), obstacle)
 		}
 	}
+	text := r.copyProgress(part, m, now)
+	// Nodes that stay in the set also copy the keys they lack. The move may not need them, so keep the progress too.
+	for _, n := range s.Next {
+		if obstacle := r.obstacles[n]; obstacle != "" {
+			return fmt.Sprintf("%s; %s cannot finish copying yet: %s", text, r.config.Name(n), obstacle)
+		}
+	}
+	return text
+}
+
+// copyProgress says how far the copying of a moving partition has come.
+func (r *Rebalancer) copyProgress(part int, m *move, now time.Time) string {
+	s := m.set
 	joiners := ring.Without(s.Next, s.Current)
 	if len(joiners) == 0 {
 		return "the copies are being compared"
