@@ -77,6 +77,7 @@ type bench struct {
 	manyKeysValueSize int // value size in bytes for the 'keys' benchmark
 	dir               string
 	binary            string // path of the daemon
+	baseline          string // path of another build of the daemon, for the 'baseline' benchmark
 	profilePath       string // if set, write a CPU profile to this path instead of running the parts
 	selfPath          string
 }
@@ -94,6 +95,7 @@ func parts() []part {
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
 		{"tls", "What TLS costs", (*bench).measureTLS},
+		{"baseline", "Writes against another build", (*bench).measureAgainstBaseline},
 		{"cluster", "Three nodes against three members of etcd", (*bench).measureCluster},
 	}
 }
@@ -106,7 +108,7 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
@@ -116,6 +118,7 @@ func parseFlags(args []string) (*bench, error) {
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
 	flags.StringVar(&b.profilePath, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
+	flags.StringVar(&b.baseline, "baseline", "", "path of another build of the daemon, for the 'baseline' benchmark")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}

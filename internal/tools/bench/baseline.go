@@ -1,0 +1,52 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+)
+
+// measureAgainstBaseline compares the CPU time of a write with that of another build of the daemon, which -baseline
+// names. Each repetition starts new clusters, for the reason given at measureTelemetry.
+func (b *bench) measureAgainstBaseline(ctx context.Context) error {
+	if b.baseline == "" {
+		fmt.Println("Not measured: -baseline names no other build.")
+		return nil
+	}
+	collector, err := b.startWatch(ctx)
+	if err != nil {
+		return err
+	}
+	defer collector.stop()
+	var results []cpuComparison
+	var baselineCosts []float64
+	for repetition := range b.rounds {
+		c, err := b.compareWithBaseline(ctx, repetition, collector.url)
+		if err != nil {
+			return err
+		}
+		results, baselineCosts = append(results, c), append(baselineCosts, c.costs[0]...)
+	}
+	fmt.Println("| processor time per request | rounds | baseline, ms | ratio to the baseline |")
+	fmt.Println("| --- | ---: | ---: | ---: |")
+	fmt.Printf("| POST | %d | %.3f | %s |\n", len(baselineCosts), median(baselineCosts), formatRatio(1, results...))
+	return nil
+}
+
+// compareWithBaseline runs one repetition: it starts a cluster of each build, and puts them under load in turn.
+func (b *bench) compareWithBaseline(ctx context.Context, repetition int, collectorURL string) (cpuComparison, error) {
+	binaries := []string{b.baseline, b.binary}
+	sides := []*side{{name: fmt.Sprint("baseline-", repetition)}, {name: fmt.Sprint("current-", repetition)}}
+	for n := range sides {
+		i := (n + repetition) % len(sides) // the builds take turns at starting first
+		defer sides[i].stop()
+		if err := b.startFromCopy(ctx, sides[i], binaries[i], collectorURL); err != nil {
+			return cpuComparison{}, fmt.Errorf("%s: %w", sides[i].name, err)
+		}
+	}
+	idle, err := idleCost(ctx, sides[0])
+	if err != nil {
+		return cpuComparison{}, err
+	}
+	return b.compareCPU(ctx, operation{method: http.MethodPost}, sides, idle, writeRounds, b.duration/2)
+}
