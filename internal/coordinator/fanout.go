@@ -1,7 +1,6 @@
 package coordinator
 
 import (
-	"context"
 	"io"
 	"time"
 
@@ -15,16 +14,13 @@ const membersMax = 2 * ring.ReplicasMax
 
 // A fanout holds the state that an operation needs to fan out messages to other nodes and collect their answers.
 type fanout struct {
-	replies        chan reply         // incoming answers, including late ones from earlier rounds
-	requestCtx     context.Context    // context of Look and Prepare requests; ends with the operation
-	cancelRequests context.CancelFunc // cancels fanout.requestCtx
-	deadlineTimer  *time.Timer        // fires at the operation's deadline
-	phaseTimer     *time.Timer        // fires when fanout.hedges are to be sent, and again when the phase times out
-	allOK          bool               // no answer in this phase has been an error, a refusal or a damaged copy
-	preempted      bool               // a replica has refused the ballot of this phase
-	hedges         []register.Message // messages held back; sent only if the first replicas' answers do not suffice
-	exchanges      []exchange         // the latest message to each replica, and what came of it
-	localCopy      openRecord         // this node's copy, as opened by the latest Look
+	inbox     inbox              // incoming answers, including late ones from earlier rounds
+	timer     *time.Timer        // times the current phase; see proposer.gather
+	allOK     bool               // no answer in this phase has been an error, a refusal or a damaged copy
+	preempted bool               // a replica has refused the ballot of this phase
+	hedges    []register.Message // messages held back; sent only if the first replicas' answers do not suffice
+	exchanges []exchange         // the latest message to each replica, and what came of it
+	localCopy openRecord         // this node's copy, as opened by the latest Look
 
 	exchangesBuf [membersMax / 2]exchange // backing array for exchanges, to save an allocation
 }
@@ -62,24 +58,24 @@ func (o *openRecord) close() {
 }
 
 // ensureFanout returns p.fanout, creating it on first use.
-func (p *proposer) ensureFanout(ctx context.Context) *fanout {
+func (p *proposer) ensureFanout() *fanout {
 	if p.fanout == nil {
-		f := &fanout{replies: make(chan reply), deadlineTimer: time.NewTimer(time.Until(p.deadline))}
+		f := &fanout{}
 		f.exchanges = f.exchangesBuf[:0]
-		f.requestCtx, f.cancelRequests = context.WithCancel(context.WithoutCancel(ctx))
+		f.inbox.init()
 		p.fanout = f
 	}
 	return p.fanout
 }
 
-// close cancels the Look and Prepare requests that are still in flight. Accepts are not cancelled.
+// close releases the operation's timer and open values. Messages that are still in flight are not cancelled, but their
+// answers are dropped.
 func (p *proposer) close() {
 	if f := p.fanout; f != nil {
-		f.cancelRequests()
-		f.deadlineTimer.Stop()
+		f.inbox.close()
 		f.localCopy.close()
-		if f.phaseTimer != nil {
-			f.phaseTimer.Stop()
+		if f.timer != nil {
+			f.timer.Stop()
 		}
 	}
 }
@@ -100,12 +96,13 @@ func (f *fanout) hasPending(round uint32) bool {
 	return false
 }
 
-// setTimer makes the phase's timer fire after d.
-func (f *fanout) setTimer(d time.Duration) {
-	if f.phaseTimer == nil {
-		f.phaseTimer = time.NewTimer(d)
+// setTimer makes the fanout's timer fire after d, or at the operation's deadline if that is earlier.
+func (p *proposer) setTimer(d time.Duration) {
+	d = min(d, time.Until(p.deadline))
+	if f := p.fanout; f.timer == nil {
+		f.timer = time.NewTimer(d)
 	} else {
-		f.phaseTimer.Reset(d)
+		f.timer.Reset(d)
 	}
 }
 
@@ -145,19 +142,6 @@ func (p *proposer) recordReply(resp *reply) {
 	}
 }
 
-// replies returns the channel of incoming answers. It is nil if the operation has asked only this node.
-func (p *proposer) replies() <-chan reply {
-	if p.fanout == nil {
-		return nil
-	}
-	return p.fanout.replies
-}
-
-// expired returns a channel that fires at the operation's deadline. If the operation has asked only this node, the
-// channel is nil and no deadline applies.
-func (p *proposer) expired() <-chan time.Time {
-	if p.fanout == nil {
-		return nil
-	}
-	return p.fanout.deadlineTimer.C
-}
+// expired reports whether the operation's deadline has passed. No deadline applies to an operation that has asked only
+// this node.
+func (p *proposer) expired() bool { return p.fanout != nil && !time.Now().Before(p.deadline) }

@@ -17,10 +17,10 @@ const (
 
 // gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.
 //
-// The phase's timer has one meaning at a time. While messages are held back (fanout.hedges), it says when to send them.
-// After that, it says when the phase times out.
+// The phase has one timer. While messages are held back (fanout.hedges), the timer says when to send them. After that,
+// it says when the phase times out. In both cases it fires no later than the operation's deadline.
 func (p *proposer) gather(ctx context.Context, out []register.Message, now time.Time) error {
-	f := p.ensureFanout(ctx)
+	f := p.ensureFanout()
 	round, phase := out[0].Round, out[0].Phase
 	localMsg, askInline := p.dispatch(ctx, out, now)
 	timeout := phaseTimeout
@@ -28,27 +28,27 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 		timeout = p.latency.hedgeDelay()
 	}
 	f.allOK, f.preempted = true, false
-	f.setTimer(timeout)
+	p.setTimer(timeout)
 	if askInline {
-		p.askLocal(ctx, localMsg, now)
+		p.askLocalInline(ctx, localMsg, now)
 	}
 	for p.op.Awaits(round) {
 		select {
-		case resp := <-f.replies:
-			p.handleReply(ctx, round, resp)
-		case <-f.phaseTimer.C:
-			if !f.preempted {
+		case <-f.inbox.ready:
+			p.handleReply(ctx, round, f.inbox.take())
+		case <-f.timer.C:
+			if !f.preempted || p.expired() {
 				p.markLateReplicas(ctx, round, now)
 			}
-			if len(f.hedges) == 0 {
+			switch {
+			case p.expired():
+				p.op.Expire()
+			case len(f.hedges) == 0:
 				p.op.Timeout()
-				continue
+			default:
+				p.sendHedges(ctx)
+				p.setTimer(phaseTimeout - timeout)
 			}
-			p.sendHedges(ctx)
-			f.setTimer(phaseTimeout - timeout)
-		case <-p.expired():
-			p.markLateReplicas(ctx, round, now)
-			p.op.Expire()
 		case <-p.cancelled(ctx):
 			return ctx.Err()
 		}
@@ -60,36 +60,40 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 	return nil
 }
 
-// askLocal asks this node's replica on the calling goroutine. If the replica would have to wait, askLocal sends the
-// message from a new goroutine instead, so that answers from other replicas are not held up.
-func (p *proposer) askLocal(ctx context.Context, m register.Message, now time.Time) {
-	immediate := m
-	immediate.NoWait = true
-	resp := p.ask(ctx, p.fanout.requestCtx, p.k, immediate, p.opensValue && m.Phase == register.Look)
+// askLocalInline asks this node's replica on the calling goroutine. If the replica would have to wait, askLocalInline
+// calls p.send instead, so that answers from other replicas are not held up.
+func (p *proposer) askLocalInline(ctx context.Context, m register.Message, now time.Time) {
+	resp := reply{message: m}
+	resp.message.NoWait = true
+	if p.opensLocalValue(&m) {
+		resp.answer, resp.body, resp.err = p.local.Open(ctx, p.k, resp.message)
+	} else {
+		resp.answer, resp.err = p.local.Ask(context.WithoutCancel(ctx), p.k, resp.message)
+	}
 	if wouldWait := resp.err == nil && resp.answer.Reply == 0; wouldWait {
 		p.send(ctx, m, now)
 		return
 	}
-	p.handleReply(ctx, m.Round, resp)
+	p.handleReply(ctx, m.Round, &resp)
 }
 
 // handleReply delivers an answer to the operation. If the round is still undecided, handleReply may also send the
 // hedges, which are the messages that p.dispatch held back. The hedges go out if a replica has failed, refused or
 // reported damage, or if all replicas asked so far have answered.
-func (p *proposer) handleReply(ctx context.Context, round uint32, resp reply) {
+func (p *proposer) handleReply(ctx context.Context, round uint32, resp *reply) {
 	f, prevRefusal := p.fanout, p.op.HighestRefusal()
 	p.deliver(ctx, resp)
 	f.allOK = f.allOK && resp.isOK(round)
 	if len(f.hedges) > 0 && p.op.Awaits(round) && (!f.allOK || !f.hasPending(round)) {
 		p.sendHedges(ctx)
-		f.setTimer(phaseTimeout)
+		p.setTimer(phaseTimeout)
 	}
 	if p.op.HighestRefusal() != prevRefusal && p.op.Awaits(round) {
 		// A replica has refused this ballot, so a quorum may now need the answer of the slowest replica. Shorten the
 		// timeout, because a new round is quicker than waiting for that answer. The shortened timeout grows with each
 		// round, so that one of the competing proposers eventually finishes, even if all disks are slow.
 		f.preempted = true
-		f.setTimer(min(p.latency.hedgeDelay()*time.Duration(p.op.Rounds()), phaseTimeout))
+		p.setTimer(min(p.latency.hedgeDelay()*time.Duration(p.op.Rounds()), phaseTimeout))
 	}
 }
 
@@ -154,7 +158,7 @@ func (p *proposer) failUnreachable(ctx context.Context, out []register.Message, 
 			p.onMissedWrite(m.To, p.k)
 		}
 		p.track(exchange{node: m.To, round: m.Round, waiting: true})
-		p.deliver(ctx, reply{message: m, err: register.ErrUnreachable})
+		p.deliver(ctx, &reply{message: m, err: register.ErrUnreachable})
 	}
 }
 
@@ -200,47 +204,46 @@ func (p *proposer) sendHedges(ctx context.Context) {
 	p.fanout.hedges = p.fanout.hedges[:0]
 }
 
-// send sends a message from a goroutine of its own. It does so even for this node's replica, because the local disk may
-// be the slowest.
+// send sends a message without waiting for the answer, which later arrives in the fanout's inbox. The message is not
+// cancelled when the operation ends: a replica should store an accepted record even if the others have already decided
+// the operation.
 func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) {
 	p.track(exchange{node: m.To, round: m.Round, waiting: true, sentAt: now})
-	c, k, f, openValue := p.Coordinator, p.k, p.fanout, p.opensValue && m.To == p.node && m.Phase == register.Look
-	c.stragglers.Go(func() {
-		stack.Grow()
-		c.askAndDeliver(ctx, k, m, f, openValue)
-	})
-}
-
-// askAndDeliver sends one message and hands the answer to the operation. An accept is not canceled, even if the answers
-// of other replicas have already decided the operation.
-func (c *Coordinator) askAndDeliver(ctx context.Context, k key.Key, m register.Message, f *fanout, openValue bool) {
-	askCtx := f.requestCtx
-	if m.Phase == register.Accept {
-		var cancel context.CancelFunc
-		askCtx, cancel = context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
-		defer cancel()
-	}
-	resp := c.ask(ctx, askCtx, k, m, openValue)
-	select {
-	case f.replies <- resp:
-	case <-f.requestCtx.Done():
-		if resp.body != nil {
-			resp.body.Close()
+	c, k, inbox, resp, deadline := p.Coordinator, p.k, &p.fanout.inbox, &reply{message: m}, now.Add(p.timeout)
+	c.stragglers.Add(1)
+	finish := func(a register.Answer, err error) {
+		resp.answer, resp.err = a, err
+		if resp.message.Phase == register.Accept && (err != nil || a.Reply == register.Stale) {
+			c.onMissedWrite(resp.message.To, k)
 		}
+		inbox.put(resp)
+		c.stragglers.Done()
+	}
+	if m.To == p.node {
+		go c.askLocalAsync(ctx, k, resp, p.opensLocalValue(&m), deadline, finish) // the local disk may be the slowest
+	} else if peer := c.peer(m.To); peer != nil {
+		peer.AskAsync(ctx, k, m, deadline, finish)
+	} else {
+		finish(register.Answer{}, register.ErrUnreachable)
 	}
 }
 
-// ask sends one message and waits for the answer until askCtx ends. A local value is opened under ctx instead, so that
-// its body stays readable after askCtx has ended.
-func (c *Coordinator) ask(ctx, askCtx context.Context, k key.Key, m register.Message, openValue bool) reply {
-	resp := reply{message: m, err: register.ErrUnreachable}
+// opensLocalValue reports whether this node's replica should answer m together with its open value.
+func (p *proposer) opensLocalValue(m *register.Message) bool {
+	return p.opensValue && m.Phase == register.Look
+}
+
+// askLocalAsync asks this node's replica, and passes the result to done. It runs on a goroutine of its own. If
+// openValue is set, it also opens the local value as resp.body.
+func (c *Coordinator) askLocalAsync(ctx context.Context, k key.Key, resp *reply, openValue bool, deadline time.Time, done func(register.Answer, error)) {
+	stack.Grow()
 	if openValue {
-		resp.answer, resp.body, resp.err = c.local.Open(ctx, k, m)
-	} else if replica := c.replicaOn(m.To); replica != nil {
-		resp.answer, resp.err = replica.Ask(askCtx, k, m)
+		a, body, err := c.local.Open(ctx, k, resp.message) // without the deadline, because body must stay readable
+		resp.body = body
+		done(a, err)
+		return
 	}
-	if m.Phase == register.Accept && (resp.err != nil || resp.answer.Reply == register.Stale) {
-		c.onMissedWrite(m.To, k)
-	}
-	return resp
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	defer cancel()
+	done(c.local.Ask(ctx, k, resp.message))
 }

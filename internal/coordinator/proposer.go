@@ -89,18 +89,23 @@ func (p *proposer) beginRound(ctx context.Context) error {
 	return nil
 }
 
-// pause waits for d. It ends early when a late answer decides the operation.
+// pause waits for d. It ends early when a late answer decides the operation, or at the operation's deadline.
 func (p *proposer) pause(ctx context.Context, d time.Duration) error {
+	var replies <-chan struct{} // stays nil if the operation has asked only this node
+	if p.fanout != nil {
+		replies, d = p.fanout.inbox.ready, min(d, time.Until(p.deadline))
+	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	for p.op.Idle() {
 		select {
 		case <-timer.C:
+			if p.expired() {
+				p.op.Expire()
+			}
 			return nil
-		case resp := <-p.replies():
-			p.deliver(ctx, resp)
-		case <-p.expired():
-			p.op.Expire()
+		case <-replies:
+			p.deliver(ctx, p.fanout.inbox.take())
 		case <-p.cancelled(ctx):
 			return ctx.Err()
 		}
@@ -119,7 +124,7 @@ func (p *proposer) runPhase(ctx context.Context, out []register.Message) error {
 	}
 	if m := out[0]; len(out) == 1 && m.To == p.node && !p.opensValue {
 		answer, err := p.local.Ask(ctx, p.k, m)
-		p.deliver(ctx, reply{message: m, answer: answer, err: err})
+		p.deliver(ctx, &reply{message: m, answer: answer, err: err})
 		if p.op.Awaits(m.Round) {
 			p.op.Timeout() // the reply is not valid for this phase
 		}
@@ -133,7 +138,7 @@ func (p *proposer) runPhase(ctx context.Context, out []register.Message) error {
 }
 
 // deliver passes a replica's answer, or its failure to answer, to the operation.
-func (p *proposer) deliver(ctx context.Context, resp reply) {
+func (p *proposer) deliver(ctx context.Context, resp *reply) {
 	m := &resp.message
 	if m.To != p.node && resp.err == nil {
 		// Merge fails if a time is too far in the future. For a record's ballot, ignore that error: the record is valid
@@ -144,7 +149,7 @@ func (p *proposer) deliver(ctx context.Context, resp reply) {
 			resp.err = p.clock.Merge(resp.answer.Bound.Time)
 		}
 	}
-	p.recordReply(&resp)
+	p.recordReply(resp)
 	if resp.err != nil {
 		if p.events.Silent != nil {
 			p.events.Silent(ctx, m.To, m.Phase, resp.err)

@@ -130,7 +130,7 @@ func (p *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser
 	if err != nil || !state.Present() {
 		return state, nil, err
 	}
-	if localCopy := &p.ensureFanout(ctx).localCopy; localCopy.body != nil && localCopy.record.Version == state.Version {
+	if localCopy := &p.ensureFanout().localCopy; localCopy.body != nil && localCopy.record.Version == state.Version {
 		body := localCopy.body
 		localCopy.body = nil
 		return localCopy.record, p.wrapResumable(ctx, p.k, p.set, p.node, &localCopy.record, body), nil

@@ -39,8 +39,8 @@ type slowPeer struct{ coordinator.Peer }
 
 func (slowPeer) Up() bool { return true }
 
-func (slowPeer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	return slowReplica{}.Ask(ctx, k, m)
+func (slowPeer) AskAsync(ctx context.Context, k key.Key, m register.Message, _ time.Time, done func(register.Answer, error)) {
+	go func() { done(slowReplica{}.Ask(ctx, k, m)) }()
 }
 
 // wallClock is a fake that takes its timestamps directly from time.Now.

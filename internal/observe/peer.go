@@ -169,11 +169,23 @@ func (c *peerCall) recordDuration() { c.duration.Observe(c.start.elapsed().Secon
 func (p *instrumentedPeer) Ask(ctx context.Context, k key.Key, m register.Message) (a register.Answer, err error) {
 	ctx, call := p.begin(ctx, phaseIndex(m.Phase))
 	a, err = p.Peer.Ask(ctx, k, m)
+	p.endAsk(call, &a, err)
+	return a, err
+}
+
+func (p *instrumentedPeer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+	ctx, call := p.begin(ctx, phaseIndex(m.Phase))
+	p.Peer.AskAsync(ctx, k, m, deadline, func(a register.Answer, err error) {
+		p.endAsk(call, &a, err)
+		done(a, err)
+	})
+}
+
+func (p *instrumentedPeer) endAsk(call peerCall, a *register.Answer, err error) {
 	call.recordDuration()
 	if call.span.Recording() {
-		endAskSpan(call.span, &a, err, nodeKey.String(p.o.nameOf(p.Node())))
+		endAskSpan(call.span, a, err, nodeKey.String(p.o.nameOf(p.Node())))
 	}
-	return a, err
 }
 
 // endAskSpan records the result of an Ask call in span, and ends the span. attr identifies the node or the key.

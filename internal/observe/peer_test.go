@@ -68,6 +68,12 @@ func (f *fakePeer) Node() ring.NodeID  { return 2 }
 func (f *fakePeer) Up() bool           { return true }
 func (f *fakePeer) KeepsLineage() bool { return true }
 func (f *fakePeer) Ready() bool        { return true }
+
+func (f *fakePeer) AskAsync(_ context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+	f.args = append(f.args, k, m, deadline)
+	done(f.answer, f.err)
+}
+
 func (f *fakePeer) Execute(_ context.Context, k key.Key, o register.Order) (register.Report, error) {
 	f.args = append(f.args, k, o)
 	return f.report, f.err
@@ -101,6 +107,13 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 						a, err := p.Ask(o.Extract(t.Context(), sampledTraceparent), "k", m)
 						b, localErr := l.Ask(o.Extract(t.Context(), sampledTraceparent), "k", m)
 						return []any{a, err, b, localErr}
+					},
+					"ask async": func(p coordinator.Peer, _ peer.Local) (results []any) {
+						m := register.Message{Phase: register.Accept, Round: 3}
+						p.AskAsync(o.Extract(t.Context(), sampledTraceparent), "k", m, time.Unix(5, 0), func(a register.Answer, err error) {
+							results = append(results, a, err)
+						})
+						return results
 					},
 					"read": func(p coordinator.Peer, l peer.Local) []any {
 						a, body, err := p.Read(o.Extract(t.Context(), sampledTraceparent), "k")

@@ -2,68 +2,98 @@ package peer
 
 import (
 	"context"
-	"errors"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A call is an operation that waits for its answer.
+// A call is a request that waits for its answer. Whoever removes a call from session.calls must invoke its finish
+// function, so finish runs exactly once.
 type call struct {
 	outboxItem
-	done chan callResult // capacity 1
+	finish func(callResult) // must not block: it may run on the goroutine that receives all answers
+	// unattended says that no goroutine waits for the call. If so, session.expireCalls enforces the deadline.
+	unattended bool
 }
 
+// A callResult is the answer to a call, or the reason why there is none.
 type callResult struct {
 	answer *wire.Envelope
+	sent   bool // the other node may have started the operation; always true if there is an answer
 	err    error
 }
 
-// deliver hands an answer to the caller that waits for it.
+// do sends a request and waits for its result, or until ctx ends.
+func (s *session) do(ctx context.Context, e *wire.Envelope) callResult {
+	done := make(chan callResult, 1)
+	c := &call{outboxItem: outboxItem{envelope: e}, finish: func(r callResult) { done <- r }}
+	c.deadline, _ = ctx.Deadline()
+	s.start(c)
+	select {
+	case r := <-done:
+		return r
+	case <-ctx.Done():
+		s.abandon(c, ctx.Err())
+		return <-done // the answer, if it arrived just before the call was abandoned
+	}
+}
+
+// start queues the call's request. If that is not possible, start finishes the call with an error.
+func (s *session) start(c *call) {
+	err := s.registerCall(c)
+	if err == nil {
+		if err = s.outbox.push(&c.outboxItem); err == nil || !s.unregisterCall(c) {
+			return // the answer, or the end of the session, finishes the call
+		}
+	}
+	if err == register.ErrOverload {
+		s.peer.peers.config.Events.reportOverload(s.peer.node)
+	}
+	c.finish(callResult{err: err})
+}
+
+// deliver finishes the call that an answer belongs to.
 func (s *session) deliver(e *wire.Envelope) {
 	s.mu.Lock()
 	c := s.calls[e.GetId()]
 	delete(s.calls, e.GetId())
 	s.mu.Unlock()
 	if c == nil {
-		return // the caller has given up
+		return // the call was abandoned
 	}
 	s.peer.peers.config.Events.reportEnvelope(c.envelope.GetKind(), false)
-	c.done <- callResult{answer: e}
+	c.finish(callResult{answer: e, sent: true})
 }
 
-// do sends an operation and waits for its answer. The result "sent" is true if the other node may have started the
-// operation. It is always true on success.
-func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
-	c := &call{outboxItem: outboxItem{envelope: e}, done: make(chan callResult, 1)}
-	c.deadline, _ = ctx.Deadline()
-	if err = s.registerCall(c); err == nil {
-		if err = s.outbox.push(&c.outboxItem); err != nil && !s.unregisterCall(c) {
-			err = (<-c.done).err // the session ended concurrently and failed the call
-		}
-	}
-	if err != nil {
-		if err == register.ErrOverload {
-			s.peer.peers.config.Events.reportOverload(s.peer.node)
-		}
-		return nil, false, err
-	}
-	select {
-	case r := <-c.done:
-		return r.answer, !isUnsent(r.err), r.err
-	case <-ctx.Done():
-	}
+// abandon finishes a call with the given error, unless the call is finished already. A request that is still queued is
+// withdrawn. If the request was sent, abandon asks the other node to cancel the operation.
+func (s *session) abandon(c *call, err error) {
 	if !s.unregisterCall(c) {
-		r := <-c.done // the result arrived just as ctx ended
-		return r.answer, !isUnsent(r.err), r.err
+		return
 	}
-	if sent = !s.outbox.withdraw(&c.outboxItem); sent {
-		_ = s.outbox.push(&outboxItem{envelope: &wire.Envelope{Id: e.GetId(), Kind: wire.Kind_CANCEL}})
+	sent := !s.outbox.withdraw(&c.outboxItem)
+	if sent {
+		_ = s.outbox.push(&outboxItem{envelope: &wire.Envelope{Id: c.envelope.GetId(), Kind: wire.Kind_CANCEL}})
 	}
-	return nil, sent, ctx.Err()
+	c.finish(callResult{sent: sent, err: err})
 }
 
-func isUnsent(err error) bool { return errors.Is(err, register.ErrUnreachable) }
+// expireCalls abandons the unattended calls whose deadline has passed. One periodic scan is cheaper than a timer for
+// each call.
+func (s *session) expireCalls(now time.Time) {
+	var expired []*call
+	s.mu.Lock()
+	for _, c := range s.calls {
+		if c.unattended && now.After(c.deadline) {
+			expired = append(expired, c)
+		}
+	}
+	s.mu.Unlock()
+	for _, c := range expired {
+		s.abandon(c, context.DeadlineExceeded)
+	}
+}
 
 // registerCall gives the call an id and registers it. It fails if the session has ended or if too many calls are
 // pending.
@@ -90,8 +120,8 @@ func (s *session) nextID() uint64 {
 	return s.lastID
 }
 
-// unregisterCall removes c from s.calls. It returns false if another goroutine removed c first. In that case, c.done
-// has a result or will soon get one.
+// unregisterCall removes c from s.calls. It returns false if another goroutine removed c first. That goroutine then
+// finishes the call.
 func (s *session) unregisterCall(c *call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

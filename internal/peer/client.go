@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer/wire"
@@ -22,26 +23,63 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 		return nil, false, st.downError(p.node)
 	}
 	e.Traceparent = p.peers.inject(ctx)
-	if answer, sent, err = st.session.do(ctx, e); err != nil {
-		return nil, sent, err
+	return st.session.do(ctx, e).unpack()
+}
+
+// unpack returns the fields of r. If the answer carries an error from the peer, unpack decodes that error.
+func (r callResult) unpack() (answer *wire.Envelope, sent bool, err error) {
+	if r.err != nil {
+		return nil, r.sent, r.err
 	}
-	return answer, true, decodeFault(answer.GetFault())
+	return r.answer, true, decodeFault(r.answer.GetFault())
 }
 
 // Ask sends m to the peer's replica of k and returns the answer. It may instead fail with a *DownError,
 // register.ErrOverload, a context error, or an error from that replica. A failed Paxos accept may still take effect. If
 // the peer will certainly never write the record, the error is wrapped in a *register.NotWrittenError.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
+	answer, sent, err := p.do(ctx, askEnvelope(k, &m))
+	return p.askResult(m.Phase, answer, sent, err)
+}
+
+// AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, possibly before
+// returning. done must not block, because other answers wait for it.
+//
+// ctx only supplies the trace. If no answer has arrived by the deadline, done gets context.DeadlineExceeded with the
+// next heartbeat.
+func (p *Peer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+	phase, st := m.Phase, p.link.Load()
+	if st.session == nil {
+		done(p.askResult(phase, nil, false, st.downError(p.node)))
+		return
+	}
+	e := askEnvelope(k, &m)
+	e.Traceparent = p.peers.inject(ctx)
+	st.session.start(&call{
+		outboxItem: outboxItem{envelope: e, deadline: deadline},
+		unattended: true,
+		finish: func(r callResult) {
+			answer, sent, err := r.unpack()
+			done(p.askResult(phase, answer, sent, err))
+		},
+	})
+}
+
+func askEnvelope(k key.Key, m *register.Message) *wire.Envelope {
+	return &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(m)}
+}
+
+// askResult converts the result of a call into the result of Ask.
+func (p *Peer) askResult(phase register.Phase, answer *wire.Envelope, sent bool, err error) (register.Answer, error) {
 	if err != nil {
-		if m.Phase == register.Accept && !sent {
+		if phase == register.Accept && !sent {
 			err = &register.NotWrittenError{Cause: err}
 		}
-		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, p.node, err)
+		return register.Answer{}, fmt.Errorf("%v at %v: %w", phase, p.node, err)
 	}
 	a, err := decodeAnswer(answer.GetAnswer())
-	if err == nil && !a.Reply.Answers(m.Phase) {
-		err = malformed(fmt.Sprintf("%v is not a valid reply to %v", a.Reply, m.Phase))
+	if err == nil && !a.Reply.Answers(phase) {
+		err = malformed(fmt.Sprintf("%v is not a valid reply to %v", a.Reply, phase))
 	}
 	if err != nil {
 		return register.Answer{}, p.reportMalformed(err)

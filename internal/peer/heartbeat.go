@@ -17,7 +17,7 @@ import (
 type sentTimes [32]atomic.Int64
 
 // heartbeatLoop sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too
-// long.
+// long. With each heartbeat, it also expires overdue calls.
 //
 // Each tick adds the elapsed time, capped at 1.5*silenceCheckInterval, to the measured silence. Without this cap, a
 // suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
@@ -48,6 +48,7 @@ func (s *session) heartbeatLoop() {
 			seq++
 			s.sentAt[seq%uint64(len(s.sentAt))].Store(now.UnixNano())
 			_ = s.heartbeats.Send(&wire.Beat{Number: seq}) // receiveHeartbeats handles a broken stream
+			s.expireCalls(now)
 		}
 		select {
 		case <-ticker.C:

@@ -242,7 +242,7 @@ func (s *session) failCalls(includeSent bool) {
 	}
 	s.mu.Unlock()
 	for _, c := range dropped {
-		c.done <- callResult{err: s.downError(!c.taken)}
+		c.finish(callResult{sent: c.taken, err: s.downError(!c.taken)})
 	}
 }
 

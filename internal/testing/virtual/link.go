@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -128,6 +129,15 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 		err = &register.NotWrittenError{Cause: err}
 	}
 	return register.Answer{}, err
+}
+
+// AskAsync implements coordinator.Peer.
+func (l link) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+	go func() {
+		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+		defer cancel()
+		done(l.Ask(ctx, k, m))
+	}()
 }
 
 // handleAsk is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.NoWait).

@@ -31,18 +31,15 @@ const (
 )
 
 var mutants = []mutant{
-	{"the coordinator also attributes one replica's answer to a second replica", oneChange(gatherFile, "	case f.replies <- resp:\n", `	case f.replies <- resp:
-		_, set := c.locate(k)
+	{"the coordinator also attributes one replica's answer to a second replica", oneChange(gatherFile, "		inbox.put(resp)\n", `		_, set := c.locate(k)
 		for node := range set.Members() {
-			if resp.body == nil && node != m.To {
-				resp.message.To = node
-				select {
-				case f.replies <- resp:
-				case <-f.requestCtx.Done():
-				}
+			if forged := *resp; forged.body == nil && node != forged.message.To {
+				forged.message.To = node
+				defer inbox.put(&forged)
 				break
 			}
 		}
+		inbox.put(resp)
 `)},
 	{"an accept is acknowledged before the store has answered", oneChange(putFile, "	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)\n", `	if q.Message.Phase == register.Accept {
 		go func() { _ = r.store.Put(context.WithoutCancel(ctx), k, q.Message.Epoch, *q.Message.Record) }()
