@@ -64,6 +64,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/stack"
 )
 
 // Limits of a coordinator.
@@ -125,7 +126,8 @@ type Coordinator struct {
 	latency      latencyEstimator
 	readLatency  latencyHistogram
 	writeLatency latencyHistogram
-	stragglers   sync.WaitGroup // goroutines that may outlive their operation
+	stragglers   sync.WaitGroup // counts the messages and goroutines that may outlive their operation
+	pool         stack.Pool     // runs the requests to this node's replica that may have to wait
 }
 
 // New makes a coordinator; it starts nothing.
@@ -282,6 +284,9 @@ func (c *Coordinator) Status() Status {
 	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
 }
 
-// Wait waits for messages that are still in flight after their operation has ended. Each message times out within
-// Config.Timeout.
-func (c *Coordinator) Wait() { c.stragglers.Wait() }
+// Wait waits for messages that are still in flight after their operation has ended. Each message times out after
+// Config.Timeout. Wait also ends the coordinator's idle goroutines, so call it when the node stops.
+func (c *Coordinator) Wait() {
+	c.pool.Close()
+	c.stragglers.Wait()
+}

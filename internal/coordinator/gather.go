@@ -7,7 +7,6 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/stack"
 )
 
 const (
@@ -220,7 +219,8 @@ func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 		c.stragglers.Done()
 	}
 	if m.To == p.node {
-		go c.askLocalAsync(ctx, k, resp, p.opensLocalValue(&m), deadline, finish) // the local disk may be the slowest
+		openValue := p.opensLocalValue(&m)
+		c.pool.Go(func() { c.askLocalAsync(ctx, k, resp, openValue, deadline, finish) }) // the local disk may be the slowest
 	} else if peer := c.peer(m.To); peer != nil {
 		peer.AskAsync(ctx, k, m, deadline, finish)
 	} else {
@@ -236,7 +236,6 @@ func (p *proposer) opensLocalValue(m *register.Message) bool {
 // askLocalAsync asks this node's replica, and passes the result to done. It runs on a goroutine of its own. If
 // openValue is set, it also opens the local value as resp.body.
 func (c *Coordinator) askLocalAsync(ctx context.Context, k key.Key, resp *reply, openValue bool, deadline time.Time, done func(register.Answer, error)) {
-	stack.Grow()
 	if openValue {
 		a, body, err := c.local.Open(ctx, k, resp.message) // without the deadline, because body must stay readable
 		resp.body = body

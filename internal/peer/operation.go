@@ -9,7 +9,6 @@ import (
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/stack"
 )
 
 // An inboundOperation holds the state of one operation that another node has requested on its request stream.
@@ -57,7 +56,6 @@ func (op *inboundOperation) tryInline() bool {
 
 // run carries out the operation and queues the answer in the stream's outbox.
 func (op *inboundOperation) run() {
-	stack.Grow()
 	defer op.operations.Done()
 	answer, err := op.do()
 	cancelled := errors.Is(op.ctx.Err(), context.Canceled)

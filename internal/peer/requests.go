@@ -186,7 +186,7 @@ func (rs *requestStream) dispatch(e *wire.Envelope) {
 		op.refuse(err)
 		return
 	}
-	go op.run()
+	rs.pool.Go(op.run)
 }
 
 // operationContext returns the context of an operation, with its trace and its timeout.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/stack"
 )
 
 // A server answers other nodes.
@@ -24,6 +25,7 @@ type server struct {
 	wire.UnsafePeerServer
 	peers *Peers
 	wg    sync.WaitGroup // goroutines that serve streams; gRPC does not wait for them
+	pool  stack.Pool     // runs the operations that other nodes request
 }
 
 // Serve answers other nodes until ctx ends. It then refuses new operations and tells the peers that it is stopping. It
@@ -31,6 +33,7 @@ type server struct {
 // only once.
 func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	s := &server{peers: p}
+	defer s.pool.Close()
 	options := append(p.serverOptions(), grpc.StreamInterceptor(s.admit))
 	g := grpc.NewServer(options...)
 	g.RegisterService(&wire.Peer_ServiceDesc, s)

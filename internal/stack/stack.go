@@ -1,9 +1,9 @@
-// Package stack grows a short-lived goroutine's stack once, before its work begins.
+// Package stack saves the CPU time that short-lived goroutines spend on growing their stacks.
 //
 // A new goroutine has a small stack. When the stack is too small, the runtime moves it to an area twice as large and
 // adjusts every frame. An operation with deep calls pays for several such moves, each more expensive than the one
-// before. A pool of goroutines does not help, since the garbage collector shrinks the stacks of waiting goroutines. But
-// a move costs almost nothing while the stack is almost empty. So the goroutine calls Grow first.
+// before. Grow replaces them with one cheap move, made while the stack is almost empty. A Pool avoids that move too, by
+// reusing goroutines.
 package stack
 
 // reserveBytes is the number of stack bytes to reserve. It exceeds the stack use of the deepest operation. To fit these

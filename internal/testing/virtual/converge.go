@@ -142,8 +142,10 @@ func (w *world) describeBusy() string {
 // stop stops the nodes gracefully.
 func (w *world) stop() {
 	for _, s := range w.machines {
+		for _, c := range s.coordinators {
+			c.Wait()
+		}
 		n := s.incarnation.Load()
-		n.coord.Wait()
 		n.cancel()
 		n.wg.Wait()
 	}

@@ -31,6 +31,8 @@ type machine struct {
 
 	mu     sync.Mutex    // guards the field below
 	frozen chan struct{} // non-nil while the node is frozen; closed when it resumes
+
+	coordinators []*coordinator.Coordinator // one for each incarnation so far; world.stop ends their idle goroutines
 }
 
 // freeze freezes the node for a while.
@@ -163,6 +165,7 @@ func (in *incarnation) serve() {
 	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run} {
 		in.wg.Go(func() { _ = run(in.ctx) })
 	}
+	in.coordinators = append(in.coordinators, in.coord)
 	in.machine.incarnation.Store(in)
 	in.serving.Store(true)
 }
