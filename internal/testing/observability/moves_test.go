@@ -37,11 +37,12 @@ func TestAlertFiresWhileMovesAreHeld(t *testing.T) {
 	r.startCluster(nodes, adminPort)
 	r.startPrometheus(net.JoinHostPort(harness.Host, strconv.Itoa(prometheusPorts[0])), nil)
 	r.began = time.Now()
+	first := r.cluster.Nodes[0]
 	command := func(args ...string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 		defer cancel()
-		out, err := exec.CommandContext(ctx, programPath(t, "estorajed"), append(args, "-host="+r.cluster.Nodes[0].Host, adminPort)...).CombinedOutput()
+		out, err := exec.CommandContext(ctx, programPath(t, "estorajed"), append(args, "-host="+first.Host, "-port="+strconv.Itoa(first.Ports.API), adminPort)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}

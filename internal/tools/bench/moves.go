@@ -176,7 +176,8 @@ func (m mover) replaceNode(ctx context.Context) error {
 
 // remove asks the cluster to remove the fourth node, which then exits by itself.
 func (m mover) remove(ctx context.Context) error {
-	p, err := m.spawn(ctx, generatorCore, filepath.Join(m.dir, m.name+"-removing.log"), m.binary, "remove", nodeName(numNodes), m.admin)
+	p, err := m.spawn(ctx, generatorCore, filepath.Join(m.dir, m.name+"-removing.log"), m.binary, "remove", nodeName(numNodes), m.admin,
+		"-port="+strconv.Itoa(m.targetSettings.Port))
 	if err != nil {
 		return err
 	}
