@@ -193,7 +193,7 @@ func (e *entryWrite) coordinateLocally(optimistic bool) {
 }
 
 func (e *entryWrite) assignTo(to *node) {
-	timeout := e.randBetween(e.world.profile.handOverTimeout/2, e.world.profile.handOverTimeout)
+	timeout := e.randBetween(e.world.profile.assignmentTimeout/2, e.world.profile.assignmentTimeout)
 	if e.world.profile.maxAssignments == 1 {
 		timeout = operationTimeout // there is no other coordinator to try
 	}
@@ -242,11 +242,11 @@ func (e *entryWrite) finish() {
 
 // beginAssignment starts a write that another node has assigned to n. It ignores a duplicate of the same assignment.
 func (w *world) beginAssignment(n *node, c *checker, id assignmentID, order register.Order, report func(register.Report)) {
-	if id.incarnation != n.incarnation || n.begunHandOvers[id] {
+	if id.incarnation != n.incarnation || n.begunAssignments[id] {
 		w.counts.addFault(assignmentRepeated)
 		return
 	}
-	n.begunHandOvers[id] = true
+	n.begunAssignments[id] = true
 	if err := n.clock.Merge(order.Clock, w.wallClock(n)); err != nil {
 		w.counts.addFault(skewRefused)
 		report(register.Report{Err: err})

@@ -54,7 +54,7 @@ func (f fault) String() string {
 	return [...]string{
 		"messages lost", "messages duplicated", "messages late", "messages lost in a network partition", "connections refused", "slow syncs", "processes killed",
 		"power cuts", "crashes in recovery", "crashes soon after a promise or a write", "crashes during a proposal", "stalls during a proposal", "messages refused because of clock skew",
-		"hand-overs repeated", "epoch changes", "disk calls failed with ENOSPC or EMFILE", "syncs failed", "writes failed", "reads failed", "copies damaged", "files vanished", "files rolled back", "disks wiped", "disks rolled back", "crashes", "crashes of all nodes", "crashes during a disk call",
+		"assignments repeated", "epoch changes", "disk calls failed with ENOSPC or EMFILE", "syncs failed", "writes failed", "reads failed", "copies damaged", "files vanished", "files rolled back", "disks wiped", "disks rolled back", "crashes", "crashes of all nodes", "crashes during a disk call",
 		"one-way cuts", "slow links", "stalls", "indefinite stalls", "slow nodes", "full disks", "clock jumps", "clock jumps beyond the allowed skew",
 		"absences of weeks to a year",
 	}[f]

@@ -47,32 +47,32 @@ type node struct {
 	slowTo          [nodesMax + 1]bool // by destination: messages are lost (cutTo) or delayed (slowTo)
 
 	// In-memory state.
-	stalledUntil   time.Duration // it does nothing until then
-	parked         []event       // events that came during a stall
-	clock          register.Clock
-	acceptor       *register.Acceptor
-	store          *store.Stepped
-	jobs           storeJobs
-	raisingCeiling bool
-	ceilingWaiters []raise               // callers that wait for a higher bound on stamps; see type raise
-	awaitingTurn   map[*checker][]func() // requests that wait for a key's turn (its lock)
-	turns          map[*checker]*turn    // by key: the lock and queue of the writes that this node coordinates
-	lineage        *coordinator.Lineage
-	begunHandOvers map[assignmentID]bool // writes assigned by other nodes that it has already started
-	tableEpoch     int                   // the epoch of the ring table that it uses
-	fetchingTable  bool                  // it is fetching a newer table
-	joining        [partCount]bool       // by partition: it is joining the partition, and gives no answers yet
-	verification   repair.Verification
-	verifying      bool
-	answeredEpoch  [partCount]uint64           // by partition: newest epoch it answered in; kept across restarts
-	durable        map[*checker]register.Stamp // the highest ballot known to be on its disk; kept across restarts
-	awaitingScrub  map[*checker][]func()       // requests that wait for a scrub
-	tasks          []*store.Task
-	scrubbing      bool
-	scrubAgain     bool                      // another scrub follows this one
-	scrubbed       bool                      // a scrub was completed
-	mending        map[inventory.LeafID]bool // leaves that are being repaired
-	purgeRetries   repair.PurgeRetries
+	stalledUntil     time.Duration // it does nothing until then
+	parked           []event       // events that came during a stall
+	clock            register.Clock
+	acceptor         *register.Acceptor
+	store            *store.Stepped
+	jobs             storeJobs
+	raisingCeiling   bool
+	ceilingWaiters   []raise               // callers that wait for a higher bound on stamps; see type raise
+	awaitingTurn     map[*checker][]func() // requests that wait for a key's turn (its lock)
+	turns            map[*checker]*turn    // by key: the lock and queue of the writes that this node coordinates
+	lineage          *coordinator.Lineage
+	begunAssignments map[assignmentID]bool // writes assigned by other nodes that it has already started
+	tableEpoch       int                   // the epoch of the ring table that it uses
+	fetchingTable    bool                  // it is fetching a newer table
+	joining          [partCount]bool       // by partition: it is joining the partition, and gives no answers yet
+	verification     repair.Verification
+	verifying        bool
+	answeredEpoch    [partCount]uint64           // by partition: newest epoch it answered in; kept across restarts
+	durable          map[*checker]register.Stamp // the highest ballot known to be on its disk; kept across restarts
+	awaitingScrub    map[*checker][]func()       // requests that wait for a scrub
+	tasks            []*store.Task
+	scrubbing        bool
+	scrubAgain       bool                      // another scrub follows this one
+	scrubbed         bool                      // a scrub was completed
+	mending          map[inventory.LeafID]bool // leaves that are being repaired
+	purgeRetries     repair.PurgeRetries
 }
 
 // A raise is a pending request to lift the node's ceiling above a given time. The ceiling is a durable upper bound on
@@ -128,7 +128,7 @@ func (w *world) start(n *node) {
 	n.clock, n.acceptor = register.NewClock(n.id, ceiling), register.NewAcceptor(ceiling)
 	n.jobs, n.raisingCeiling, n.ceilingWaiters = storeJobs{}, false, nil
 	n.lineage = &coordinator.Lineage{}
-	n.awaitingTurn, n.turns, n.begunHandOvers = make(map[*checker][]func()), make(map[*checker]*turn), make(map[assignmentID]bool)
+	n.awaitingTurn, n.turns, n.begunAssignments = make(map[*checker][]func()), make(map[*checker]*turn), make(map[assignmentID]bool)
 	n.tableEpoch, n.fetchingTable, n.joining = n.diskTable, false, [partCount]bool{}
 	n.verification, n.verifying = repair.NewVerification(n.id), false
 	w.noteDiscards(n)

@@ -35,7 +35,7 @@ type profile struct {
 	// maxAssignments is the maximum number of coordinators that one write is offered to. randomCoordinatorPct is the
 	// chance, in percent, that a random node is picked as coordinator instead of the first live replica.
 	maxAssignments, randomCoordinatorPct int
-	handOverTimeout                      time.Duration // the longest wait for the report on a forwarded write
+	assignmentTimeout                    time.Duration // the longest wait for the report on a forwarded write
 	interruptRate                        int           // rate of proposals during which the coordinator crashes or stalls
 	crashSoonRate                        int           // rate of crashes shortly after a node has promised or stored something
 	faultInterval                        time.Duration // average time between two faults; 0 disables them
@@ -78,7 +78,7 @@ func defaultProfile(r *rand.Rand) profile {
 		maxLateDelay: pick(r, 150*ms, 2*time.Second, 2*register.PromiseWindow),
 		maxSync:      pick[time.Duration](r, 1, 4) * ms, slowSyncRate: pick(r, 0, 10, 100), maxSlowSync: pick(r, 100*ms, 3*time.Second, 2*register.PromiseWindow),
 		roundTimeout: pick[time.Duration](r, 100, 1000) * ms, ceilingAhead: pick[time.Duration](r, 300, 6000) * ms, segmentEntries: pick[int64](r, 8, 30, 200), stageRate: pick(r, 0, 0, 200),
-		maxAssignments: pick(r, 1, 2, 4, 6), randomCoordinatorPct: pick(r, 0, 30, 100), handOverTimeout: pick[time.Duration](r, 50, 300, 2000) * ms,
+		maxAssignments: pick(r, 1, 2, 4, 6), randomCoordinatorPct: pick(r, 0, 30, 100), assignmentTimeout: pick[time.Duration](r, 50, 300, 2000) * ms,
 		interruptRate: pick(r, 0, 0, 10, 50), crashSoonRate: pick(r, 0, 0, 2, 10),
 		faultInterval: pick[time.Duration](r, 0, 60, 200, 600, 1500) * ms, faultMix: defaultFaults,
 		maxStall: pick(r, 200*ms, 3*time.Second, 3*register.PromiseWindow), maxClockJump: pick(r, time.Second, 30*time.Second, 20*time.Hour),
@@ -103,7 +103,7 @@ var profiles = []struct {
 }{
 	{"calm", func(r *rand.Rand, p *profile) { // contention without faults, to measure how often outcomes are unknown
 		p.dropRate, p.duplicateRate, p.lateRate, p.slowSyncRate, p.interruptRate, p.crashSoonRate, p.faultInterval, p.damageRate = 0, 0, 0, 0, 0, 0, 0, 0
-		p.epochInterval, p.repairInterval, p.stageRate, p.handOverTimeout, p.clientTimeout = 0, 0, 0, 2*time.Second, 8*time.Second
+		p.epochInterval, p.repairInterval, p.stageRate, p.assignmentTimeout, p.clientTimeout = 0, 0, 0, 2*time.Second, 8*time.Second
 		p.purgeInterval, p.floorLag, p.wipeRate = 0, 0, 0
 		p.keys, p.coldKeys, p.replicas, p.nodes, p.thinkTime = 1, 0, 3, 5, 5*time.Millisecond
 		p.roundTimeout, p.kinds = time.Second, kindMixes[0]
@@ -118,16 +118,16 @@ var profiles = []struct {
 		p.keys, p.thinkTime, p.replicas = 1, pick[time.Duration](r, 2, 10)*time.Millisecond, 3
 	}},
 	{"takeover", func(r *rand.Rand, p *profile) { // coordinators crash or stall during a write
-		p.maxAssignments, p.randomCoordinatorPct, p.handOverTimeout = 3+r.IntN(4), pick(r, 50, 100), pick[time.Duration](r, 15, 40, 120)*time.Millisecond
+		p.maxAssignments, p.randomCoordinatorPct, p.assignmentTimeout = 3+r.IntN(4), pick(r, 50, 100), pick[time.Duration](r, 15, 40, 120)*time.Millisecond
 		p.interruptRate, p.dropRate, p.lateRate, p.maxLateDelay = pick(r, 20, 100, 250), pick(r, 0, 30, 150), pick(r, 0, 60, 200), pick[time.Duration](r, 60, 150, 400)*time.Millisecond
 		p.keys, p.thinkTime, p.maxStall, p.roundTimeout = 1, pick[time.Duration](r, 2, 10, 40)*time.Millisecond, pick[time.Duration](r, 60, 150, 400)*time.Millisecond, 100*time.Millisecond
 		p.faultMix, p.replicas, p.nodes = []fault{stallNode, stallNode, crashNode, cutLink}, 3, 4+r.IntN(3)
 		p.kinds = kindMixes[r.IntN(len(kindMixes))]
 	}},
 	// Forwarded writes are duplicated, and arrive late at coordinators that have crashed in the meantime.
-	{"duplicate hand-overs", func(r *rand.Rand, p *profile) {
+	{"duplicate assignments", func(r *rand.Rand, p *profile) {
 		p.duplicateRate, p.lateRate, p.maxLateDelay, p.dropRate = 300, 300, pick[time.Duration](r, 100, 400)*time.Millisecond, pick(r, 0, 30)
-		p.maxAssignments, p.randomCoordinatorPct, p.handOverTimeout, p.interruptRate, p.faultInterval = 2+r.IntN(3), 100, 2*time.Second, pick(r, 50, 150), 0
+		p.maxAssignments, p.randomCoordinatorPct, p.assignmentTimeout, p.interruptRate, p.faultInterval = 2+r.IntN(3), 100, 2*time.Second, pick(r, 50, 150), 0
 		p.keys, p.thinkTime, p.replicas, p.roundTimeout, p.clients = 1, 2*time.Millisecond, 3, 100*time.Millisecond, 5
 		p.kinds, p.shortDowntime, p.maxDowntime, p.slowSyncRate = pick(r, kindMixes[0], kindMixes[5]), 15*time.Millisecond, 30*time.Millisecond, 0
 		p.operations = 40 + r.IntN(40)
@@ -187,7 +187,7 @@ var profiles = []struct {
 		p.segmentEntries, p.replicas, p.nodes, p.wipeRate = 8, pick(r, 3, 3, 3, 5, 1), 5+r.IntN(2), 0
 		p.lateRate, p.maxLateDelay, p.dropRate, p.slowSyncRate, p.maxSlowSync = pick(r, 0, 40, 150), 150*ms, pick(r, 0, 30, 150), pick(r, 0, 100), 100*ms
 		p.thinkTime, p.roundTimeout, p.maxStall, p.operations = pick[time.Duration](r, 5, 20, 60)*ms, 100*ms, pick[time.Duration](r, 100, 400)*ms, 40+r.IntN(40)
-		p.maxAssignments, p.randomCoordinatorPct, p.handOverTimeout, p.interruptRate = pick(r, 1, 3, 4), pick(r, 0, 50), pick[time.Duration](r, 40, 120, 2000)*ms, pick(r, 0, 20, 100)
+		p.maxAssignments, p.randomCoordinatorPct, p.assignmentTimeout, p.interruptRate = pick(r, 1, 3, 4), pick(r, 0, 50), pick[time.Duration](r, 40, 120, 2000)*ms, pick(r, 0, 20, 100)
 		p.purgeInterval, p.floorLag, p.repairInterval = pick[time.Duration](r, 0, 0, 15)*ms, pick[time.Duration](r, 0, 60, 150)*ms, pick[time.Duration](r, 0, 0, 20)*ms
 		p.kinds, p.faultInterval = kindMixes[r.IntN(len(kindMixes))], pick[time.Duration](r, 0, 200)*ms
 		p.faultMix = []fault{stallNode, crashNode, cutLink, slowNode}

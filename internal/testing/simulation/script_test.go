@@ -35,7 +35,7 @@ func newScript(t *testing.T, seed uint64, absentIndex int) *script {
 	r := rand.New(rand.NewPCG(seed, 0x5ca1ab1e))
 	p := chooseProfile(r, "calm")
 	p.nodes, p.replicas, p.keys, p.repairStallRate = 3, 3, numScriptKeys, 0
-	p.maxAssignments, p.randomCoordinatorPct, p.handOverTimeout, p.segmentEntries = 4, 0, 200*time.Millisecond, 8
+	p.maxAssignments, p.randomCoordinatorPct, p.assignmentTimeout, p.segmentEntries = 4, 0, 200*time.Millisecond, 8
 	s := &script{world: newWorldWithProfile(seed, r, p), t: t}
 	s.healed, s.tracing = true, true
 	for i, n := range s.nodes {
