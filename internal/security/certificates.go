@@ -14,6 +14,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -29,6 +30,10 @@ const (
 	certificateFile = "tls.crt"
 	keyFile         = "tls.key"
 )
+
+// etcdPairFile holds both the certificate and its key in etcd's copy. One rename replaces both, so a failed copy cannot
+// leave a new certificate beside an old key.
+const etcdPairFile = "tls.pem"
 
 // certPollInterval is how often Watch reads the files. A change is applied only after two consecutive reads return the
 // same contents, so that half-replaced files are not used.
@@ -307,10 +312,11 @@ func (c *Certificates) ClientConfig(host string) *tls.Config {
 }
 
 // Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps the
-// copies up to date.
+// copies up to date. The certificate and the key share one file.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {
 	c.etcdCopy.Store(&etcdCopy{folder, c.current.Load().files[0]})
-	return filepath.Join(folder, caFile), filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile), c.copyFiles()
+	pair := filepath.Join(folder, etcdPairFile)
+	return filepath.Join(folder, caFile), pair, pair, c.copyFiles()
 }
 
 func (c *Certificates) copyFiles() error {
@@ -318,12 +324,28 @@ func (c *Certificates) copyFiles() error {
 	if dst == nil {
 		return nil
 	}
-	for i, name := range []string{caFile, certificateFile, keyFile} {
-		if err := writeFileAtomic(filepath.Join(dst.folder, name), c.current.Load().files[i], 0o600); err != nil {
-			return fmt.Errorf("%w: %w", ErrEtcdCopy, err)
-		}
+	if err := c.current.Load().writeForEtcd(dst.folder); err != nil {
+		return fmt.Errorf("%w: %w", ErrEtcdCopy, err)
 	}
 	return nil
+}
+
+// writeForEtcd writes ca.crt and etcdPairFile. It encodes the parsed certificate and key instead of joining tls.crt and
+// tls.key, because those files may hold other PEM blocks too.
+func (creds *credentials) writeForEtcd(folder string) error {
+	key, err := x509.MarshalPKCS8PrivateKey(creds.cert.PrivateKey)
+	if err != nil {
+		return err
+	}
+	var pair []byte
+	for _, der := range creds.cert.Certificate {
+		pair = append(pair, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+	pair = append(pair, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
+	if err := writeFileAtomic(filepath.Join(folder, caFile), creds.files[0], 0o600); err != nil {
+		return err
+	}
+	return writeFileAtomic(filepath.Join(folder, etcdPairFile), pair, 0o600)
 }
 
 // CAsChanged reports whether the CAs have changed since the last call of Copy.

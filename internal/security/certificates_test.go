@@ -218,7 +218,7 @@ func TestWatchLoadsOnlyUsableCertificates(t *testing.T) {
 		mustIssue(t, folder, node1)
 		expectReports("")
 		after, _ := os.ReadFile(certificate)
-		if current, _ := os.ReadFile(filepath.Join(nodeFolder, "tls.crt")); !bytes.Equal(after, current) || c.CAsChanged() {
+		if current, _ := os.ReadFile(filepath.Join(nodeFolder, "tls.crt")); !bytes.HasPrefix(after, current) || c.CAsChanged() {
 			t.Errorf("the copy is not the certificate in use, or the CAs have changed: %v", c.CAsChanged())
 		}
 	})
@@ -273,6 +273,25 @@ func TestFailedCopyIsReportedAndRetried(t *testing.T) {
 			t.Errorf("etcd's copy is not the certificate in use; error: %v", err)
 		}
 	})
+}
+
+func TestFailedCopyLeavesEtcdAMatchingKey(t *testing.T) {
+	folder := t.TempDir()
+	mustIssue(t, folder, node1)
+	c := mustOpen(t, filepath.Join(folder, "node_1"))
+	_, certificate, key, err := c.Copy(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustIssue(t, folder, node1)
+	restore := blockFile(t, key)
+	if err := c.reload(c.snapshot()); !errors.Is(err, ErrEtcdCopy) {
+		t.Fatalf("reload = %v, want ErrEtcdCopy", err)
+	}
+	restore()
+	if _, err := tls.LoadX509KeyPair(certificate, key); err != nil {
+		t.Errorf("etcd cannot load its certificate: %v", err)
+	}
 }
 
 // runHandshake performs a TLS handshake, and returns the error that each side saw.
