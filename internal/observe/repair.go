@@ -16,8 +16,8 @@ import (
 )
 
 // RepairEvents returns callbacks that count repairs and log events that may need an operator's attention. Each key
-// repair gets its own trace, with the root span `repair key`. A hint is a note that a peer missed a write. A leaf is a
-// group of keys within a partition.
+// repair gets its own trace, with the root span `repair key`; the tracer decides whether to sample it. A hint is a note
+// that a peer missed a write. A leaf is a group of keys within a partition.
 func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
 	stored, dropped, listed, repairedBytes := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
@@ -45,7 +45,7 @@ func (o *Observer) RepairEvents() repair.Events {
 				"left_to_rounds", d.Failed, "took", d.Took.Round(time.Millisecond).String())
 		},
 		Begin: func(ctx context.Context, cause repair.Cause) (context.Context, func(error)) {
-			ctx, span := o.tracer.Start(o.tracer.NewRoot(ctx), "repair key")
+			ctx, span := o.tracer.Start(o.tracer.BeginBackground(ctx), "repair key")
 			if span.Recording() {
 				span.Set(causeKey.String(string(cause)))
 			}

@@ -142,3 +142,29 @@ func TestIndexesMatchLabelValues(t *testing.T) {
 		}
 	}
 }
+
+func TestRepairsAreSampledAtABoundedRate(t *testing.T) {
+	const keys = 1000
+	for _, tc := range []struct {
+		name        string
+		fraction    float64
+		least, most int
+	}{
+		{"0 traces no repair", 0, 0, 0},
+		{"1 traces only some keys of a large repair", 1, 1, keys / 2},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			sink := newSink(t)
+			s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{})}
+			events := s.newObserver(t, sink.url, tc.fraction).RepairEvents()
+			for range keys {
+				_, end := events.Begin(t.Context(), repair.CauseRound)
+				end(nil)
+			}
+			s.flush(t)
+			if got := len(sink.spansNamed("repair key")); got < tc.least || got > tc.most {
+				t.Errorf("%d of %d repairs were traced, want %d to %d", got, keys, tc.least, tc.most)
+			}
+		})
+	}
+}

@@ -40,6 +40,7 @@ type Tracer struct {
 	getenv  func(string) string
 
 	clientSampleLimiter *rate.Limiter // enforces maxClientSampleRate
+	backgroundLimiter   *rate.Limiter // enforces maxBackgroundSampleRate
 
 	queue *exportQueue // export queue; nil without an endpoint
 
@@ -49,6 +50,10 @@ type Tracer struct {
 // maxClientSampleRate limits how many traces per second clients can force this node to sample. A client does so by
 // setting the sampled flag in its traceparent header.
 const maxClientSampleRate = 1000
+
+// maxBackgroundSampleRate limits how many traces per second BeginBackground samples. Without a limit, a large repair
+// could fill the export queue, and the spans of requests would be dropped.
+const maxBackgroundSampleRate = 10
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
 // invalid -otlp-endpoint is an error, but an unreachable collector is not. OpenTelemetry's internal errors are logged,
@@ -61,7 +66,11 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 	warn := func(setting, value, validValues string) {
 		logger.Warn("ignoring an invalid OpenTelemetry setting", "setting", setting, "value", value, "known", validValues)
 	}
-	t := &Tracer{getenv: cfg.Getenv, clientSampleLimiter: rate.NewLimiter(maxClientSampleRate, maxClientSampleRate)}
+	t := &Tracer{
+		getenv:              cfg.Getenv,
+		clientSampleLimiter: rate.NewLimiter(maxClientSampleRate, maxClientSampleRate),
+		backgroundLimiter:   rate.NewLimiter(maxBackgroundSampleRate, maxBackgroundSampleRate),
+	}
 	t.sampler.Store(new(newSampler(cfg.Sample, cfg.Getenv, warn)))
 	client, err := newClient(ctx, cfg, warn)
 	if err != nil {
@@ -166,8 +175,19 @@ func (t *Tracer) begin(c *Context, traceparent, tracestate string, allowSampling
 	}
 }
 
-// NewRoot starts a new trace for work that belongs to no single request. The trace is always sampled. If no export
-// endpoint is configured, NewRoot returns ctx unchanged.
+// BeginBackground starts a new trace for work that the node does on its own. The trace is sampled like that of a new
+// request, up to maxBackgroundSampleRate. If no export endpoint is configured, BeginBackground returns ctx unchanged.
+func (t *Tracer) BeginBackground(ctx context.Context) context.Context {
+	if t.queue == nil {
+		return ctx
+	}
+	tr := randomTrace()
+	tr.Sampled = t.sampler.Load().shouldSample(tr, false) && t.backgroundLimiter.Allow()
+	return withTrace(ctx, tr)
+}
+
+// NewRoot starts a new trace for work that several requests share. The trace is always sampled, so call NewRoot only if
+// one of those requests is sampled. If no export endpoint is configured, NewRoot returns ctx unchanged.
 func (t *Tracer) NewRoot(ctx context.Context) context.Context {
 	if t.queue == nil {
 		return ctx
