@@ -159,9 +159,7 @@ func (s *Store) quarantine(job fileJob) error {
 	return nil
 }
 
-// moveToQuarantine moves a key's file into quarantine, for the operator to examine. The new name has four parts: the
-// partition's folder, a number that makes the name unique, the kind of the record, and the old name. A new name that is
-// too long is truncated.
+// moveToQuarantine moves a key's file into quarantine, for the operator to examine.
 func (s *Store) moveToQuarantine(job fileJob, kind register.Kind) error {
 	name := s.keyPath(job.folder, job.key, kind)
 	f, err := s.fs.Open(name)
@@ -173,6 +171,12 @@ func (s *Store) moveToQuarantine(job fileJob, kind register.Kind) error {
 	} else if isResourceShortage(err) {
 		return err
 	}
+	return s.quarantineFile(name, job, kind)
+}
+
+// quarantineFile moves the named file into quarantine. The new name has four parts: the partition's folder, a number
+// that makes the name unique, the kind of the record, and the key's file name. A name that is too long is truncated.
+func (s *Store) quarantineFile(name string, job fileJob, kind register.Kind) error {
 	for n := 1; ; n++ {
 		target := fmt.Sprintf("%s.%d.%v.%s", job.folder[len(keysDir)+1:], n, kind, s.fileName(job.key))
 		target = quarantineDir + "/" + target[:min(len(target), nameMax)]

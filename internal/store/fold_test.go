@@ -12,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/disktest"
+	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
@@ -186,6 +187,95 @@ func TestRenamesOfInterruptedStartSurvivePowerCut(t *testing.T) {
 			t.Errorf("Bar has kind %v, error %v; want a tombstone", rec.Kind, err)
 		}
 	})
+}
+
+// An older release does not find a key's hashed file, and writes a second file for the key.
+func TestNewerOfTwoFilesOfOneKeySurvivesRenaming(t *testing.T) {
+	_, part := simLocate("Foo")
+	folder := folderName(part, 1)
+	hashed := key.HashedName("Foo")
+	for _, tc := range []struct{ name, older, newer string }{
+		{"hashed value is older", hashed, "k-Foo"},
+		{"hashed value is newer", "k-Foo", hashed},
+		{"hashed tombstone is newer than the value", "k-Foo", "deleted/" + hashed},
+		{"hashed value is older than the tombstone", hashed, "deleted/k-Foo"},
+		{"hashed tombstone is older than the value", "deleted/" + hashed, "k-Foo"},
+	} {
+		for _, ignoreCase := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s,ignoreCase=%v", tc.name, ignoreCase), func(t *testing.T) {
+				fs := newFoldedDisk(t, ignoreCase)
+				plantKeyFile(t, fs, folder+"/"+tc.older, "Foo", 1)
+				plantKeyFile(t, fs, folder+"/"+tc.newer, "Foo", 2)
+				if rec, _, err := startStore(t, Config{FS: fs}).get("Foo"); err != nil || rec.Ballot != stampOf(2) {
+					t.Errorf("Foo has ballot %v, error %v; want %v", rec.Ballot, err, stampOf(2))
+				}
+			})
+		}
+	}
+}
+
+// A damaged file may have held the newer record, so the key's other file must not be served in its place.
+func TestRenamingDoesNotHideDamage(t *testing.T) {
+	for _, ignoreCase := range []bool{false, true} {
+		fs := newFoldedDisk(t, ignoreCase)
+		_, part := simLocate("Foo")
+		plantKeyFile(t, fs, folderName(part, 1)+"/"+key.HashedName("Foo"), "Foo", 1)
+		if err := (&Store{fs: fs}).replaceKeyFile(folderName(part, 1)+"/k-Foo", []byte("torn")); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := startStore(t, Config{FS: fs}).get("Foo"); !isDamage(err) {
+			t.Errorf("ignoreCase=%v: reading Foo returned %v; want damage", ignoreCase, err)
+		}
+		if names, err := fs.List(quarantineDir); err != nil || len(names) == 0 {
+			t.Errorf("ignoreCase=%v: the quarantine holds %q, error %v; want the intact file", ignoreCase, names, err)
+		}
+	}
+}
+
+func TestRenamingLeavesEditorsBackupInPlace(t *testing.T) {
+	fs := newFoldedDisk(t, true)
+	_, part := simLocate("Foo")
+	backup := folderName(part, 1) + "/k-Foo~"
+	plantKeyFile(t, fs, backup, "Foo", 1)
+	startStore(t, Config{FS: fs}).stop()
+	if _, err := fs.Open(backup); err != nil {
+		t.Errorf("%v; want the backup left in place", err)
+	}
+}
+
+// On a file system that ignores case, the file's old and new names are the same file.
+func TestRenamingKeepsFileSharedByTwoKeys(t *testing.T) {
+	fs := newFoldedDisk(t, true)
+	_, part := simLocate("foo")
+	plantKeyFile(t, fs, folderName(part, 1)+"/k-Foo", "foo", 1)
+	startStore(t, Config{FS: fs}).stop()
+	if names, err := fs.List(quarantineDir); err != nil || len(names) > 0 {
+		t.Errorf("the quarantine holds %q, error %v; want it empty", names, err)
+	}
+}
+
+// newFoldedDisk returns an empty data directory that was initialized on a case-insensitive file system.
+func newFoldedDisk(t *testing.T, stillIgnoresCase bool) vfs.FS {
+	disk := openDisk(t, t.TempDir())
+	fs := ignoringCase(disk)
+	startStore(t, Config{FS: fs}).stop()
+	if stillIgnoresCase {
+		return fs
+	}
+	return disk
+}
+
+// plantKeyFile writes a key file behind the store's back. The folder in name decides between value and tombstone.
+func plantKeyFile(t *testing.T, fs vfs.FS, name string, k key.Key, ballot uint64) {
+	t.Helper()
+	b := stampOf(ballot)
+	rec := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data}
+	if strings.Contains(name, "/"+deletedDir+"/") {
+		rec.Kind = register.Tombstone
+	}
+	if err := (&Store{fs: fs}).replaceKeyFile(name, keyfile.AppendTrailer(nil, k, &rec, keyfile.Checksums(nil))); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // forEachPowerCut runs test on many disks, with and without Config.SyncEach. Each disk's seed decides which unsynced

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
+	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
 // Layout of the data directory:
@@ -24,7 +26,9 @@ import (
 //	keys/p0311.g7/deleted/k-NAME  tombstones of the same partition
 //	keys/p0311.g7/tkNAME        a temporary file, to be renamed
 //	staging/                    large values: u-ID until a record refers to them, then s-ID
-//	quarantine/                 files that were found damaged
+//	quarantine/                 files that were found damaged, or that lost to another file of the same key
+//
+// Any other name is a stray, such as .DS_Store or lost+found. The store ignores strays and leaves them in place.
 const (
 	checkpointName   = "checkpoint"
 	checkpointCopy   = "checkpoint.copy"
@@ -63,7 +67,16 @@ func parseFolder(name string) (part int, gen uint32, ok bool) {
 		return 0, 0, false
 	}
 	g, err := strconv.ParseUint(right, 10, 32)
-	return int(p), uint32(g), err == nil
+	return int(p), uint32(g), err == nil && folderName(int(p), uint32(g)) == keysDir+"/"+name
+}
+
+// listPartitionFolders returns the names in keys/, without strays.
+func listPartitionFolders(fsys vfs.FS) ([]string, error) {
+	names, err := fsys.List(keysDir)
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, _, ok := parseFolder(name)
+		return !ok
+	}), err
 }
 
 // keyPath returns the path of a key's file. Values and tombstones are kept in different folders.
@@ -82,8 +95,23 @@ func (s *Store) fileName(k key.Key) string {
 }
 
 // isInternalName reports whether a name in a partition's folder is the tombstone folder or a temporary file.
-func isInternalName(name string) bool {
-	return name == deletedDir || strings.HasPrefix(name, "tk") || strings.HasPrefix(name, "th")
+func isInternalName(name string) bool { return name == deletedDir || isTempName(name) }
+
+func isKeyFileName(name string) bool {
+	_, _, err := key.FromFileName(name)
+	return err == nil
+}
+
+// isTempName reports whether name is the last element of a path from tempPath.
+func isTempName(name string) bool {
+	return len(name) > 2 && name[0] == 't' && isKeyFileName(name[1:2]+"-"+name[2:])
+}
+
+// isStagingPath reports whether path is one that the store uses in staging/.
+func isStagingPath(path string) bool {
+	_, text, _ := strings.Cut(path, "-")
+	id, err := register.ParseStamp(text)
+	return path == checkpointTemp || path == progressTemp || err == nil && (path == uploadPath(id) || path == stagePath(id))
 }
 
 // uploadPath returns the path of a staged value that no record refers to yet.
@@ -172,7 +200,7 @@ func (s *Store) createFirstCheckpoint() (snapshot, error) {
 	if err != nil {
 		return snapshot{}, err
 	}
-	folders, err := s.fs.List(keysDir)
+	folders, err := listPartitionFolders(s.fs)
 	if err != nil {
 		return snapshot{}, err
 	}
@@ -223,19 +251,20 @@ func (s *Store) detectCaseFolding() error {
 			return err
 		}
 	}
-	folders, err := s.fs.List(keysDir)
+	folders, err := listPartitionFolders(s.fs)
 	if err != nil {
 		return err
 	}
-	for _, folder := range folders {
-		for _, dir := range []string{keysDir + "/" + folder, keysDir + "/" + folder + "/" + deletedDir} {
-			if err := s.fixFileNames(dir); err != nil {
+	for _, name := range folders {
+		folder := keysDir + "/" + name
+		for _, dir := range []string{folder, folder + "/" + deletedDir} {
+			if err := s.fixFileNames(folder, dir); err != nil {
 				return err
 			}
 		}
 	}
 	// Make the renames durable before any key is written. Otherwise a power cut could bring back a key's old file
-	// beside its newer one. The next start would then rename the old file over the newer one.
+	// beside its newer one.
 	if err := s.syncFiles(); err != nil {
 		return err
 	}
@@ -271,8 +300,9 @@ func (s *Store) createFoldedMarker() error {
 
 // fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
 // two keys that differ only in case once shared a file. For a damaged file, fixFileNames takes the key from the old
-// name, unless that name is a hash. Reads then report that key as damaged, not as missing.
-func (s *Store) fixFileNames(dir string) error {
+// name, unless that name is a hash. Reads then report that key as damaged, not as missing. dir is either the
+// partition's folder or the tombstone folder inside it.
+func (s *Store) fixFileNames(folder, dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -286,20 +316,66 @@ func (s *Store) fixFileNames(dir string) error {
 		if err != nil || known && s.fileName(k) == name || !known && s.caseInsensitive {
 			continue
 		}
-		f, err := s.fs.Open(dir + "/" + name)
+		t, err := s.peekTrailer(dir + "/" + name)
 		if err != nil {
 			return err
 		}
-		if t, err := keyfile.ReadTrailer(f); err == nil {
-			k, known = t.Key, true
+		if t != nil {
+			k = t.Key
+			known = name == key.HashedName(k) || strings.EqualFold(name, key.FileName(k)) // false for a backup, "k-Foo~"
 		}
-		f.Close()
 		if !known || s.fileName(k) == name {
 			continue
 		}
-		if err := s.fs.Rename(dir+"/"+name, dir+"/"+s.fileName(k)); err != nil {
+		if err := s.renameKeyFile(folder, dir+"/"+name, k, t); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// renameKeyFile gives k's file the name that this file system needs. t is the file's trailer, or nil if it is damaged.
+//
+// The key may have a value or tombstone under that name already. An older release does not look for hashed names of
+// short keys, so it writes a second file. The file with the higher ballot stays, and the other moves to quarantine. A
+// damaged file counts as the newer one, so that reads report damage instead of a record that may be outdated.
+func (s *Store) renameKeyFile(folder, from string, k key.Key, t *keyfile.Trailer) error {
+	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
+		rival := s.keyPath(folder, k, kind)
+		if s.caseInsensitive && strings.EqualFold(rival, from) {
+			continue // both names lead to the same file
+		}
+		r, err := s.peekTrailer(rival)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			continue
+		case err != nil:
+			return err
+		case r != nil && r.Key != k && parent(rival) != parent(from):
+			continue // another key's file, which the rename does not replace
+		case t != nil && (r == nil || r.Key == k && t.Rec.Ballot.Less(r.Rec.Ballot)):
+			return s.quarantineFile(from, fileJob{key: k, folder: folder}, t.Rec.Kind)
+		}
+		if err := s.quarantineFile(rival, fileJob{key: k, folder: folder}, kind); err != nil {
+			return err
+		}
+		// Sync before the rename. Otherwise a power cut could bring back an old value, which would hide a tombstone.
+		if err := s.syncDir(parent(rival)); err != nil {
+			return err
+		}
+	}
+	return s.fs.Rename(from, parent(from)+"/"+s.fileName(k))
+}
+
+// peekTrailer returns the trailer of a key file, whichever key it holds. It returns nil if the trailer is damaged.
+func (s *Store) peekTrailer(name string) (*keyfile.Trailer, error) {
+	f, err := s.fs.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	if t, err := keyfile.ReadTrailer(f); err == nil {
+		return &t, nil
+	}
+	return nil, nil
 }

@@ -70,11 +70,9 @@ func (s *Store) segmentIDs() ([]uint64, error) {
 	}
 	var ids []uint64
 	for _, name := range names {
-		id, ok := journal.ParseFileName(name)
-		if !ok {
-			return nil, fmt.Errorf("%s/%s is not a journal segment: move it out of that folder", journal.Dir, name)
+		if id, ok := journal.ParseFileName(name); ok {
+			ids = append(ids, id)
 		}
-		ids = append(ids, id)
 	}
 	slices.Sort(ids)
 	return ids, nil
@@ -236,7 +234,7 @@ func (s *Store) clearStaging(stats *Recovered) error {
 	}
 	for _, name := range names {
 		path := stagingDir + "/" + name
-		if referenced[path] {
+		if referenced[path] || !isStagingPath(path) {
 			continue
 		}
 		if err := s.fs.Remove(path); err != nil {
@@ -249,7 +247,7 @@ func (s *Store) clearStaging(stats *Recovered) error {
 
 // sweepOldFolders queues the removal of the folders left by discarded partitions.
 func (s *Store) sweepOldFolders() error {
-	names, err := s.fs.List(keysDir)
+	names, err := listPartitionFolders(s.fs)
 	if err != nil {
 		return err
 	}

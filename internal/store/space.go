@@ -52,7 +52,7 @@ func (sp *space) refresh() error {
 	u.ReserveBytes = min(u.Size/reserveDivisor, reserveBytesMax) + sp.segmentSize
 	u.ReserveInodes = min(u.Inodes/reserveDivisor, reserveInodesMax)
 	if u.Inodes > 0 && u.FreeInodes < u.ReserveInodes+int64(sp.partitions) {
-		folders, err := sp.fs.List(keysDir)
+		folders, err := listPartitionFolders(sp.fs)
 		if err != nil {
 			return fmt.Errorf("free space: %w", err)
 		}

@@ -244,14 +244,19 @@ func (m *machine) requeueSweep(job sweepJob) { m.sweeps = append(m.sweeps, job) 
 // sweepBatchSize is the number of files that a sweep removes before it yields to writeback.
 const sweepBatchSize = 256
 
-// sweep carries out a sweepJob, or a part of it.
+// sweep carries out a sweepJob, or a part of it. Files that the store did not create stay, and so does their folder.
 func (s *Store) sweep(job sweepJob) (more bool, err error) {
 	if job.file != "" {
 		return false, s.removeFile(job.file)
 	}
+	hasStrays := false
 	for _, dir := range []string{job.folder + "/" + deletedDir, job.folder} {
 		var names []string
 		err := s.fs.Walk(dir, func(name string) error {
+			if !isKeyFileName(name) && !isTempName(name) {
+				hasStrays = hasStrays || dir+"/"+name != job.folder+"/"+deletedDir
+				return nil
+			}
 			if names = append(names, name); len(names) == sweepBatchSize {
 				return errSweepLimit
 			}
@@ -270,6 +275,9 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 		}
 		if len(names) == sweepBatchSize {
 			return true, nil
+		}
+		if hasStrays {
+			continue
 		}
 		if err := s.removeFile(dir); err != nil {
 			return false, err
