@@ -77,11 +77,8 @@ type delegation struct {
 	deadline   time.Time      // no new assignment starts after this deadline
 	assignedAt register.Stamp // when the current assignment began; a lower bound for its ballots
 
-	assignees     []ring.NodeID // nodes that had an assignment, in order; excludes the attempt made by tryOptimisticRound
-	quorumsMissed int           // number of assignments that failed for lack of a quorum
-	lastErr       error         // why the latest assignment ended without a result
-	cause         error         // the most informative reason so far why the write was not applied
-	unknownCause  error         // why the outcome is unknown
+	assignees []ring.NodeID // nodes that had an assignment, in order; excludes the attempt made by tryOptimisticRound
+	failures  failures
 
 	// The fields below are set once another node works on the write.
 	reports           chan assignmentResult // at most one for each assignment
@@ -155,7 +152,7 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	report := d.propose(ctx, d.k, register.Order{Assignment: assignment, Change: d.change, Value: d.value}, d.deadline)
 	d.state.HandleReport(number, report)
 	if report.Sent {
-		d.unknownCause = report.Err
+		d.failures.unknown = report.Err
 	}
 }
 
@@ -163,7 +160,7 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 // in preference order. After that, this node is preferred if it holds a copy, because a local report cannot be lost.
 // Then come the other live replicas. This node comes last if it has no copy.
 func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
-	if len(d.assignees) >= coordinatorsMax || d.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
+	if len(d.assignees) >= coordinatorsMax || d.failures.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
 		return 0, false
 	}
 	if len(d.assignees) > 0 && d.set.Holds(d.node) && d.canCoordinate(d.node) && d.untried(d.node) {
@@ -192,7 +189,7 @@ func (d *delegation) advanceClock(ctx context.Context) (err error) {
 func (d *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
 	if n := len(d.assignees); n > 0 {
 		if d.events.TakenOver != nil {
-			d.events.TakenOver(ctx, d.assignees[n-1], to, d.lastErr)
+			d.events.TakenOver(ctx, d.assignees[n-1], to, d.failures.latest)
 		}
 		return
 	}
@@ -284,27 +281,15 @@ func (d *delegation) handle(res assignmentResult) {
 	if d.state.Decided() || !current {
 		return
 	}
-	d.lastErr = res.report.Err
-	if _, unknown := errors.AsType[*register.UnknownError](d.lastErr); unknown || res.report.Sent {
-		d.unknownCause = d.lastErr
-		return
-	}
-	quorumErr, ok := errors.AsType[*register.QuorumError](d.lastErr)
-	tooFewReplicas := ok && quorumErr.Answered < quorumErr.Replicas // the assignment failed for lack of replicas, not for lack of time
-	if tooFewReplicas {
-		d.quorumsMissed++
-	}
-	if tooFewReplicas || d.quorumsMissed == 0 {
-		d.cause = d.lastErr
-	}
-	if errors.Is(d.lastErr, register.ErrOverload) && !d.state.Sent() {
-		d.state.GiveUp(d.lastErr) // another coordinator would only add load
+	d.failures.addReport(&res.report)
+	if errors.Is(res.report.Err, register.ErrOverload) && !d.state.Sent() && !mayBeApplied(&res.report) {
+		d.state.GiveUp(res.report.Err) // another coordinator would only add load
 	}
 }
 
 func (d *delegation) markOverdue(cause error) {
 	d.state.MarkOverdue()
-	d.unknownCause, d.lastErr = cause, cause
+	d.failures.addMissingReport(cause)
 }
 
 // giveUp ends the delegation and reports the most informative cause.
@@ -312,13 +297,13 @@ func (d *delegation) giveUp(ctx context.Context) {
 	for len(d.reports) > 0 {
 		d.handle(<-d.reports)
 	}
-	cause := d.cause
+	cause := d.failures.notApplied
 	switch {
-	case d.state.Sent() && d.unknownCause != nil:
-		cause = d.unknownCause
+	case d.state.Sent() && d.failures.unknown != nil:
+		cause = d.failures.unknown
 	case ctx.Err() != nil:
 		cause = ctx.Err()
-	case cause == nil, d.quorumsMissed == 0 && errors.Is(cause, register.ErrUnreachable):
+	case d.failures.noCoordinatorReached():
 		cause = d.newQuorumError(d.k, d.set, register.ErrUnreachable, nil)
 	}
 	d.state.GiveUp(cause)

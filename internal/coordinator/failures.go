@@ -1,0 +1,45 @@
+package coordinator
+
+import (
+	"errors"
+
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// failures remembers why the coordinators of one write have failed so far. If all of them fail, the client gets the
+// most informative of these errors.
+type failures struct {
+	latest        error // why the latest coordinator failed
+	unknown       error // the latest error after which the write may have been applied
+	notApplied    error // the most informative error of the coordinators that certainly did not apply the write
+	quorumsMissed int   // how many coordinators failed because too few replicas answered
+}
+
+// addReport records the report of a coordinator that failed.
+func (f *failures) addReport(r *register.Report) {
+	f.latest = r.Err
+	quorumErr, ok := errors.AsType[*register.QuorumError](r.Err)
+	switch {
+	case mayBeApplied(r):
+		f.unknown = r.Err
+	case ok && quorumErr.Answered < quorumErr.Replicas:
+		f.quorumsMissed++
+		f.notApplied = r.Err
+	case f.quorumsMissed == 0: // a missed quorum is more informative than any other error, because it names the replicas
+		f.notApplied = r.Err
+	}
+}
+
+// addMissingReport records that a coordinator sent no report. Such a coordinator may have applied the write.
+func (f *failures) addMissingReport(cause error) { f.latest, f.unknown = cause, cause }
+
+// noCoordinatorReached reports whether there is no better explanation than that the coordinators were unreachable.
+func (f *failures) noCoordinatorReached() bool {
+	return f.notApplied == nil || f.quorumsMissed == 0 && errors.Is(f.notApplied, register.ErrUnreachable)
+}
+
+// mayBeApplied reports whether a coordinator that failed may nevertheless have applied the write.
+func mayBeApplied(r *register.Report) bool {
+	_, unknown := errors.AsType[*register.UnknownError](r.Err)
+	return unknown || r.Sent
+}
