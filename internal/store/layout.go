@@ -29,6 +29,7 @@ import (
 //	quarantine/                 files that were found damaged, or that lost to another file of the same key
 //
 // Any other name is a stray, such as .DS_Store or lost+found. The store ignores strays and leaves them in place.
+// Only a stray in journal/ stops a start (see segmentIDs).
 const (
 	checkpointName   = "checkpoint"
 	checkpointCopy   = "checkpoint.copy"

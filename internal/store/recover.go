@@ -63,6 +63,8 @@ func (s *Store) load() (Recovered, error) {
 	return stats, s.finishRecovery(segments[len(segments)-1]+1, old, &stats)
 }
 
+// segmentIDs lists the journal's segments in order. Any other file is an error, because it may be the newest segment
+// under a new name. Ignoring that file would lose acknowledged writes.
 func (s *Store) segmentIDs() ([]uint64, error) {
 	names, err := s.fs.List(journal.Dir)
 	if err != nil {
@@ -70,9 +72,11 @@ func (s *Store) segmentIDs() ([]uint64, error) {
 	}
 	var ids []uint64
 	for _, name := range names {
-		if id, ok := journal.ParseFileName(name); ok {
-			ids = append(ids, id)
+		id, ok := journal.ParseFileName(name)
+		if !ok {
+			return nil, fmt.Errorf("%s/%s is not a journal segment: if it is a renamed or compressed segment, restore it; otherwise move it out of that folder", journal.Dir, name)
 		}
+		ids = append(ids, id)
 	}
 	slices.Sort(ids)
 	return ids, nil

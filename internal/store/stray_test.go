@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/store/journal"
@@ -14,7 +15,7 @@ import (
 func TestStrayFilesAreIgnoredAndLeftInPlace(t *testing.T) {
 	_, part := simLocate("Foo")
 	folder := folderName(part, 1)
-	for _, where := range []string{".", keysDir, folder, folder + "/" + deletedDir, journal.Dir, stagingDir, quarantineDir} {
+	for _, where := range []string{".", keysDir, folder, folder + "/" + deletedDir, stagingDir, quarantineDir} {
 		for _, ignoreCase := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s,ignoreCase=%v", where, ignoreCase), func(t *testing.T) {
 				dir := t.TempDir()
@@ -62,5 +63,23 @@ func TestStrayFilesAreIgnoredAndLeftInPlace(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+func TestRenamedJournalSegmentStopsTheStart(t *testing.T) {
+	dir := t.TempDir()
+	config := Config{FS: openDisk(t, dir), Partitions: simPartitions, Locate: simLocate}
+	startStore(t, config).stop()
+	s, err := Open(config) // begins a second segment
+	if err != nil {
+		t.Fatal(err)
+	}
+	newest := filepath.Join(dir, journal.FileName(s.m.currentSegment().id))
+	s.closeJournal()
+	if err := os.Rename(newest, newest+".1"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(config); err == nil || !strings.Contains(err.Error(), filepath.Base(newest)+".1") {
+		t.Errorf("Open returned %v; want an error that names the file", err)
 	}
 }
