@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A bodyReader feeds the body of a write to one replica. All bodyReaders of a write share one struct of type spread,
-// which buffers a sliding window of the body's chunks.
+// A bodyReader feeds the body of a write to one replica, which stages it: the replica stores the bytes for the write to
+// use later. All bodyReaders of a write share a sliding window of the body's chunks, held in the embedded spread.
 type bodyReader struct {
 	*spread
 	node      ring.NodeID
@@ -76,8 +76,8 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 
 var errLeftBehind = errors.New("could not keep up with the other replicas and was left behind")
 
-// next copies the next bytes to p; ok is false if there are none yet. The caller must hold r.mu. Without the lock, this
-// reader could be detached in the middle of the copy, and the chunk that it is copying could be overwritten.
+// next copies the next bytes to p; ok is false if there are none yet. The caller must hold r.mu, so that the reader is
+// not detached during the copy. The window may overwrite chunks that a detached reader has yet to read.
 func (r *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	switch {
 	case r.detached && r.endErr != nil && r.endErr != io.EOF:
@@ -98,7 +98,7 @@ func (r *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	return 0, false, nil
 }
 
-// lagsFullWindow reports whether the reader lags by a whole window, so that no further chunk can be written.
+// lagsFullWindow reports whether the reader lags by a whole window, which leaves no room for the next chunk.
 func (r *bodyReader) lagsFullWindow() bool {
 	return !r.detached && r.written-r.nextChunk >= windowChunks
 }

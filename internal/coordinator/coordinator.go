@@ -5,7 +5,7 @@
 // The ring decides which replicas hold the key, and each replica decides its answers. This package does the I/O between
 // the operation and the replicas:
 //
-//  1. It stages the bytes of a new value at the replicas, before anything else.
+//  1. It stages a new value: it uploads the bytes to the replicas before the write begins.
 //  2. It makes a write wait for its key's turn, a per-key lock, so that a node coordinates one write of a key at a
 //     time.
 //  3. It sends the messages of the register.Operation, and passes answers and timeouts back to it.
@@ -26,8 +26,8 @@
 // preempting each other's ballots. If the key does not seem contended, the replica that receives a write coordinates
 // that write itself. But contention may begin at any moment, and retries at several replicas would compete. So only the
 // first replica retries. Any other replica tries just one round (the optimistic round). If that round fails, the first
-// replica takes the write over. The first replica remembers the key's recent states (Lineage), so it can tell whether
-// the optimistic round's proposal was applied, even if many writes have followed.
+// replica takes the write over. It must then find out whether the failed round applied the write, although many writes
+// may have followed. For this purpose it remembers the key's recent states (Lineage).
 //
 // # Takeover
 //
@@ -43,8 +43,9 @@
 //
 // Requests for a replica's state (Look and Prepare) go to just enough replicas for a majority: this node first, then
 // those that have not been slow recently. The other replicas are asked only if an answer is missing, disagrees, or is
-// later than usual (a hedge: Dean and Barroso, 'The Tail at Scale', 2013). Accepts go to all replicas. A replica that
-// is known to be down is neither asked nor waited for.
+// later than usual. Such an extra request is called a hedge (Dean and Barroso, 'The Tail at Scale', 2013). Accepts go
+// to all replicas. A replica that is known to be down is neither asked nor waited for. Messages still in flight when
+// the operation ends are not cancelled; their answers are dropped.
 //
 // # Long values
 //
@@ -93,7 +94,7 @@ type Config struct {
 	// quick, and may be nil.
 	Outdated func() bool
 	// OnMissedWrite is called when a replica may lack a write: the replica did not answer the accept, or is in another
-	// epoch. The callback must be quick, and may be nil.
+	// ring epoch. The callback may run after the write has ended. It must not block, and may be nil.
 	OnMissedWrite func(node ring.NodeID, k key.Key)
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
 	Jitter        func(limit time.Duration) time.Duration
@@ -192,10 +193,10 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
-// for the key's turn. The operation id (o.Assignment.Operation) is zero if no other node can take the write over. In
-// that case c.propose generates the id after the turn is acquired.
+// for the key's turn. A write that no other node can take over has no id yet (o.Assignment.Operation is zero).
+// c.propose then generates the id, once the write has the turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
-	urgent := o.Assignment.SentBefore // the write may be applied already, so refusing it would leave its outcome unknown
+	urgent := o.Assignment.SentBefore // the write may be applied already; a refusal would leave its outcome unknown
 	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
 		return register.Report{Err: err}
 	}

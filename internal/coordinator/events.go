@@ -30,12 +30,12 @@ type Events struct {
 	Quorum func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Conflict: a replica refused because it has seen a higher ballot. The next ballot must exceed lowerBound.
 	Conflict func(ctx context.Context, from ring.NodeID, phase register.Phase, lowerBound register.Stamp)
-	// Silent: a replica gave no answer.
+	// Silent: a request to a replica ended with an error instead of an answer.
 	Silent func(ctx context.Context, from ring.NodeID, phase register.Phase, cause error)
 	// Retry: the round failed, or a read found differing states. Another round begins after the pause.
 	Retry func(ctx context.Context, round int, pause time.Duration)
-	// Settle: the operation found a state that is not known to be chosen, and proposes it again. That state may come
-	// from an earlier round of this same operation.
+	// Settle: the operation found a state that a majority may not have accepted yet, and proposes it again. That state
+	// may come from an earlier round of this same operation.
 	Settle func(ctx context.Context, version register.Stamp)
 	// Overwrote: a write replaces a state that nobody can read any more, because too many copies of the key are
 	// damaged.

@@ -6,11 +6,11 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// failures remembers why the coordinators of one write have failed so far. If all of them fail, the client gets the
-// most informative of these errors.
+// A write is handed to one coordinator after another. The failures type remembers why they have failed so far. If all
+// of them fail, the client gets the most informative of these errors.
 type failures struct {
 	latest        error // why the latest coordinator failed
-	unknown       error // the latest error after which the write may have been applied
+	unknown       error // the latest error from a coordinator that may have applied the write
 	notApplied    error // the most informative error of the coordinators that certainly did not apply the write
 	quorumsMissed int   // how many coordinators failed because too few replicas answered
 }
@@ -25,7 +25,7 @@ func (f *failures) addReport(r *register.Report) {
 	case ok && quorumErr.Answered < quorumErr.Replicas:
 		f.quorumsMissed++
 		f.notApplied = r.Err
-	case f.quorumsMissed == 0: // a missed quorum is more informative than any other error, because it names the replicas
+	case f.quorumsMissed == 0: // keep the error of a missed quorum: only that error names the replicas
 		f.notApplied = r.Err
 	}
 }
@@ -33,7 +33,7 @@ func (f *failures) addReport(r *register.Report) {
 // addMissingReport records that a coordinator sent no report. Such a coordinator may have applied the write.
 func (f *failures) addMissingReport(cause error) { f.latest, f.unknown = cause, cause }
 
-// noCoordinatorReached reports whether there is no better explanation than that the coordinators were unreachable.
+// noCoordinatorReached reports whether the best explanation of the failure is that the coordinators were unreachable.
 func (f *failures) noCoordinatorReached() bool {
 	return f.notApplied == nil || f.quorumsMissed == 0 && errors.Is(f.notApplied, register.ErrUnreachable)
 }

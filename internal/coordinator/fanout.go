@@ -20,7 +20,7 @@ type fanout struct {
 	preempted bool               // a replica has refused the ballot of this phase
 	hedges    []register.Message // messages held back; sent only if the first replicas' answers do not suffice
 	exchanges []exchange         // the latest message to each replica, and what came of it
-	localCopy openRecord         // this node's copy, as opened by the latest Look
+	localCopy openRecord         // this node's record and value, from its latest answer to a read (Look)
 
 	exchangesBuf [membersMax / 2]exchange // backing array for exchanges, to save an allocation
 }
@@ -80,8 +80,8 @@ func (p *proposer) close() {
 	}
 }
 
-// isOK reports whether the reply is a Shown or Promised answer from an undamaged copy. A reply from another round
-// always counts as OK, so that it cannot affect the given round.
+// isOK reports whether the replica showed its record or promised the ballot, and has an undamaged copy. A reply from
+// another round always counts as OK, so that it cannot affect the given round.
 func (resp *reply) isOK(round uint32) bool {
 	return resp.message.Round != round || resp.err == nil && !resp.answer.Damaged && (resp.answer.Reply == register.Shown || resp.answer.Reply == register.Promised)
 }

@@ -16,8 +16,9 @@ const (
 
 // gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.
 //
-// The phase has one timer. While messages are held back (fanout.hedges), the timer says when to send them. After that,
-// it says when the phase times out. In both cases it fires no later than the operation's deadline.
+// A phase may ask just a majority at first, and hold back the other messages (the hedges). The phase has one timer.
+// While there are hedges, the timer says when to send them. After that, it says when the phase times out. In both cases
+// it fires no later than the operation's deadline.
 func (p *proposer) gather(ctx context.Context, out []register.Message, now time.Time) error {
 	f := p.ensureFanout()
 	round, phase := out[0].Round, out[0].Phase
@@ -77,8 +78,8 @@ func (p *proposer) askLocalInline(ctx context.Context, m register.Message, now t
 }
 
 // handleReply delivers an answer to the operation. If the round is still undecided, handleReply may also send the
-// hedges, which are the messages that p.dispatch held back. The hedges go out if a replica has failed, refused or
-// reported damage, or if all replicas asked so far have answered.
+// hedges. The hedges go out if a replica has failed, refused or reported damage, or if all replicas asked so far have
+// answered.
 func (p *proposer) handleReply(ctx context.Context, round uint32, resp *reply) {
 	f, prevRefusal := p.fanout, p.op.HighestRefusal()
 	p.deliver(ctx, resp)
@@ -110,10 +111,11 @@ func (p *proposer) markLateReplicas(ctx context.Context, round uint32, roundStar
 	}
 }
 
-// dispatch sends the messages of a phase. In the first round, a Look or Prepare goes to just enough replicas for a
-// majority, unless p.askAll is set. The other messages are held back as hedges. Messages to replicas that are known to
-// be down fail at once. If the local replica is expected to answer promptly, dispatch returns that replica's message
-// unsent, with askInline set to true. The caller then asks the local replica while the other messages are in flight.
+// dispatch sends the messages of a phase. In the first round, a Look (a request for the replica's record) or a Prepare
+// goes to just enough replicas for a majority, unless p.askAll is set. The other messages are held back as hedges.
+// Messages to replicas that are known to be down fail at once. If the local replica can answer promptly, dispatch
+// returns its message unsent and sets askInline. The caller then asks that replica while the other messages are in
+// flight.
 func (p *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (localMsg register.Message, askInline bool) {
 	var order, down [membersMax]uint8
 	n, numDown := p.rank(out, now, &order, &down)
@@ -145,8 +147,8 @@ func (p *proposer) dispatch(ctx context.Context, out []register.Message, now tim
 }
 
 // failUnreachable tells the operation that the messages at the given indexes cannot be delivered, because their
-// replicas are down. It copies these messages first, because the operation may overwrite its outbox as it handles each
-// failure.
+// replicas are down. It copies these messages first: out belongs to the operation, which may overwrite it while
+// handling a failure.
 func (p *proposer) failUnreachable(ctx context.Context, out []register.Message, down []uint8) {
 	undeliverable := make([]register.Message, len(down))
 	for j, i := range down {
@@ -203,9 +205,9 @@ func (p *proposer) sendHedges(ctx context.Context) {
 	p.fanout.hedges = p.fanout.hedges[:0]
 }
 
-// send sends a message without waiting for the answer, which later arrives in the fanout's inbox. The message is not
-// cancelled when the operation ends: a replica should store an accepted record even if the others have already decided
-// the operation.
+// send sends a message without waiting for the answer, which later arrives in the fanout's inbox. No message is
+// cancelled when the operation ends. This matters for an accept: a slow replica should store the record even after the
+// others have decided the write.
 func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) {
 	p.track(exchange{node: m.To, round: m.Round, waiting: true, sentAt: now})
 	c, k, inbox, resp, deadline := p.Coordinator, p.k, &p.fanout.inbox, &reply{message: m}, now.Add(p.timeout)
@@ -220,7 +222,8 @@ func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 	}
 	if m.To == p.node {
 		openValue := p.opensLocalValue(&m)
-		c.pool.Go(func() { c.askLocalAsync(ctx, k, resp, openValue, deadline, finish) }) // the local disk may be the slowest
+		// Use another goroutine, because the local disk may be slower than the other replicas.
+		c.pool.Go(func() { c.askLocalAsync(ctx, k, resp, openValue, deadline, finish) })
 	} else if peer := c.peer(m.To); peer != nil {
 		peer.AskAsync(ctx, k, m, deadline, finish)
 	} else {
@@ -228,7 +231,7 @@ func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 	}
 }
 
-// opensLocalValue reports whether this node's replica should answer m together with its open value.
+// opensLocalValue reports whether this node's replica should also open its value for reading when it answers m.
 func (p *proposer) opensLocalValue(m *register.Message) bool {
 	return p.opensValue && m.Phase == register.Look
 }

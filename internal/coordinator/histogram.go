@@ -50,7 +50,8 @@ func (h *latencyHistogram) p99() (p99 time.Duration) {
 }
 
 // P99 returns the p99 latency of reads and of writes since the last call, or 0 if there are too few samples. It covers
-// operations that this node coordinated or forwarded. Transferring a value from or to the client is not counted.
+// operations that this node coordinated or forwarded. The time spent transferring a value from or to the client is
+// excluded.
 func (c *Coordinator) P99() (reads, writes time.Duration) {
 	return c.readLatency.p99(), c.writeLatency.p99()
 }

@@ -2,8 +2,9 @@ package coordinator
 
 import "sync"
 
-// An inbox queues the replies to one operation's messages. Adding a reply never blocks, because the goroutine that adds
-// it also serves other operations. The queue holds at most one reply for each message that the operation has sent.
+// An inbox queues the replicas' replies to one operation's messages. Adding a reply must never block, because the
+// goroutine that adds it also delivers the replies of other operations. The queue holds at most one reply for each
+// message that the operation has sent.
 type inbox struct {
 	ready chan struct{} // holds a token while replies are queued; capacity 1
 
@@ -50,7 +51,7 @@ func (in *inbox) close() {
 	in.closed, in.replies = true, nil
 }
 
-// discard closes the reply's open value, if it has one.
+// discard closes the reader of the reply's value, if there is one.
 func (resp *reply) discard() {
 	if resp.body != nil {
 		resp.body.Close()

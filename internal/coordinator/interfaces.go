@@ -16,7 +16,8 @@ type Replica interface {
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	// Read returns the replica's own copy and, if the record is Present, its bytes. The caller closes body.
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
-	// Stage reads a value from body and keeps it under id. size is the expected length, or -1 if unknown.
+	// Stage reads a value from body and keeps it under id, for a later Accept to use. size is the expected length, or
+	// -1 if unknown.
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	// Unstage drops a staged value that was not accepted.
 	Unstage(v register.Value)
@@ -25,8 +26,8 @@ type Replica interface {
 // Local is this node's own replica.
 type Local interface {
 	Replica
-	// Open answers a Look. If the record in the answer is Present, Open also returns the value's bytes. The caller
-	// closes body.
+	// Open answers a Look, which is a request for the replica's record. If the record in the answer is Present, Open
+	// also returns the value's bytes. The caller closes body.
 	Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error)
 	// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas.
 	// It calls runRound only if the copy is damaged.
@@ -43,8 +44,8 @@ type Local interface {
 // which explains why the node does not answer.
 type Peer interface {
 	Replica
-	// AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, at the latest
-	// shortly after the deadline. done must not block. Cancelling ctx has no effect.
+	// AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once. If the
+	// deadline passes first, done gets an error soon afterwards. done must not block. Cancelling ctx has no effect.
 	AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error))
 	// Execute delegates a write to that node and returns the node's report. If the write could not be sent, Execute
 	// returns a report of its own, with register.ErrUnreachable and Sent == false: the write was certainly not started.
@@ -64,8 +65,9 @@ type Peer interface {
 	KeepsLineage() bool
 }
 
-// Clock generates this node's stamps. The method Stamp returns a stamp later than the time passed to it. Each stamp
-// lies below a durable upper bound (the node's ceiling), so that none repeats after a restart.
+// Clock generates stamps: unique timestamps that serve as ballots and IDs. The method Stamp returns a stamp later than
+// the time passed to it. Each stamp lies below a bound that is stored on disk. A restarted node continues from that
+// bound, so no stamp repeats.
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
 	// Merge advances the clock to a time received from another node. It fails if that time is too far ahead.

@@ -15,10 +15,10 @@ const (
 )
 
 // latencyEstimator measures how long other nodes take to answer. An answer is late if it takes longer than nearly all
-// other answers. The coordinator then hedges: it asks additional replicas. A fixed limit would not work: while all
-// nodes are busy, most answers would exceed it, and most requests would be sent to additional replicas. The estimator
-// is the same as for TCP's retransmission timeout (Jacobson, 'Congestion Avoidance and Control', 1988): mean and mean
-// deviation, both smoothed. A node that does not answer at all does not affect the estimate.
+// other answers. The coordinator then hedges: it asks additional replicas. A fixed limit would not work: when all nodes
+// are busy, most answers would exceed it, and the hedges would add still more load. The estimator is the same as for
+// TCP's retransmission timeout (Jacobson, 'Congestion Avoidance and Control', 1988): mean and mean deviation, both
+// smoothed. A node that does not answer at all does not affect the estimate.
 type latencyEstimator struct {
 	mean, deviation atomic.Int64 // nanoseconds
 }
@@ -34,10 +34,10 @@ func (e *latencyEstimator) hedgeDelay() time.Duration {
 	return min(max(time.Duration(e.mean.Load()+4*e.deviation.Load()), minHedgeDelay), maxHedgeDelay)
 }
 
-// slowNodes remembers which nodes recently answered late. Two nodes may map to the same entry. That is
-// harmless, because the entries only affect the order in which replicas are asked.
+// slowNodes remembers which nodes recently answered late. Two nodes may map to the same entry. That is harmless,
+// because the entries only affect the order in which replicas are asked.
 type slowNodes struct {
-	until [256]atomic.Int64 // nanoseconds since 1970
+	until [256]atomic.Int64 // when each node stops counting as slow, in Unix nanoseconds
 }
 
 func (s *slowNodes) entry(node ring.NodeID) *atomic.Int64 { return &s.until[int(node)%len(s.until)] }

@@ -14,14 +14,15 @@ const lineageMax = 28 << 10
 //
 // A coordinator that takes over a write must find out whether an earlier attempt was applied. Dozens of writes may have
 // followed that attempt, and a record's history lists only the last eight. The lineage is in memory only, and covers
-// only what this coordinator has seen. If the search for the attempt hits a gap in the lineage, the write's outcome is
-// unknown.
+// only what this coordinator has seen. The coordinator searches for the attempt from the newest state backwards. If it
+// hits a gap, the write's outcome is unknown.
 //
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {
 	mu sync.Mutex // guards the fields below
-	// Each entry maps a state to its predecessor. Versions are unique across keys, so all keys can share the maps.
-	// New entries go into Lineage.young. When that map is full, it replaces Lineage.old.
+	// Each entry maps a state to its predecessor. Versions are unique across keys, so all keys can share the maps. New
+	// entries go into Lineage.young. When that map is full, it becomes Lineage.old, and the previous old map is
+	// dropped.
 	young, old map[register.HistoryEntry]register.HistoryEntry
 }
 

@@ -23,9 +23,9 @@ type proposer struct {
 	fanout *fanout  // made when other nodes are first asked
 }
 
-// run drives the operation until it is decided. It returns an error only if no accept has been sent. The error means
-// that ctx ended, that no ballot could be generated, or that the ring table is outdated. All other failures are
-// recorded in p.op.
+// run drives the operation until it is decided. Once an accept with the operation's own record has been sent, run
+// always returns nil. Before that, an error means that ctx ended, that no ballot could be generated, or that the ring
+// table is outdated. All other failures are recorded in p.op.
 func (p *proposer) run(ctx context.Context) error {
 	for !p.op.Decided() {
 		if err := p.beginRound(ctx); err != nil {
@@ -58,8 +58,8 @@ func (p *proposer) runRound(ctx context.Context) error {
 var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another node must coordinate")
 
 // beginRound starts a round if one is due. It pauses before every round except the first. If this node's ring table is
-// outdated, beginRound returns errOutdated instead of retrying. The outdated table may be why the previous round
-// failed.
+// outdated, the previous round may have failed for that reason. beginRound then returns errOutdated instead of
+// retrying.
 func (p *proposer) beginRound(ctx context.Context) error {
 	if !p.op.Idle() {
 		return nil
@@ -141,9 +141,9 @@ func (p *proposer) runPhase(ctx context.Context, out []register.Message) error {
 func (p *proposer) deliver(ctx context.Context, resp *reply) {
 	m := &resp.message
 	if m.To != p.node && resp.err == nil {
-		// Merge fails if a time is too far in the future. For a record's ballot, ignore that error: the record is valid
-		// even if its writer's clock was wrong. For a refusal, treat the error as a missing answer, because this node
-		// cannot generate a ballot high enough for that replica.
+		// Advance this node's clock to the times in the answer. Merge fails if a time is too far in the future. For a
+		// record's ballot, ignore that error: the record is valid even if its writer's clock was wrong. For a refusal,
+		// treat the error as a missing answer, because this node cannot generate a ballot high enough for that replica.
 		_ = p.clock.Merge(resp.answer.Record.Ballot.Time)
 		if resp.answer.Reply == register.Refused {
 			resp.err = p.clock.Merge(resp.answer.Bound.Time)
@@ -166,8 +166,8 @@ func (p *proposer) deliver(ctx context.Context, resp *reply) {
 	p.op.Deliver(m.To, m.Round, resp.answer)
 }
 
-// cancelled returns ctx.Done(), or nil once an accept has been sent. From that point on, the operation ignores
-// cancellation and waits for its outcome.
+// cancelled returns ctx.Done(), or nil once an accept with the operation's own record has been sent. From that point
+// on, the operation ignores cancellation and waits for its outcome.
 func (p *proposer) cancelled(ctx context.Context) <-chan struct{} {
 	if p.op.Sent() {
 		return nil

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	fetchesMax        = 4               // attempts per read; a read restarts if the value changes before the fetch
-	remoteReadTimeout = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
+	fetchesMax        = 4               // attempts per read; a read restarts if no replica can supply the bytes
+	remoteReadTimeout = 2 * time.Second // time for another node to begin its answer; then the next one is asked
 )
 
 // Read returns the key's state and, if it is Present, a reader positioned at the start of its value. The caller closes
@@ -43,8 +43,8 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 }
 
 // readSoleCopy reads a key whose only replica is this node. It returns isSoleCopy == false for any other key. It also
-// returns false if the key's replica set changed during the read. After such a change, the local record does not count
-// as chosen: the new replicas may never accept it.
+// returns false if the key's replica set changed during the read. After such a change, the local copy alone may not be
+// a quorum, and the new replicas may never accept its record.
 func (c *Coordinator) readSoleCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isSoleCopy bool, err error) {
 	_, set := c.locate(k)
 	if !c.isSoleReplica(set) {
@@ -98,9 +98,10 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 // read coordinates a linearizable read at this node.
 //
 // If this node holds a copy, a single read of the store returns both the record and its bytes. That record serves as
-// this node's answer to the Look message. This shortcut is safe for two reasons. First, the answer obeys the usual
-// rules: the record is durable, it was read after the round began, and the replica's floor was read after the record.
-// Second, the bytes belong to the same record that counts towards the quorum.
+// this node's answer to the Look, the message that asks each replica for its record. This shortcut is safe for two
+// reasons. First, the answer obeys the usual rules. The record is durable, and was read after the round began. The
+// replica's floor (the time up to which it may have purged tombstones) was read after the record. Second, the bytes
+// belong to the same record that counts towards the quorum.
 //
 // If a majority shows the same ballot as the local copy, read returns the local bytes. If the local copy differs or is
 // damaged, the bytes come from a replica that showed the chosen version.

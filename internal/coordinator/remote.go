@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// writeTimeReserve is the time that a remote coordinator reserves for the write itself. The coordinator stops
-// waiting for the key's turn when only this much time is left.
+// writeTimeReserve is the time that a delegated write keeps for its Paxos rounds. The write stops waiting behind other
+// writes of its key when only this much time is left.
 const writeTimeReserve = 250 * time.Millisecond
 
 // Execute coordinates a write that another node delegated by Peer.Execute. The sender (the entry node) sets the highest
@@ -27,9 +27,9 @@ func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) 
 	return report
 }
 
-// errExpired says that a delegated write (a register.Order) arrived after its deadline, Assignment.MaxBallot, or too
-// close to it. The order was in transit for too long, or the two nodes' clocks are far apart. Execute returns this
-// node's time in Report.Clock, so that the entry node can set Assignment.MaxBallot high enough in its next order.
+// errExpired says that a delegated write (an order) arrived after its deadline or too close to it. The order was in
+// transit for too long, or the two nodes' clocks are far apart. Execute returns this node's time in Report.Clock, so
+// that the entry node can give its next order a later deadline.
 var errExpired = errors.New("the forwarded write arrived after its deadline or too close to it")
 
 func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) register.Report {
@@ -83,8 +83,8 @@ func (c *Coordinator) Get(ctx context.Context, k key.Key) (register.Record, io.R
 	return c.read(ctx, k, set)
 }
 
-// Settle proposes the newest state of k again to all reachable replicas, so that this state is chosen. Afterwards those
-// replicas hold the same state, unless another write intervenes. Errors: *register.QuorumError, context errors.
+// Settle proposes the newest state of k again to all reachable replicas, so that a majority accepts it. Afterwards
+// those replicas hold the same state, unless another write intervenes. Errors: *register.QuorumError, context errors.
 func (c *Coordinator) Settle(ctx context.Context, k key.Key) error {
 	p := proposer{Coordinator: c, k: k, op: register.NewSettle(), deadline: time.Now().Add(c.timeout), askAll: true}
 	defer p.close()

@@ -21,27 +21,28 @@ const (
 	chunkSize            = 64 << 10        // bytes read at once
 	windowChunks         = 4               // chunks by which the slowest replica may lag
 	minorityStallTimeout = 2 * time.Second // how long a minority of the replicas may lag by a full window
-	// majorityStallTimeout is how long to wait for replicas that are needed for a majority. It applies when such a
-	// replica lags by a full window, and again when the replicas sync the complete body.
+	// majorityStallTimeout is how long to wait for a replica that is needed for a majority. It applies while that
+	// replica lags by a full window, and again while it syncs the complete body to disk.
 	majorityStallTimeout = 30 * time.Second
-	stragglerGrace       = 250 * time.Millisecond // extra time for the other replicas once a majority has staged the value
+	stragglerGrace       = 250 * time.Millisecond // extra time for the other replicas once a majority has the value
 )
 
-// A spread stages one body at several replicas at once. The body is read chunk by chunk into a window, from which each
-// replica reads at its own pace. The window advances once every replica has read the window's oldest chunk. Replicas
-// that were dropped for being slow do not hold the window back.
+// A spread stages the body of a write at several replicas at once. To stage is to upload the bytes for the write to use
+// later. The body is read chunk by chunk into a window, from which each replica reads at its own pace. The window
+// advances once every replica has read the window's oldest chunk. Replicas that were dropped for being slow do not hold
+// the window back.
 type spread struct {
 	id       register.Stamp
 	window   [windowChunks]*[chunkSize]byte // each chunk is allocated when it is first needed
 	progress chan struct{}                  // signals that a replica has read a chunk or is done; capacity 1
 
-	mu      sync.Mutex // guards the fields below, the chunks written so far, and the fields of readers
-	lengths [windowChunks]int
-	written int           // number of chunks written
-	endErr  error         // io.EOF once the body is complete, or the error that cut it short
-	aborted bool          // the write has failed, so nobody will use what is staged
-	readers []*bodyReader // one for each replica
-	votes   ring.Votes
+	mu      sync.Mutex        // guards the fields below, the chunks written so far, and the fields of readers
+	lengths [windowChunks]int // bytes in each chunk of the window
+	written int               // number of chunks put into the window so far
+	endErr  error             // io.EOF once the body is complete, or the error that cut it short
+	aborted bool              // the write has failed, so nobody will use what is staged
+	readers []*bodyReader     // one for each replica
+	votes   ring.Votes        // which replicas have staged the value, and which have failed
 }
 
 // spread stages the body at all live replicas while the body is read. It returns when a majority has staged the whole

@@ -13,6 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+// A long value is staged: it is uploaded to the replicas first, and the write then refers to it by ID.
+
 // maxStageUseTime is the longest time from reading a body's last byte to the last use of the staged value. First, a
 // majority of the replicas finishes staging, which takes up to majorityStallTimeout + stragglerGrace. Three steps
 // follow, each of which takes up to DefaultTimeout: trying coordinators one after another, waiting for the last of
@@ -64,9 +66,9 @@ func (c *Coordinator) readInline(ctx context.Context, id register.Stamp, body io
 	return value, err
 }
 
-// unstage drops the staged value of a finished write. If maybeUsed is set, accepts that refer to the value may still be
-// in flight, so unstage first gives them time to arrive. Unstaging has no effect on a replica that has already accepted
-// the value.
+// unstage drops the staged value of a finished write. If maybeUsed is set, an accept message that needs the value may
+// still be in flight. The value is then dropped only after a delay. Unstaging has no effect on a replica that has
+// already accepted the value.
 func (c *Coordinator) unstage(set ring.Set, value register.Value, maybeUsed bool) {
 	switch {
 	case value.Stage.IsZero():

@@ -13,13 +13,13 @@ import (
 // turnWaitersMax is how many writes may wait for one key's turn, that is, for the lock on that key.
 const turnWaitersMax = 1024
 
-// turns is a set of per-key locks. With these locks, this node runs each key's writes one at a time, in order of
-// arrival. Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key: Paxos
-// resolves those conflicts.
+// The turns type is a set of per-key locks. With these locks, this node runs each key's writes one at a time, in order
+// of arrival. Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key:
+// Paxos resolves those conflicts.
 type turns struct {
 	mu      sync.Mutex                  // guards the fields below
 	queues  map[key.Key][]chan struct{} // the queue of waiting writes for each key that is being written
-	waiting int
+	waiting int                         // writes in all queues together
 }
 
 // acquire waits for k's turn, but no longer than maxWait. If the error is nil, the caller has the turn and must call

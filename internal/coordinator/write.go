@@ -65,8 +65,8 @@ var (
 
 // A delegation is the state of a write at its entry node, the node that received it from the client. The entry node
 // hands the write to one coordinator after another until one decides it. Each coordinator's attempt is called an
-// assignment. Its register.Delegation decides which report is final. This type picks the coordinators, does the I/O
-// and runs the timers.
+// assignment. The field state decides which coordinator's report is final. The delegation itself picks the
+// coordinators, does the I/O and runs the timers.
 type delegation struct {
 	*Coordinator
 	state      *register.Delegation
@@ -132,9 +132,8 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 
 // tryOptimisticRound runs a single round locally, which avoids forwarding the write to the first live replica. The
 // round runs only if this node holds a copy and nobody else seems to be writing the key. If the round fails, the first
-// live replica takes over. That replica must then find out whether the round applied the write. To do so, it must
-// remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs a release
-// without Lineage.
+// live replica takes over. That replica needs the key's recent states (see Lineage) to find out whether the round
+// applied the write. So the round is skipped if that replica's release keeps no Lineage.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := d.nextCoordinator(ctx)
 	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {
@@ -218,8 +217,8 @@ func (d *delegation) coordinateLocally(ctx context.Context) {
 	d.await(number, 0)
 }
 
-// coordinateRemotely delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
-// write is not cancelled: nobody could tell whether the cancellation came in time.
+// coordinateRemotely delegates the write to another node and waits a while for the report. The write continues even if
+// ctx ends meanwhile, because cancelling it would leave its outcome unknown.
 func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
 	timeout := max(min(assignmentTimeout, time.Until(d.deadline)), time.Millisecond) // 0 would mean no limit
 	number, assignment := d.state.BeginAssignment(register.LastBallot(d.assignedAt.Time.Add(timeout)))
@@ -241,8 +240,8 @@ func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
 	d.await(number, timeout)
 }
 
-// await handles reports until the write is decided or the assignment with the given number is over. An
-// assignment is over when its report arrives or the timeout expires. A timeout of 0 means no limit.
+// await handles reports until the write is decided or the assignment with the given number is over. An assignment is
+// over when its report arrives or the timeout expires. A timeout of 0 means no limit.
 func (d *delegation) await(number int, timeout time.Duration) {
 	var timedOut <-chan time.Time
 	if timeout > 0 {

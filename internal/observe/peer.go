@@ -88,6 +88,7 @@ type lastPeerErrors struct {
 	byNode map[ring.NodeID]string // at most one entry per node
 }
 
+// isNew records the cause, and reports whether it differs from the node's previous one.
 func (e *lastPeerErrors) isNew(node ring.NodeID, cause string) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -150,13 +151,13 @@ type peerCall struct {
 	start    stopwatch
 }
 
-// begin starts timing a request, and starts its span if the trace is sampled. It looks up the trace now, while ctx is
-// still in the CPU's cache. The lookup would be slower after the answer arrives.
+// begin starts timing a request, and starts its span if the trace is sampled. Recording the duration will need the
+// trace too. begin looks it up in advance, while ctx is still in the CPU's cache.
 func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, peerCall) {
 	call := peerCall{trace: traceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
 	if call.trace.Sampled {
 		ctx, call.span = p.o.tracer.StartWithOptions(ctx, peerSpanNames[kind], clientSpanOptions)
-		if kind > RequestPurge { // the kinds up to RequestPurge come from Ask, which sets nodeKey itself
+		if kind > RequestPurge { // for the kinds up to RequestPurge, endAsk names the node
 			call.span.Set(nodeKey.String(p.o.nameOf(p.Node())))
 		}
 	}
@@ -261,6 +262,7 @@ func (a *instrumentedLocal) Ask(ctx context.Context, k key.Key, m register.Messa
 	if !a.o.tracer.IsSampled(ctx) {
 		return a.Local.Ask(ctx, k, m)
 	}
+	// A Look or Prepare is usually answered from memory. It gets a span afterwards, and only if it was slow or failed.
 	start, span, inMemory := startStopwatch(), telemetry.Span{}, m.Phase <= register.Prepare
 	if !inMemory {
 		ctx, span = a.o.tracer.StartWithOptions(ctx, peerSpanNames[phaseIndex(m.Phase)], serverSpanOptions)

@@ -8,12 +8,13 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A call is a request that waits for its answer. Whoever removes a call from session.calls must invoke its finish
-// function, so finish runs exactly once.
+// A call is a request that waits for its answer. Its finish function runs exactly once: the goroutine that removes the
+// call from session.calls must invoke it.
 type call struct {
 	outboxItem
 	finish func(callResult) // must not block: it may run on the goroutine that receives all answers
-	// unattended says that no goroutine waits for the call. If so, session.expireCalls enforces the deadline.
+	// unattended is set if no goroutine waits for the call, as with Peer.AskAsync. session.expireCalls then enforces
+	// the call's deadline.
 	unattended bool
 }
 
@@ -44,7 +45,7 @@ func (s *session) start(c *call) {
 	err := s.registerCall(c)
 	if err == nil {
 		if err = s.outbox.push(&c.outboxItem); err == nil || !s.unregisterCall(c) {
-			return // the answer, or the end of the session, finishes the call
+			return // another goroutine finishes the call
 		}
 	}
 	if err == register.ErrOverload {

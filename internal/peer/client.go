@@ -45,8 +45,8 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 // AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, possibly before
 // returning. done must not block, because other answers wait for it.
 //
-// ctx only supplies the trace. If no answer has arrived by the deadline, done gets context.DeadlineExceeded with the
-// next heartbeat.
+// ctx only supplies the trace; cancelling it has no effect. If no answer arrives by the deadline, done gets
+// context.DeadlineExceeded. Deadlines are checked only once per HeartbeatInterval.
 func (p *Peer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
 	phase, st := m.Phase, p.link.Load()
 	if st.session == nil {
@@ -138,17 +138,17 @@ type inlineBody struct{ bytes.Reader }
 
 func (*inlineBody) Close() error { return nil }
 
-// Unstage asks the peer to drop a staged value. It does nothing if the peer is not connected.
+// Unstage asks the peer to drop a value that Stage uploaded. It does nothing if the peer is not connected.
 func (p *Peer) Unstage(v register.Value) {
 	if s := p.link.Load().session; s != nil && v.Inline == nil && !v.Stage.IsZero() {
 		_ = s.outbox.push(&outboxItem{envelope: &wire.Envelope{Id: s.nextID(), Kind: wire.Kind_UNSTAGE, Unstage: encodeValue(&v)}})
 	}
 }
 
-// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. The write is
-// guaranteed not to have started if Report.Sent is false and Report.Err matches register.ErrUnreachable, ErrOverload or
-// ErrStopped. If Execute itself returns an error, no report arrived: the write may have started, and may still be in
-// progress.
+// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. The write
+// certainly did not start if Report.Sent is false and Report.Err matches one of register.ErrUnreachable, ErrOverload
+// and ErrStopped. If Execute itself returns an error, no report arrived: the write may have started, and may still be
+// in progress.
 func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
 	answer, sent, err := p.execute(ctx, k, &o)
 	switch {
@@ -163,8 +163,8 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 }
 
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
-	// The peer may restart before the request is sent. The request carries the incarnation number that the peer has
-	// now. A restarted peer has a higher number, and so refuses the write.
+	// The peer may restart before the request is sent. So the request carries the peer's current incarnation number,
+	// which grows with each restart. A restarted peer sees the mismatch and refuses the write.
 	wantStart := p.link.Load().start
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, wantStart)})
 	if err == nil && answer.GetReport() == nil {

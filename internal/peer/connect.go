@@ -16,8 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// connect opens a session: it dials the peer and completes the handshake. It fails if that takes longer than the
-// timeout.
+// connect dials the peer and completes the handshake. The resulting link is called a session. connect fails if it takes
+// longer than the timeout.
 func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, err error) {
 	address, known := p.peers.config.Address(p.node)
 	if !known {
@@ -78,8 +78,8 @@ func (p *Peer) reportOutdated(err error) {
 	}
 }
 
-// withHandshake adds the handshake header to ctx. wantStart is the incarnation number that the peer must have, or 0
-// if any will do.
+// withHandshake adds the handshake header to ctx. wantStart is the incarnation number that the peer must have, or 0 if
+// any will do. That number grows with each restart of the peer.
 func (s *session) withHandshake(ctx context.Context, wantStart uint64) context.Context {
 	return metadata.NewOutgoingContext(ctx, encodeHandshake(s.peer.peers.handshake(s.peer.node, wantStart)))
 }

@@ -10,8 +10,8 @@ import (
 // Kind is the kind of a request to another node.
 type Kind uint8
 
-// The kinds of request. Each Stage or Fetch has its own stream; all other requests share one stream, on which each
-// request or answer is wrapped in a wire.Envelope.
+// The kinds of request. Stage uploads a long value and Fetch downloads one, each on its own stream. All other requests
+// share one stream, on which each request or answer is wrapped in a wire.Envelope.
 const (
 	KindAsk Kind = iota
 	KindRead
@@ -51,8 +51,8 @@ type Events struct {
 	// Refused is called when a connection or stream is refused, or a message cannot be decoded. The sender argument is
 	// a node ID or a network address, and text describes the problem.
 	Refused func(reason, sender, text string)
-	// Up is called when a session (an established link) with a node starts. It receives the node's incarnation number
-	// and how long the node was down.
+	// Up is called when a session (an established link) with a node starts. It receives the node's incarnation number,
+	// which grows with each restart, and how long the node was down.
 	Up func(node ring.NodeID, start uint64, downtime time.Duration)
 	// Down is called when the session with the node ends.
 	Down func(node ring.NodeID, reason string, cause error)

@@ -17,8 +17,8 @@ import (
 // mislead the receiving node. Suppose that node A calls B, and B fails because it cannot reach C. If B's error still
 // matched register.ErrUnreachable, A would wrongly conclude that its request never reached B.
 
-// errOtherIncarnation is returned if an operation is addressed to an earlier incarnation of the server. It matches
-// register.ErrUnreachable on both client and server.
+// errOtherIncarnation is returned if an operation is addressed to an earlier run (incarnation) of the server's process.
+// It matches register.ErrUnreachable on both client and server.
 var errOtherIncarnation error = &notStartedError{errors.New("the target node has been restarted")}
 
 // sentinels maps wire codes to the errors that are compared with ==.
@@ -94,8 +94,8 @@ func encodePart(err error, depth int, parts *int) *wire.Fault {
 	return f
 }
 
-// hasCode reports whether any cause, or an error that it wraps, has an error code. Causes without a code need not be
-// sent, because their text is already part of the outermost error's text.
+// hasCode reports whether any cause, or an error that it wraps, has an error code. If none has, the causes can be left
+// out: the outermost error's text already includes theirs.
 func hasCode(causes []*wire.Fault) bool {
 	for _, c := range causes {
 		if c.GetCode() != wire.Fault_TEXT || len(c.GetCauses()) > 0 {
@@ -173,9 +173,9 @@ func (e *remoteError) Unwrap() []error { return e.causes }
 // certainly never left this process, the error also matches register.ErrUnreachable.
 type DownError struct {
 	Node   ring.NodeID
-	Since  time.Time // when the last session ended, or when dialing began if there has been no session
+	Since  time.Time // when the link to the node was lost; if there never was one, when dialing began
 	Cause  error
-	Unsent bool
+	Unsent bool // the request certainly never left this process
 }
 
 func (e *DownError) Error() string {

@@ -46,8 +46,8 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	return *rec, f, nil
 }
 
-// A fetchReader streams a value from a peer on demand, in chunks called pieces. The peer sends nothing before the first
-// Read. After a Seek, it sends from the new offset on.
+// A fetchReader streams a value from a peer on demand, in chunks called pieces. The peer sends no piece before the
+// first Read. After a Seek, the next Read asks the peer to continue from the new offset.
 type fetchReader struct {
 	session    *session
 	ctx        context.Context
@@ -206,9 +206,9 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 	})
 }
 
-// A valueSender sends a value to another node. It has no timeout: if the value is read slowly, the receiving node
-// decides how long to wait. The stream ends when the receiving node closes its reader. If that node hangs, its
-// connection times out, which also ends the stream.
+// A valueSender sends a value to another node. It has no timeout, so the receiving node may read as slowly as it likes.
+// The stream ends when that node closes its reader. If that node hangs, its connection times out, which also ends the
+// stream.
 type valueSender struct {
 	*server
 	stream   grpc.BidiStreamingServer[wire.Wanted, wire.Given]

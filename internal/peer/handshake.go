@@ -13,7 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Reasons for which a connection, a stream or a frame is refused.
+// Reasons for which a connection, a stream or a frame is refused. An incarnation is one run of a node's process; its
+// number (Start) grows with each run.
 const (
 	ReasonGarbage     = "garbage"   // the client does not speak HTTP/2
 	ReasonMalformed   = "malformed" // the handshake message (Hello) is missing, or a message cannot be decoded
@@ -54,9 +55,8 @@ func (r *refusal) GRPCStatus() *status.Status {
 	return status.New(codes.FailedPrecondition, r.Error())
 }
 
-// handshake returns this node's Hello for another node. The recipient refuses the Hello unless its own incarnation
-// number equals wantStart. A wantStart of 0 skips that check. A Hello sent in reply names no recipient, so both
-// arguments are then 0.
+// handshake returns this node's Hello for another node. wantStart is the incarnation number that the recipient must
+// have, or 0 if any will do. A Hello sent in reply names no recipient, so both arguments are then 0.
 func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
@@ -109,8 +109,8 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 	return nil
 }
 
-// admit checks another node's Hello, whichever node opened the connection. It also records the progress of the sender's
-// data directory, so that an older copy of that directory can be refused later.
+// admit checks another node's Hello, whichever node opened the connection. It also records how up to date the sender's
+// data directory is, so that an older copy of that directory can be refused later.
 func (p *Peers) admit(h *wire.Hello) error {
 	if err := p.checkSender(h); err != nil {
 		return err

@@ -17,14 +17,15 @@ import (
 type sentTimes [32]atomic.Int64
 
 // heartbeatLoop sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too
-// long. With each heartbeat, it also expires overdue calls.
+// long. With each heartbeat, it also fails the Peer.AskAsync calls whose deadline has passed.
 //
-// Each tick adds the elapsed time, capped at 1.5*silenceCheckInterval, to the measured silence. Without this cap, a
-// suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
+// Each tick adds the elapsed time to the measured silence, but at most 1.5*silenceCheckInterval. The cap matters if
+// this process was suspended or starved of CPU. Without it, the process would declare the peer down before reading the
+// answers that had arrived meanwhile.
 //
-// Under load, heartbeats are slower. A heartbeat passes through several goroutines
-// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with two measurements: this node's
-// scheduling delay, and the round-trip time of earlier heartbeats.
+// Under load, heartbeats are slower. A heartbeat passes through several goroutines on both nodes, and each may have to
+// wait for a CPU. So the allowed silence grows with two measurements: this node's scheduling delay, and the round-trip
+// time of earlier heartbeats.
 func (s *session) heartbeatLoop() {
 	ticker := time.NewTicker(silenceCheckInterval)
 	defer ticker.Stop()
@@ -113,8 +114,8 @@ func (p *Peers) state() *wire.State {
 	return &wire.State{Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn()}
 }
 
-// Pulse answers another node's heartbeats until that node closes the stream. If this node stops, the other node is
-// notified on its request stream (Talk), and then closes both streams.
+// Pulse answers another node's heartbeats until that node closes the stream. When this node stops, it says so on the
+// request stream (Talk). The other node then closes both streams.
 func (s *server) Pulse(stream grpc.BidiStreamingServer[wire.Beat, wire.Beat]) error {
 	for {
 		beat, err := stream.Recv()

@@ -19,8 +19,8 @@ import (
 // partition's replica set, the answer has neither digests nor entries.
 
 // Digests returns digests of the peer's copies. A large ring has more partitions than fit into one request, so Digests
-// may send several requests. The peer rejects a request by answering with a different epoch. Digests then returns only
-// that answer, and no error.
+// may send several requests. The peer rejects a request by answering with a ring epoch other than req.Epoch. Digests
+// then returns only that answer, and no error.
 func (p *Peer) Digests(ctx context.Context, req inventory.DigestRequest) (all inventory.Digests, _ error) {
 	if len(req.Indexes) <= digestsMax {
 		return p.requestDigests(ctx, req)
@@ -36,8 +36,9 @@ func (p *Peer) Digests(ctx context.Context, req inventory.DigestRequest) (all in
 	}
 	all.Floor = slices.Max(floors)
 	if slices.Contains(floors, 0) {
-		// Only the first release reports no floor. Its digests cannot prove that a copy is complete, so the caller must
-		// see the 0 (see repair.Comparison.Compare).
+		// The floor is the time up to which the peer may have purged tombstones. A floor of 0 comes from estorajed's
+		// first release, whose digests cannot prove that a copy is complete. Pass the 0 on, so that the caller knows
+		// this (see repair.Comparison.Compare).
 		all.Floor = 0
 	}
 	return all, nil

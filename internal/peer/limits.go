@@ -8,10 +8,10 @@ const Version = 1
 // Heartbeats.
 const (
 	HeartbeatInterval    = 200 * time.Millisecond // interval between heartbeats
-	DownAfter            = 700 * time.Millisecond // a peer is declared down after this much silence; load extends the limit
+	DownAfter            = 700 * time.Millisecond // a peer is down after this much silence; longer under load
 	silenceCheckInterval = 50 * time.Millisecond  // interval between checks for silence
 
-	downAfterMax          = 3 * time.Second // a peer is declared down after this much silence, regardless of load
+	downAfterMax          = 3 * time.Second // upper bound to which load can extend DownAfter
 	schedulerWaitsPerBeat = 10              // assumed number of Go scheduler delays in one heartbeat's round trip
 )
 
@@ -34,30 +34,31 @@ const (
 	queuedBytesMax = 16 << 20 // total size of the envelopes that wait to be sent
 	pendingMax     = 8192     // operations that wait for their answer
 	handlersMax    = 4096     // operations that this node runs concurrently for one peer
-	answersMax     = 2 * handlersMax
+	// Once answersMax answers are queued for a peer, this node stops reading that peer's requests.
+	answersMax = 2 * handlersMax
 	// Once the queued answers exceed answerBytesMax, reads stop returning values inline. The peer must then fetch even
 	// short values on a separate stream.
 	answerBytesMax    = 8 << 20
 	batchEnvelopesMax = 512 // envelopes in one batch
 	batchBytesMax     = 512 << 10
-	envelopeMax       = 2 << 20         // bytes in one envelope; must have room for a ring table, or a value with its metadata
+	envelopeMax       = 2 << 20         // bytes in one envelope; must fit a ring table, or a short value and its record
 	frameMax          = 4 << 20         // bytes of one message on the wire; larger ones are refused
 	requestTimeoutMax = 5 * time.Minute // upper bound for the timeout in an incoming request
-	handshakeMax      = 4 << 10
-	nameMax           = 256 // maximum length of another cluster's id when quoted in an error
-	streamWindow      = 256 << 10
-	digestsMax        = 16 << 10  // digests in one answer
-	entriesMax        = 8 << 10   // entries in one answer
-	leavesMax         = 4 << 10   // digest leaves in one inventory.ListRequest
-	unsentBytesMax    = 128 << 10 // bytes that may wait in the kernel to be sent
-	connectionWindow  = 4 << 20   // flow-control window of a whole connection
+	handshakeMax      = 4 << 10         // bytes of an encoded handshake message
+	nameMax           = 256             // maximum length of another cluster's id when quoted in an error
+	streamWindow      = 256 << 10       // flow-control window of one stream, in bytes
+	digestsMax        = 16 << 10        // digests (hashes of groups of keys) in one answer
+	entriesMax        = 8 << 10         // keys listed in one answer
+	leavesMax         = 4 << 10         // leaves (the smallest groups of keys) in one inventory.ListRequest
+	unsentBytesMax    = 128 << 10       // bytes that may wait in the kernel to be sent
+	connectionWindow  = 4 << 20         // flow-control window of a whole connection
 )
 
 // Limits for long values, each of which is transferred on its own stream.
 const (
-	streamsMax   = 512 // concurrent transfers of long values per peer
-	pieceBytes   = 64 << 10
-	stallTimeout = 30 * time.Second // timeout for a Stage or Fetch that makes no progress
+	streamsMax   = 512              // concurrent transfers of long values per peer
+	pieceBytes   = 64 << 10         // bytes of a value in one message
+	stallTimeout = 30 * time.Second // timeout for a transfer that makes no progress
 )
 
 // Limits on faults, which are errors encoded for the wire.

@@ -22,7 +22,7 @@ func decodeStamp(time uint64, node uint32) register.Stamp {
 }
 
 // encodeRecord encodes a record with its value. The result carries the value's bytes if they are in memory, and
-// otherwise the value's staging ID.
+// otherwise the ID under which the value was uploaded (its staging ID).
 func encodeRecord(r *register.Record) *wire.Record {
 	return &wire.Record{
 		Fields: r.AppendFields(make([]byte, 0, fieldsSizeHint)), Inline: r.Value.Inline,
@@ -101,9 +101,9 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	return m, nil
 }
 
-// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. An answer to a Look also omits the
-// record's history and metadata, unless the Look came from one of repair's surveys. encodeAnswer recognizes the answer
-// to a survey by its Clock, which no other answer sets.
+// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. The answer to a Look (a request for
+// the replica's record) also omits the record's history and metadata. The exception is a Look from a survey, in which
+// repair compares all copies of a key. Only answers to a survey have Clock set.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Bound.Time), RestsNode: uint32(a.Bound.Node), Epoch: a.Epoch,
@@ -139,8 +139,9 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 	return a, nil
 }
 
-// encodeOrder encodes a write that is forwarded to a coordinator. The write is refused unless the coordinator's start
-// number equals wantStart. The put or delete itself is encoded as a record without a ballot.
+// encodeOrder encodes a write that is forwarded to a coordinator. wantStart is the coordinator's incarnation number,
+// which grows with each restart. If the number no longer matches, the coordinator refuses the write. The put or delete
+// itself is encoded as a record without a ballot.
 func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{
 		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Assignment.MaxBallot.Time), LastNode: uint32(o.Assignment.MaxBallot.Node), Taker: o.Assignment.SentBefore,

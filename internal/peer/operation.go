@@ -21,7 +21,7 @@ type inboundOperation struct {
 
 // tryInline tries to run the operation directly on the goroutine that reads the stream. It does so only for operations
 // that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, tryInline
-// returns false, and requestStream.dispatch runs the operation in a new goroutine.
+// returns false, and requestStream.dispatch runs the operation on another goroutine.
 func (op *inboundOperation) tryInline() bool {
 	e, local := op.envelope, op.peers.config.Local
 	if e.GetKind() != wire.Kind_ASK || e.GetAsk().GetPhase() > uint32(register.Prepare) {

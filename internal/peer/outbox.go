@@ -58,8 +58,8 @@ func (o *outbox) push(it *outboxItem) error {
 	return nil
 }
 
-// forcePush is like push, but ignores the queue's limits. The caller must limit the number of forced items. An
-// envelope that is too long is replaced with an error answer.
+// forcePush is like push, but ignores the queue's limits. The caller must itself keep the queue from growing without
+// bound. An envelope that is too long is replaced with an answer that carries errTooLong.
 func (o *outbox) forcePush(it *outboxItem) {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {
 		it.envelope = &wire.Envelope{Id: it.envelope.GetId(), Kind: it.envelope.GetKind(), Fault: encodeFault(errTooLong)}

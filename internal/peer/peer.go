@@ -21,10 +21,10 @@
 // An incarnation is one run of a node's process. The incarnation number (Start) grows with each run. A session connects
 // one incarnation of this node to one incarnation of the peer. Each stream begins with a Hello, which names both nodes,
 // the cluster, the version of the wire protocol and the incarnation numbers. A node refuses the stream if any of these
-// is wrong. For example, it refuses a sender that is unknown, belongs to another cluster, or has a lower incarnation
-// number than before. A node whose incarnation number has gone backwards was most likely restored from an old disk
-// image. The handshake ensures that an envelope addressed to one incarnation of a node never reaches another
-// incarnation. No envelope is sent twice.
+// is wrong. For example, it refuses a sender that is unknown or belongs to another cluster. It also refuses a sender
+// whose incarnation number has decreased: that sender was most likely restored from an old disk image. The handshake
+// ensures that an envelope addressed to one incarnation of a node never reaches another incarnation. No envelope is
+// sent twice.
 //
 // For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress has four
 // parts: the incarnation number, the incarnation's random ID, the journal's log sequence number, and the ring table's
@@ -66,7 +66,8 @@ type State struct {
 
 // Local serves requests from other nodes. It is safe for concurrent use.
 type Local interface {
-	// Ask, Read, Stage and Unstage act on this node's own replica.
+	// Ask, Read, Stage and Unstage act on this node's own replica. Ask answers a Paxos message. Stage stores a value
+	// ahead of the write that will use it, and Unstage drops such a value.
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
@@ -96,7 +97,7 @@ type Config struct {
 	Start           uint64          // incarnation number: grows with each start of the node
 	IncarnationID   string          // random ID of this incarnation; only tests may leave it empty
 	InitialProgress Progress        // progress of this node's data directory at startup
-	Known           []KnownProgress // result of Peers.Known before the restart
+	Known           []KnownProgress // what Peers.Known returned before this node restarted
 	WaitForBegin    bool            // if set, the server serves only Recall requests before Begin is called
 	// Address returns a member's peer address. It is called for every incoming and outgoing connection.
 	Address func(node ring.NodeID) (hostPort string, known bool)
@@ -109,9 +110,9 @@ type Config struct {
 	HighestStart func(node ring.NodeID) uint64
 	Local        Local
 	LSN          func() uint64 // current log sequence number of the store; may be nil
-	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into
-	// this node's clock. When this node forwards a write, it computes the deadline from its own clock. Without the
-	// merge, that clock could lag far behind the coordinator's, and the write would arrive already expired. May be nil.
+	// OnPeerState is called with the state that another node reports. The callback should advance this node's clock to
+	// State.Clock, because this node sets the deadlines of the writes that it forwards. If its clock lagged far behind
+	// the receiver's, those writes would arrive already expired. May be nil.
 	OnPeerState func(State)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
@@ -292,8 +293,8 @@ func (p *Peer) Ready() bool {
 	return s != nil && s.state().Ready
 }
 
-// KeepsLineage reports whether the peer is up and keeps a register.Lineage. A Lineage remembers a key's earlier chosen
-// states after they have been dropped from Record.History.
+// KeepsLineage reports whether the peer is up and keeps a register.Lineage: a memory of a key's chosen states that
+// reaches further back than Record.History.
 func (p *Peer) KeepsLineage() bool {
 	s := p.link.Load().session
 	return s != nil && s.handshake.GetLineage()

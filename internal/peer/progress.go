@@ -18,7 +18,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Progress tells how up to date a node's data directory is.
+// A Progress tells how up to date a node's data directory is. An incarnation is one run of the node's process; its
+// number grows with each run.
 type Progress struct {
 	Start         uint64 `json:"start"` // number of the last incarnation that served from this directory
 	IncarnationID string `json:"life"`  // random ID of that incarnation; empty if the node was running an older release
@@ -50,9 +51,9 @@ func (k KnownProgress) RollbackReason(p Progress) string {
 	return ""
 }
 
-// merge combines two progress reports about the same node. Normally the later incarnation wins. But the later
-// incarnation may have started at a lower LSN than the earlier incarnation had reached. Then the later incarnation ran
-// from an old copy of the directory, so the earlier incarnation's progress is kept.
+// merge combines two progress reports about the same node. The later incarnation wins, unless it ran from an old copy
+// of the directory. An old copy shows in the LSN: the later incarnation started below the LSN that the earlier one had
+// reached.
 func (k KnownProgress) merge(other KnownProgress) KnownProgress {
 	earlier, later := k, other
 	if other.Start < k.Start {
@@ -133,8 +134,8 @@ var ErrExpelled = errors.New("this node is no longer a member")
 
 // Recall asks the node at address what it knows about the progress of other nodes. It works even if one or both nodes
 // are still starting, that is, before Peers.Begin. If the other node's release does not track progress, the result is
-// empty. A rejected request returns ErrForeign or ErrExpelled. After any other error, the caller should act as if the
-// node had not answered.
+// empty. The other node may refuse the request with ErrForeign or ErrExpelled. After any other error, the caller should
+// act as if the node had not answered.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
 	if err != nil {

@@ -23,11 +23,11 @@ type requestStream struct {
 	outbox     *outbox         // queues the answers
 	operations sync.WaitGroup  // counts running operations
 
-	mu       sync.Mutex // guards the fields below
-	running  map[uint64]context.CancelFunc
-	stopping bool          // new operations are refused
-	aborted  chan struct{} // closed once cause is set
-	cause    error         // why the server ends the stream
+	mu       sync.Mutex                    // guards the fields below
+	running  map[uint64]context.CancelFunc // cancels each running operation, by envelope ID
+	stopping bool                          // new operations are refused
+	aborted  chan struct{}                 // closed once cause is set
+	cause    error                         // why the server ends the stream
 }
 
 // Talk serves the operations of a remote node (the caller) until that node closes the stream. When this node begins to
@@ -148,9 +148,8 @@ func (rs *requestStream) receive() error {
 	}
 }
 
-// applyBackpressure blocks while too many answers are queued for the caller. Refusing
-// operations would not bound the queue, because refusals are answers too. So the server stops reading new operations
-// instead.
+// applyBackpressure blocks while too many answers are queued for the caller. Meanwhile the server reads no new
+// requests. Refusing them would not bound the queue, because refusals are answers too.
 func (rs *requestStream) applyBackpressure() error {
 	for {
 		if n, _ := rs.outbox.queued(); n < answersMax {

@@ -39,10 +39,10 @@ type session struct {
 
 	transfersDone chan struct{} // signaled when the last transfer of a long value ends; capacity 1
 
-	mu       sync.Mutex // guards the fields below
-	calls    map[uint64]*call
-	lastID   uint64 // highest envelope id assigned so far
-	streams  int    // long values in transfer
+	mu       sync.Mutex       // guards the fields below
+	calls    map[uint64]*call // requests that wait for their answers, by envelope id
+	lastID   uint64           // highest envelope id assigned so far
+	streams  int              // long values in transfer
 	endState *endState
 }
 
@@ -102,8 +102,8 @@ func (s *session) receiveAnswers() {
 		s.received.Store(true)
 		if lsn := batch.GetMark(); lsn > lastLSN {
 			lastLSN = lsn
-			// Record the LSN before delivering the answers, so that the peer's known progress covers every write that
-			// the answers acknowledge.
+			// Record the LSN before delivering the answers, so that it covers every write that they acknowledge. If the
+			// peer later restarts with a lower LSN, this node can tell that the peer has lost data.
 			s.peer.peers.recordProgress(s.peer.node, lsn, 0)
 		}
 		for _, e := range batch.GetEnvelopes() {
@@ -221,8 +221,8 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// endIfRestarted ends the session if the peer has restarted, that is, if start is higher than the incarnation number in
-// the session's handshake. Answers from the peer's previous process must be ignored from then on.
+// endIfRestarted ends the session if the peer has restarted, so that answers from its previous process are ignored.
+// start is the peer's latest incarnation number, which grows with each restart.
 func (p *Peer) endIfRestarted(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)

@@ -15,10 +15,10 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// Stage sends a value to the peer, which stores it under the given ID. The size argument is the value's length, or -1
-// if unknown. Stage reads the body piece by piece, as fast as the peer accepts the pieces. Stage may fail with the
-// body's read error, a *DownError or a context error. It also returns errors from the peer's replica, such as
-// register.ErrFull and ErrFailed.
+// Stage uploads a value ahead of the write that will use it. The peer stores the value under the given ID. The size
+// argument is the value's length, or -1 if unknown. Stage reads the body piece by piece, as fast as the peer accepts
+// the pieces. Stage may fail with the body's read error, a *DownError or a context error. It also returns errors from
+// the peer's replica, such as register.ErrFull and ErrFailed.
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	s, err := p.beginTransfer()
 	if err != nil {
@@ -88,7 +88,7 @@ func (u *upload) send(piece []byte, last bool) error {
 	return u.err
 }
 
-// keepAlive sends empty pieces at regular intervals, in case reading the body blocks. The client that supplies the body
+// keepAlive sends empty pieces at regular intervals, in case reading the body blocks. The user who supplies the body
 // may pause for minutes, but the peer aborts an upload that is silent for too long.
 func (u *upload) keepAlive(done <-chan struct{}) {
 	ticker := time.NewTicker(u.session.peer.peers.stallTimeout / 3)
@@ -125,7 +125,7 @@ func (u *upload) close(sendErr error) (v register.Value, err error) {
 	return decodeValue(staged.GetValue())
 }
 
-// Stage stores a value at this node's replica.
+// Stage is the server side of Peer.Stage. It stores the value at this node's replica.
 func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Staged]) error {
 	return s.runWithWatchdog(func(stallTimer *watchdog) error {
 		body := &uploadReader{stream: stream, stallTimer: stallTimer}

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Stage and Fetch share this code. Both open a separate stream for each value, and end that stream if the transfer
-// stalls.
+// Stage (the upload of a long value) and Fetch (its download) share this code. Both open a separate stream for each
+// value, and end that stream if the transfer stalls.
 
 var errStalled = errors.New("the transfer made no progress for too long")
 

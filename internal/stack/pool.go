@@ -2,7 +2,7 @@ package stack
 
 import "sync"
 
-// idleMax is the number of idle goroutines that a Pool keeps. Further goroutines end after their task.
+// idleMax limits the idle goroutines in a Pool. If that many are idle, a goroutine ends after its task.
 const idleMax = 256
 
 // A Pool runs tasks on goroutines that it reuses, so that their stacks have to grow only once. A task never waits for

@@ -14,7 +14,8 @@ const reserveBytes = 12 << 10
 func Grow() { grow(false) }
 
 // grow has a large frame, so the runtime enlarges the stack at the call. The array below exists only to make the frame
-// large. It has that effect even if its branch never runs. So Grow passes false, which saves zeroing the array.
+// large. The frame has room for the array even if the branch is never taken. So Grow passes false, which avoids the
+// cost of zeroing the array.
 //
 //go:noinline
 func grow(touchFrame bool) {

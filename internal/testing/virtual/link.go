@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// A link is a running node's handle for calling another node. It stands in for peer.Peer. A link may duplicate some
-// requests. But like peer.Peer, it never duplicates a write that is forwarded to another coordinator.
+// A link lets a running node call another node over the simulated network. It stands in for peer.Peer. A link may
+// deliver a request twice, but never a write that is forwarded to another coordinator (Execute).
 type link struct {
 	from *incarnation
 	*netPath
@@ -35,7 +35,7 @@ func (l link) KeepsLineage() bool { return true }
 
 // exchange runs handler at the other node and waits for the answer. The result 'sent' reports whether the request left
 // this node. If it did, handler may have started even when err is not nil. If mayDuplicate is true, the request may
-// arrive twice. An answer that is lost or no longer awaited is passed to the optional discard function.
+// arrive twice. discard may be nil. It receives each answer that is lost or comes too late.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.waitWhileFrozen(ctx)
 	s := l.currentSession()
@@ -153,7 +153,9 @@ func (in *incarnation) handleAsk(ctx context.Context, k key.Key, m register.Mess
 }
 
 // stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes
-// and staging ID. For a Look that is not part of a survey, it also removes the record's history and metadata.
+// and staging ID. From the answer to a Look (a request for the replica's record), it also removes the history and
+// metadata. The exception is a Look from a survey, in which repair compares all copies of a key. Only answers to a
+// survey have Clock set.
 func stripForWire(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {

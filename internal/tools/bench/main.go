@@ -1,5 +1,6 @@
-// Command bench compares one daemon with a minimal HTTP server (the "bare server"). It also compares a three-node
-// cluster with etcd. The compared systems run side by side on one machine. The results are printed as Markdown.
+// Command bench compares one estorajed process (the daemon) with a minimal HTTP server (the "bare server"). It also
+// compares a three-node cluster with etcd. The compared systems run side by side on one machine. The results are
+// printed as Markdown.
 //
 // Requests per second say little by themselves: machines differ, and a machine's speed varies from one minute to the
 // next. So every round runs the bare server and the daemon one after the other under the same load. Each round yields
@@ -8,13 +9,14 @@
 // highest rate that these libraries allow.
 //
 // The etcd cluster has three members and runs the etcd version that the daemon embeds. Each member is a separate
-// process with default tuning, and receives its load from etcd's Go client. Besides rates, the bench measures what a
-// request costs: processor time, allocations, bytes, syncs and round trips. Unlike rates, these costs carry over to
-// other machines.
+// process with default tuning, and receives its load from etcd's Go client.
+//
+// Besides rates, the bench measures what a request costs: processor time, allocations, bytes, syncs and round trips.
+// Unlike rates, these costs carry over to other machines.
 //
 // The load generator is a process of its own on one core; the servers share another core. The generator, the bare
-// server and etcd are subcommands of this binary: 'bench load', 'bench bare' and 'bench etcd'. 'bench pin' pins a
-// process to its core.
+// server and etcd are subcommands of this binary: 'bench load', 'bench bare' and 'bench etcd'. Two more subcommands
+// help: 'bench pin' pins a process to its core, and 'bench watch' collects the daemon's metrics and traces.
 package main
 
 import (
@@ -71,10 +73,10 @@ type bench struct {
 	only              []string // parts to run; empty means all
 	rounds            int
 	duration          time.Duration // duration of one measurement
-	conns             []int
-	manyKeysCount     int // number of keys for the 'keys' benchmark
-	valueSize         int // value size in bytes
-	manyKeysValueSize int // value size in bytes for the 'keys' benchmark
+	conns             []int         // numbers of client connections to measure with
+	manyKeysCount     int           // number of keys for the 'keys' benchmark
+	valueSize         int           // value size in bytes
+	manyKeysValueSize int           // value size in bytes for the 'keys' benchmark
 	dir               string
 	binary            string // path of the daemon
 	baseline          string // path of another build of the daemon, for the 'baseline' benchmark
