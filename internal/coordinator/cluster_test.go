@@ -181,12 +181,13 @@ func (r remote) checkReachable(ctx context.Context) error {
 	return nil
 }
 
-func (r remote) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+func (r remote) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) func() {
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 	go func() {
-		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 		defer cancel()
 		done(r.Ask(ctx, k, m))
 	}()
+	return cancel
 }
 
 func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {

@@ -44,8 +44,7 @@
 // Requests for a replica's state (Look and Prepare) go to just enough replicas for a majority: this node first, then
 // those that have not been slow recently. The other replicas are asked only if an answer is missing, disagrees, or is
 // later than usual. Such an extra request is called a hedge (Dean and Barroso, 'The Tail at Scale', 2013). Accepts go
-// to all replicas. A replica that is known to be down is neither asked nor waited for. Messages still in flight when
-// the operation ends are not cancelled; their answers are dropped.
+// to all replicas. A replica that is known to be down is neither asked nor waited for.
 //
 // # Long values
 //

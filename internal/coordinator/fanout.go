@@ -20,6 +20,7 @@ type fanout struct {
 	preempted bool               // a replica has refused the ballot of this phase
 	hedges    []register.Message // messages held back; sent only if the first replicas' answers do not suffice
 	exchanges []exchange         // the latest message to each replica, and what came of it
+	cancels   []func()           // one for each Look or Prepare that was sent; proposer.close calls them
 	localCopy openRecord         // this node's record and value, from its latest answer to a read (Look)
 
 	exchangesBuf [membersMax / 2]exchange // backing array for exchanges, to save an allocation
@@ -68,11 +69,14 @@ func (p *proposer) ensureFanout() *fanout {
 	return p.fanout
 }
 
-// close releases the operation's timer and open values. Messages that are still in flight are not cancelled, but their
-// answers are dropped.
+// close releases the operation's timer and open values, and cancels its unanswered Look and Prepare messages. Accepts
+// are not cancelled, but their answers are dropped.
 func (p *proposer) close() {
 	if f := p.fanout; f != nil {
 		f.inbox.close()
+		for _, cancel := range f.cancels {
+			cancel()
+		}
 		f.localCopy.close()
 		if f.timer != nil {
 			f.timer.Stop()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
@@ -205,8 +204,8 @@ func (p *proposer) sendHedges(ctx context.Context) {
 	p.fanout.hedges = p.fanout.hedges[:0]
 }
 
-// send sends a message without waiting for the answer, which later arrives in the fanout's inbox. No message is
-// cancelled when the operation ends. This matters for an accept: a slow replica should store the record even after the
+// send sends a message without waiting for the answer, which later arrives in the fanout's inbox. An unanswered Look or
+// Prepare is cancelled when the operation ends. An Accept is not: a slow replica should store the record even after the
 // others have decided the write.
 func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) {
 	p.track(exchange{node: m.To, round: m.Round, waiting: true, sentAt: now})
@@ -220,32 +219,39 @@ func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 		inbox.put(resp)
 		c.stragglers.Done()
 	}
+	var cancel func()
 	if m.To == p.node {
-		openValue := p.opensLocalValue(&m)
-		// Use another goroutine, because the local disk may be slower than the other replicas.
-		c.pool.Go(func() { c.askLocalAsync(ctx, k, resp, openValue, deadline, finish) })
+		cancel = p.askLocalAsync(ctx, resp, deadline, finish)
 	} else if peer := c.peer(m.To); peer != nil {
-		peer.AskAsync(ctx, k, m, deadline, finish)
+		cancel = peer.AskAsync(ctx, k, m, deadline, finish)
 	} else {
 		finish(register.Answer{}, register.ErrUnreachable)
+		return
 	}
+	if m.Phase != register.Accept {
+		p.fanout.cancels = append(p.fanout.cancels, cancel)
+	}
+}
+
+// askLocalAsync is like Peer.AskAsync, but sends resp.message to this node's replica. It uses another goroutine,
+// because the local disk may be slower than the other replicas. For a read, it also opens the local value as resp.body.
+func (p *proposer) askLocalAsync(ctx context.Context, resp *reply, deadline time.Time, done func(register.Answer, error)) (cancel func()) {
+	local, k, openValue := p.local, p.k, p.opensLocalValue(&resp.message)
+	askCtx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
+	p.pool.Go(func() {
+		defer cancel()
+		if !openValue {
+			done(local.Ask(askCtx, k, resp.message))
+			return
+		}
+		a, body, err := local.Open(ctx, k, resp.message) // not askCtx, because body must stay readable afterwards
+		resp.body = body
+		done(a, err)
+	})
+	return cancel
 }
 
 // opensLocalValue reports whether this node's replica should also open its value for reading when it answers m.
 func (p *proposer) opensLocalValue(m *register.Message) bool {
 	return p.opensValue && m.Phase == register.Look
-}
-
-// askLocalAsync asks this node's replica, and passes the result to done. It runs on a goroutine of its own. If
-// openValue is set, it also opens the local value as resp.body.
-func (c *Coordinator) askLocalAsync(ctx context.Context, k key.Key, resp *reply, openValue bool, deadline time.Time, done func(register.Answer, error)) {
-	if openValue {
-		a, body, err := c.local.Open(ctx, k, resp.message) // without the deadline, because body must stay readable
-		resp.body = body
-		done(a, err)
-		return
-	}
-	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
-	defer cancel()
-	done(c.local.Ask(ctx, k, resp.message))
 }

@@ -303,3 +303,21 @@ func TestSlowOwnReplicaIsAwaited(t *testing.T) {
 		}
 	})
 }
+
+// A Look that other replicas have made unnecessary must not hold resources until it times out, or delay a shutdown.
+func TestUnansweredLookIsCancelledWithItsRead(t *testing.T) {
+	for silent := 1; silent <= 2; silent++ { // the read asks one of these two first
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			c.nodes[0].mustPut(t, "k", "v")
+			c.nodes[0].Wait()
+			c.nodes[silent].dropsMessages.Store(true)
+			c.nodes[0].expect(t, "k", "v")
+			began := time.Now()
+			c.nodes[0].Wait()
+			if took := time.Since(began); took > 0 {
+				t.Errorf("a message was still in flight for %v after the read", took)
+			}
+		})
+	}
+}

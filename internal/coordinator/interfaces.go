@@ -44,9 +44,9 @@ type Local interface {
 // which explains why the node does not answer.
 type Peer interface {
 	Replica
-	// AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once. If the
-	// deadline passes first, done gets an error soon afterwards. done must not block. Cancelling ctx has no effect.
-	AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error))
+	// AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, and done
+	// must not block. The request fails if the deadline passes or the caller calls cancel. Cancelling ctx has no effect.
+	AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) (cancel func())
 	// Execute delegates a write to that node and returns the node's report. If the write could not be sent, Execute
 	// returns a report of its own, with register.ErrUnreachable and Sent == false: the write was certainly not started.
 	// An error from Execute itself means that no report came, so the write may have been started.

@@ -39,8 +39,9 @@ type slowPeer struct{ coordinator.Peer }
 
 func (slowPeer) Up() bool { return true }
 
-func (slowPeer) AskAsync(ctx context.Context, k key.Key, m register.Message, _ time.Time, done func(register.Answer, error)) {
+func (slowPeer) AskAsync(ctx context.Context, k key.Key, m register.Message, _ time.Time, done func(register.Answer, error)) func() {
 	go func() { done(slowReplica{}.Ask(ctx, k, m)) }()
+	return func() {}
 }
 
 // wallClock is a fake that takes its timestamps directly from time.Now.

@@ -174,9 +174,9 @@ func (p *instrumentedPeer) Ask(ctx context.Context, k key.Key, m register.Messag
 	return a, err
 }
 
-func (p *instrumentedPeer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+func (p *instrumentedPeer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) (cancel func()) {
 	ctx, call := p.begin(ctx, phaseIndex(m.Phase))
-	p.Peer.AskAsync(ctx, k, m, deadline, func(a register.Answer, err error) {
+	return p.Peer.AskAsync(ctx, k, m, deadline, func(a register.Answer, err error) {
 		p.endAsk(call, &a, err)
 		done(a, err)
 	})

@@ -69,9 +69,10 @@ func (f *fakePeer) Up() bool           { return true }
 func (f *fakePeer) KeepsLineage() bool { return true }
 func (f *fakePeer) Ready() bool        { return true }
 
-func (f *fakePeer) AskAsync(_ context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+func (f *fakePeer) AskAsync(_ context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) func() {
 	f.args = append(f.args, k, m, deadline)
 	done(f.answer, f.err)
+	return func() { f.args = append(f.args, "cancel") }
 }
 
 func (f *fakePeer) Execute(_ context.Context, k key.Key, o register.Order) (register.Report, error) {
@@ -110,9 +111,10 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 					},
 					"ask async": func(p coordinator.Peer, _ peer.Local) (results []any) {
 						m := register.Message{Phase: register.Accept, Round: 3}
-						p.AskAsync(o.Extract(t.Context(), sampledTraceparent), "k", m, time.Unix(5, 0), func(a register.Answer, err error) {
+						cancel := p.AskAsync(o.Extract(t.Context(), sampledTraceparent), "k", m, time.Unix(5, 0), func(a register.Answer, err error) {
 							results = append(results, a, err)
 						})
+						cancel()
 						return results
 					},
 					"read": func(p coordinator.Peer, l peer.Local) []any {

@@ -13,9 +13,9 @@ import (
 )
 
 // acceptAsync sends an accept with AskAsync, and sends its error to errs.
-func acceptAsync(ctx context.Context, peer *Peer, timeout time.Duration, errs chan<- error) {
+func acceptAsync(ctx context.Context, peer *Peer, timeout time.Duration, errs chan<- error) (cancel func()) {
 	m := register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})}
-	peer.AskAsync(ctx, "k", m, time.Now().Add(timeout), func(_ register.Answer, err error) { errs <- err })
+	return peer.AskAsync(ctx, "k", m, time.Now().Add(timeout), func(_ register.Answer, err error) { errs <- err })
 }
 
 func TestAsyncRequestIsAnsweredAlthoughItsContextHasEnded(t *testing.T) {
@@ -32,6 +32,22 @@ func TestAsyncRequestIsAnsweredAlthoughItsContextHasEnded(t *testing.T) {
 	acceptAsync(ctx, peer, testTimeout, errs)
 	if err := <-errs; err != nil {
 		t.Error(err)
+	}
+}
+
+func TestCancelledAsyncRequestEndsWorkAtPeer(t *testing.T) {
+	server, peer := startPair(t, nil)
+	began, ended := blockAsks(server)
+	errs := make(chan error, 2)
+	cancel := acceptAsync(t.Context(), peer, time.Minute, errs)
+	<-began
+	cancel()
+	cancel() // has no further effect
+	if n, err := len(errs), <-errs; n != 1 || !errors.Is(err, context.Canceled) {
+		t.Errorf("got %d results, the first is %v; want only context.Canceled", n, err)
+	}
+	if cause := (<-ended).Err(); cause != context.Canceled {
+		t.Errorf("the handler's context ended with %v, want context.Canceled", cause)
 	}
 }
 

@@ -45,24 +45,26 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 // AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, possibly before
 // returning. done must not block, because other answers wait for it.
 //
-// ctx only supplies the trace; cancelling it has no effect. If no answer arrives by the deadline, done gets
-// context.DeadlineExceeded. Deadlines are checked only once per HeartbeatInterval.
-func (p *Peer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+// ctx only supplies the trace; cancelling it has no effect. Calling cancel fails an unanswered request with
+// context.Canceled. The deadline fails it with context.DeadlineExceeded, up to one HeartbeatInterval late.
+func (p *Peer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) (cancel func()) {
 	phase, st := m.Phase, p.link.Load()
 	if st.session == nil {
 		done(p.askResult(phase, nil, false, st.downError(p.node)))
-		return
+		return func() {}
 	}
 	e := askEnvelope(k, &m)
 	e.Traceparent = p.peers.inject(ctx)
-	st.session.start(&call{
+	c := &call{
 		outboxItem: outboxItem{envelope: e, deadline: deadline},
 		unattended: true,
 		finish: func(r callResult) {
 			answer, sent, err := r.unpack()
 			done(p.askResult(phase, answer, sent, err))
 		},
-	})
+	}
+	st.session.start(c)
+	return func() { st.session.abandon(c, context.Canceled) }
 }
 
 func askEnvelope(k key.Key, m *register.Message) *wire.Envelope {

@@ -250,12 +250,13 @@ func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
 
-func (l link) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+func (l link) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) func() {
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 	go func() {
-		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 		defer cancel()
 		done(l.Ask(ctx, k, m))
 	}()
+	return cancel
 }
 
 func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {

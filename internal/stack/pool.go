@@ -5,8 +5,11 @@ import "sync"
 // idleMax limits the idle goroutines in a Pool. If that many are idle, a goroutine ends after its task.
 const idleMax = 256
 
-// A Pool runs tasks on goroutines that it reuses, so that their stacks have to grow only once. A task never waits for
-// another: if no goroutine is idle, the Pool starts a new one. The zero value is ready to use.
+// A Pool runs tasks on goroutines that it reuses, so that most tasks find a stack that is large enough. A task never
+// waits for another: if no goroutine is idle, the Pool starts a new one. The zero value is ready to use.
+//
+// Each garbage collection halves the stack of an idle goroutine. A Pool therefore helps only if its goroutines run many
+// tasks between two collections, as they do under load.
 type Pool struct {
 	mu     sync.Mutex    // guards the fields below
 	idle   []chan func() // each idle goroutine waits on one of these channels for its next task

@@ -132,12 +132,22 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 }
 
 // AskAsync implements coordinator.Peer.
-func (l link) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) {
+func (l link) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) func() {
+	if !l.Up() { // like peer.Peer, report this failure before returning
+		l.counts.inc("refused: down")
+		err := errDown
+		if m.Phase == register.Accept {
+			err = &register.NotWrittenError{Cause: err}
+		}
+		done(register.Answer{}, err)
+		return func() {}
+	}
+	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 	go func() {
-		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)
 		defer cancel()
 		done(l.Ask(ctx, k, m))
 	}()
+	return cancel
 }
 
 // handleAsk is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.NoWait).
