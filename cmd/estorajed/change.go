@@ -117,8 +117,9 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 // intendedCluster asks the node's API for the id of its cluster. The admin port may belong to another cluster's node
 // on this machine. Such a node refuses a command that carries this id.
 //
-// If the user selected a node, a missing id is an error. Otherwise intendedCluster returns "", and the command goes to
-// whichever node holds the admin port. A plain 'estorajed drain NODE' thus works even if the API has another address.
+// Failing to get the id is an error if the user selected a node (see selectsNode). If the user selected none,
+// intendedCluster returns "" instead, and the command goes to whichever node holds the admin port. A plain
+// 'estorajed drain NODE' thus works even if the API is not at its default address.
 func (c Config) intendedCluster(ctx context.Context) (string, error) {
 	apiClient, err := c.client()
 	if err != nil {

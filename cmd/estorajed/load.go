@@ -44,7 +44,7 @@ func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	if err != nil {
 		return failUsage(stderr, err)
 	}
-	// Verify the certificate against -host, which may be a load balancer or another node.
+	// -host may name a load balancer or a remote node, so require the server's certificate to list that host.
 	apiClient = apiClient.forNode(api.Node{Scheme: "https"})
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

@@ -35,8 +35,9 @@ func (c Config) tokens() (*security.Tokens, error) {
 // A tokenCommand is the command 'estorajed token', which creates a token.
 type tokenCommand struct{ token security.Token }
 
-// parseToken separates the arguments of 'estorajed token' from the flags that say where the token file is. It returns
-// those flags with "health" prepended, so that Parse finds the node's configuration as it does for 'estorajed health'.
+// parseToken parses the arguments of 'estorajed token', and returns the remaining ones for Parse. It replaces "token"
+// with "health", so that Parse finds the node's configuration as it does for 'estorajed health'. For example,
+// 'token shop -read= -token-file=FILE' becomes 'health -token-file=FILE'.
 // For any other command, parseToken returns args unchanged and a nil command.
 func parseToken(args []string) ([]string, *tokenCommand, error) {
 	if len(args) == 0 || args[0] != "token" {

@@ -137,7 +137,7 @@ const (
 
 	chunkBytes = 64 << 10 // size of the buffer that a value streams through
 
-	stalledAfter = 10 * time.Second // time without progress after which a client counts as stalled
+	stalledAfter = 10 * time.Second // time without progress after which a client counts towards Limits.Stalled
 )
 
 func (l Limits) withDefaults() Limits {

@@ -154,9 +154,9 @@ func (d *digests) verify(trailer http.Header) error {
 	return nil
 }
 
-// addTrailer reads the digests in the trailer. The request's Trailer header must have announced a digest, or else the
-// body may not have been hashed. addTrailer refuses unannounced digests. It also refuses a body whose announced digest
-// is missing, for example because a proxy dropped the trailer.
+// addTrailer reads the digests in the trailer. It refuses them if the request's Trailer header announced no digest,
+// because the server may not have hashed the body in that case. It also refuses a body whose announced digest is
+// missing, for example because a proxy dropped the trailer.
 func (d *digests) addTrailer(trailer http.Header) error {
 	for _, field := range digestFields {
 		lines, ok := trailer[field]

@@ -108,7 +108,7 @@ func (c *conn) handleStall(idle time.Duration) error {
 		return &stallError{idleFor: idle, tooManyStalled: true}
 	}
 	if x := c.request.Load(); x != nil && x.slot.Load() == &c.server.requests {
-		x.release() // only Server.requests slots are freed; a stalled transfer keeps its Server.transfers slot
+		x.release() // a request for a long value holds a slot in Server.transfers instead, and keeps that slot
 	}
 	return nil
 }

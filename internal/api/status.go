@@ -51,9 +51,9 @@ const (
 )
 
 // responseFor is the only place that maps errors to HTTP responses. The order of the checks matters, because an error
-// that wraps its cause can match two of them. UnknownError comes before its cause, because the client must learn that
-// the write may have been applied. ErrFull is checked before QuorumError: if full disks prevent a quorum, the client
-// gets 507 rather than 503.
+// that wraps its cause can match two of them. UnknownError is checked before any error that it may wrap, because the
+// client must learn that the write may have been applied. ErrFull is checked before QuorumError: if full disks prevent
+// a quorum, the client gets 507 rather than 503.
 func responseFor(err error) errorResponse {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return errorResponse(*r)

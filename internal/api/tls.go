@@ -28,8 +28,8 @@ func (r recordConn) Write(p []byte) (int, error) {
 	return r.writeSocket(p)
 }
 
-// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert. Writes normally set their own
-// deadline, to detect a stalled client. fixedDeadline makes them keep this one.
+// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert. Each write normally sets a new
+// deadline, to detect a stalled client. Setting fixedDeadline stops that, so the deadline t stays in force.
 func (r recordConn) SetWriteDeadline(t time.Time) error {
 	r.fixedDeadline.Store(true)
 	return r.Conn.SetWriteDeadline(t)

@@ -143,7 +143,7 @@ type Cluster struct {
 }
 
 // Start opens etcd's ports, if this node is a voter. Waiting for other nodes and starting etcd are left to Form and
-// Run. Its errors are one-line messages for the user.
+// Run. Start's errors are one-line messages for the user.
 func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if len(c.Initial) == 0 && c.StoredView == nil {
 		c.Initial = []Initial{{c.Name, c.Host, c.PeerPort}}

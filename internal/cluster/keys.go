@@ -137,8 +137,9 @@ func mustMarshal(v any) string {
 }
 
 // keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. For
-// settingsKey, the condition compares the value, which contains the cluster id. Callers always include that condition,
-// so a write fails if another cluster's etcd has taken over a voter's address.
+// settingsKey, the condition compares the value, which contains the cluster id. Callers always include the
+// condition on settingsKey. So a write fails if it reaches another cluster's etcd, which may have taken over a voter's
+// address.
 func (snap keySnapshot) keyUnchanged(key string) clientv3.Cmp {
 	kv := snap[key]
 	switch {

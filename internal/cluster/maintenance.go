@@ -157,8 +157,8 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 
 // awaitCompaction waits up to compactTimeout for all voters to drop the old revisions, and returns the voters that
 // answer. Defragmentation cannot shrink a file that still holds these revisions. A successful Compact call shows only
-// that one voter is done. All voters hold the same data, so the others count as done once none uses more than twice the
-// bytes of the smallest.
+// that one voter is done. So awaitCompaction compares the bytes in use, since all voters hold the same data. All count
+// as done once the largest database is at most twice the size of the smallest.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
 		reachable = nil

@@ -17,7 +17,7 @@ import (
 // node is unregistered and then stops.
 //
 // If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
-// number, so nobody mistakes its copies for the lost ones. The ring table still contains the old number, which is no
+// NodeID, so nobody mistakes its copies for the lost ones. The ring table still contains the old NodeID, which is no
 // longer registered. The other nodes treat the old node as gone for good, and move its partitions.
 
 // Retire unregisters a node after an operator has asked to remove it. Retire fails while the ring table still includes
@@ -40,7 +40,7 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 		return errConflict
 	}
 	if member, err := findMember(ctx, etcd, view.Members[i].VoterID); err != nil || member != nil {
-		return errors.Join(errConflict, err) // the node is still an etcd member; autopilot.go removes it first
+		return errors.Join(errConflict, err) // wait until autopilot.go has removed the node as an etcd member
 	}
 	return c.unregister(ctx, etcd, snap, &view, intent, view.Members[i].Name)
 }

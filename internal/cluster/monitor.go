@@ -151,7 +151,8 @@ func (m *voterMonitor) checkClusterID(clusterID uint64) error {
 	return nil
 }
 
-// urls returns the client URLs of the healthy voters. If none is healthy, it returns the URLs of all voters.
+// urls returns the client URLs of the healthy voters. If none is healthy, it returns the URLs of all voters,
+// except those at which another cluster's etcd answers.
 func (m *voterMonitor) urls() []string {
 	var all, healthy []string
 	for _, v := range m.status().voters {
@@ -242,8 +243,8 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns the voting members of etcd. Each takes its health from the entry in known that has the same URL,
-// if there is one.
+// votersAmong returns the voting members of etcd. If a member's URL is among the known voters, the member keeps that
+// voter's health.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {

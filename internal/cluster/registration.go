@@ -73,8 +73,9 @@ func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, 
 	return true, c.commit(ctx, etcd, snap.unchanged(key), clientv3.OpPut(key, mustMarshal(self)))
 }
 
-// renewed returns the registration that replaces m after a restart. self is how the node describes itself now. It fails
-// if the node uses a different data directory, or an older copy of the registered directory.
+// renewed returns the registration that replaces m after a restart. The argument self is the node's current
+// description of itself. renewed fails if the node uses a different data directory, or an older copy of the registered
+// directory.
 func (m Member) renewed(self Member) (Member, error) {
 	switch {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:

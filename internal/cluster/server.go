@@ -160,9 +160,9 @@ func (s *server) closeLeakedListeners() {
 	}
 }
 
-// onFatal is called when etcd would otherwise exit the process or panic. If etcd has already failed and is being
-// closed, a further error may mean that its files are not durable. onFatal records such an error, so that the
-// supervisor does not restart etcd.
+// onFatal is called when etcd would otherwise exit the process or panic. A second error may occur while a failed etcd
+// is being closed. Unless that error is retryable, etcd's files may not be durable. onFatal then records the error in
+// closeErr, so that the supervisor does not restart etcd.
 func (s *server) onFatal(err error) {
 	s.mu.Lock()
 	if s.state.err != nil && s.state.closeErr == nil && !retryable(err) {

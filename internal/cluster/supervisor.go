@@ -26,7 +26,7 @@ const (
 //   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
 //     cache, marked clean. A new etcd would read data that no disk holds, treat it as durable, and acknowledge it to
 //     the other voters. So an operator must check the disk first. Any error that might come from a sync counts as a
-//     failed sync (see retryable). The rule also applies to errors that occur while a failed etcd is being closed.
+//     failed sync (see retryable), even if it occurs while an etcd that has already failed is being closed.
 //   - All files are synced before each start. They may hold data that the last etcd wrote but did not sync, and the new
 //     etcd would treat that data as durable.
 //   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may run
@@ -64,8 +64,8 @@ type failure struct {
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
 	s := &supervisor{cluster: c, reserved: &p, done: make(chan struct{})}
-	// The error can be ignored, because it leaves s.files empty. Any WAL files that precheck finds later then count as
-	// replaced, so etcd does not start.
+	// Ignoring an error from walFiles is safe. s.files then stays empty, so precheck treats any WAL files that it finds
+	// as replaced, and etcd does not start.
 	s.files, _ = walFiles(c.config.Dir)
 	s.runEtcd = s.runServer
 	s.ctx, s.cancel = context.WithCancel(context.Background())

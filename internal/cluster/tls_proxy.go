@@ -15,8 +15,8 @@ import (
 )
 
 // With TLS between nodes, etcd listens on two unix sockets in its directory. A tlsProxy forwards connections from
-// etcd's TCP ports to these sockets. The proxy checks certificates as for any other connection between nodes. Unlike
-// etcd's own listeners, it can accept both TLS and plain text on one port.
+// etcd's TCP ports to these sockets. The proxy applies the same certificate checks as other connections between nodes.
+// Unlike etcd's own listeners, it can accept both TLS and plain text on one port.
 
 // writeTimeout is how long a write may block. etcd has the same limit for its own TCP connections.
 const writeTimeout = 5 * time.Second

@@ -76,8 +76,8 @@ func (r *bodyReader) Read(p []byte) (int, error) {
 
 var errLeftBehind = errors.New("could not keep up with the other replicas and was left behind")
 
-// next copies the next bytes to p; ok is false if there are none yet. The caller must hold r.mu, so that the reader is
-// not detached during the copy. The window may overwrite chunks that a detached reader has yet to read.
+// next copies the next bytes to p; ok is false if there are none yet. The caller must hold r.mu. Otherwise the reader
+// could be detached during the copy, and a new chunk could then overwrite the one being copied.
 func (r *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	switch {
 	case r.detached && r.endErr != nil && r.endErr != io.EOF:

@@ -26,8 +26,8 @@
 // preempting each other's ballots. If the key does not seem contended, the replica that receives a write coordinates
 // that write itself. But contention may begin at any moment, and retries at several replicas would compete. So only the
 // first replica retries. Any other replica tries just one round (the optimistic round). If that round fails, the first
-// replica takes the write over. It must then find out whether the failed round applied the write, although many writes
-// may have followed. For this purpose it remembers the key's recent states (Lineage).
+// replica takes the write over. Many other writes may have followed the failed round by then. To find out whether that
+// round applied the write, the first replica searches the key's recent states (Lineage).
 //
 // # Takeover
 //
@@ -192,7 +192,7 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
-// for the key's turn. A write that no other node can take over has no id yet (o.Assignment.Operation is zero).
+// for the key's turn. If this node is the key's only replica, the write has no id yet (o.Assignment.Operation is zero).
 // c.propose then generates the id, once the write has the turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
 	urgent := o.Assignment.SentBefore // the write may be applied already; a refusal would leave its outcome unknown

@@ -53,7 +53,7 @@ const (
 // The reasons that Forwarded can report.
 const (
 	ReasonNoCopy    = "no_copy"   // this node has no copy of the key
-	ReasonPreferred = "preferred" // the key is contended, and its preference order puts another replica first
+	ReasonPreferred = "preferred" // writes contend for the key, so they all go to its first live replica
 )
 
 // Status is the load of a coordinator at one moment.

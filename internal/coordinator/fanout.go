@@ -84,8 +84,8 @@ func (p *proposer) close() {
 	}
 }
 
-// isOK reports whether the replica showed its record or promised the ballot, and has an undamaged copy. A reply from
-// another round always counts as OK, so that it cannot affect the given round.
+// isOK reports whether the replica showed its record or promised the ballot, and has an undamaged copy. A late reply
+// from an earlier round always counts as OK, so that it does not clear fanout.allOK.
 func (resp *reply) isOK(round uint32) bool {
 	return resp.message.Round != round || resp.err == nil && !resp.answer.Damaged && (resp.answer.Reply == register.Shown || resp.answer.Reply == register.Promised)
 }

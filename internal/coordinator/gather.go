@@ -53,7 +53,7 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 		}
 	}
 	if p.op.Idle() && phase == register.Look && f.allOK {
-		p.sendHedges(ctx) // the records differ; answers from more replicas may make another round unnecessary
+		p.sendHedges(ctx) // the replicas showed different records; more answers may avoid another round
 	}
 	f.hedges = f.hedges[:0]
 	return nil

@@ -47,11 +47,11 @@ type Peer interface {
 	// AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, and done
 	// must not block. The request fails if the deadline passes or the caller calls cancel. Cancelling ctx has no effect.
 	AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) (cancel func())
-	// Execute delegates a write to that node and returns the node's report. If the write could not be sent, Execute
+	// Execute delegates a write to the peer and returns the peer's report. If the write could not be sent, Execute
 	// returns a report of its own, with register.ErrUnreachable and Sent == false: the write was certainly not started.
 	// An error from Execute itself means that no report came, so the write may have been started.
 	Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error)
-	// Get asks that node to coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body,
+	// Get asks the peer to coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body,
 	// and must not cancel ctx until then.
 	Get(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
 	// Up reports whether the node was heard from recently, so that it is worth asking.

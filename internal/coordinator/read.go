@@ -98,10 +98,11 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 // read coordinates a linearizable read at this node.
 //
 // If this node holds a copy, a single read of the store returns both the record and its bytes. That record serves as
-// this node's answer to the Look, the message that asks each replica for its record. This shortcut is safe for two
-// reasons. First, the answer obeys the usual rules. The record is durable, and was read after the round began. The
-// replica's floor (the time up to which it may have purged tombstones) was read after the record. Second, the bytes
-// belong to the same record that counts towards the quorum.
+// this node's answer to the Look, the message that asks each replica for its record. This shortcut is safe because:
+//
+//   - As in any answer to a Look, the record is durable, and was read after the round began.
+//   - The replica's floor (the time up to which it may have purged tombstones) was read after the record.
+//   - The bytes belong to the same record that counts towards the quorum.
 //
 // If a majority shows the same ballot as the local copy, read returns the local bytes. If the local copy differs or is
 // damaged, the bytes come from a replica that showed the chosen version.

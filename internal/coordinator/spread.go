@@ -50,7 +50,7 @@ type spread struct {
 func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &spread{id: id, progress: make(chan struct{}, 1), votes: set.Votes()}
-	s.mu.Lock() // an early replica may fail while this loop still adds readers
+	s.mu.Lock() // a replica's goroutine may record a failure while this loop is still adding readers
 	for node := range set.Members() {
 		r := &bodyReader{spread: s, node: node, dataReady: make(chan struct{}, 1)}
 		s.readers = append(s.readers, r)

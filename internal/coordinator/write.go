@@ -65,8 +65,8 @@ var (
 
 // A delegation is the state of a write at its entry node, the node that received it from the client. The entry node
 // hands the write to one coordinator after another until one decides it. Each coordinator's attempt is called an
-// assignment. The field state decides which coordinator's report is final. The delegation itself picks the
-// coordinators, does the I/O and runs the timers.
+// assignment. The delegation picks the coordinators, does the I/O and runs the timers. It passes the coordinators'
+// reports to a register.Delegation, which decides which report is final.
 type delegation struct {
 	*Coordinator
 	state      *register.Delegation
@@ -133,7 +133,7 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 // tryOptimisticRound runs a single round locally, which avoids forwarding the write to the first live replica. The
 // round runs only if this node holds a copy and nobody else seems to be writing the key. If the round fails, the first
 // live replica takes over. That replica needs the key's recent states (see Lineage) to find out whether the round
-// applied the write. So the round is skipped if that replica's release keeps no Lineage.
+// applied the write. So the round is skipped if that replica runs an older release that keeps no Lineage.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := d.nextCoordinator(ctx)
 	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {

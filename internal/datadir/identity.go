@@ -36,7 +36,7 @@ type Identity struct {
 	Start         uint64      `json:"start"`    // incarnation number: how many times the node was started
 	IncarnationID string      `json:"life"`     // the latest incarnation's random ID: 32 hexadecimal digits
 	Served        Served      `json:"served"`   // the last incarnation that took part in the cluster
-	Initialized   bool        `json:"laid_out"` // the store has created its files, so a missing one means data loss
+	Initialized   bool        `json:"laid_out"` // the store has created its files, so a missing file means data loss
 	// HashSeed is the cluster-wide seed for hashing keys. It is random, so that outsiders cannot craft keys that all
 	// fall into one partition.
 	HashSeed   uint64 `json:"hash_seed"`

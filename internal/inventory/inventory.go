@@ -37,7 +37,7 @@ type LeafID struct {
 //
 // If Indexes is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if
 // the partitions' replica sets have not changed since Epoch. An epoch is a version number of the ring table, which
-// assigns partitions to nodes.
+// assigns partitions to nodes. A replica set's epoch is the version in which that set last changed.
 type DigestRequest struct {
 	Epoch   uint64 // highest epoch of the partitions' replica sets, as the requester knows them
 	Depth   int
@@ -68,7 +68,7 @@ type Digests struct {
 type Move struct {
 	Partition int
 	Epoch     uint64 // epoch of the joint replica set (current and next holders)
-	Complete  bool   // the responder has every record that was chosen before the move
+	Complete  bool   // the responder has every record that a majority accepted before the move
 	Keys      int64  // number of keys that the responder holds in the partition
 }
 

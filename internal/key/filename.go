@@ -82,9 +82,9 @@ func FoldedName(k Key) string {
 // the file.
 func IsDecodable(name string) bool { return strings.HasPrefix(name, readablePrefix) }
 
-// FromFileName is the inverse of FileName. A hashed name does not contain the key, so FromFileName returns known ==
-// false for it. FromFileName rejects any name that FileName cannot produce, such as "k-%61" for the key "a". So no key
-// has two "k-" names.
+// FromFileName is the inverse of FileName. For a hashed name, known is false, because the name does not contain the
+// key. FromFileName rejects any name that FileName cannot produce, such as "k-%61" for the key "a". So no key has two
+// "k-" names.
 func FromFileName(name string) (k Key, known bool, err error) {
 	if len(name) > nameMax {
 		return "", false, fmt.Errorf("%.32q... is not a valid key file name: it has %d bytes, at most %d are allowed", name, len(name), nameMax)

@@ -151,7 +151,7 @@ func requestRemoval(intent *cluster.Intent, members []cluster.Member, node strin
 		copies = after
 	}
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Name == node && lost(m) })
-	// If the node to remove is dead, ignore its release: a dead node cannot be upgraded.
+	// If the node to remove is dead, it need not support moves: a dead node cannot be upgraded.
 	return copies, checkMoveSupport(others)
 }
 

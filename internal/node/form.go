@@ -32,11 +32,11 @@ func (n *Node) loadStoredView() (*cluster.View, error) {
 
 // checkInitialCluster checks -initialCluster against the cluster that the directory belongs to. The flag never changes
 // the membership of an existing cluster. A mismatch is usually only a warning. If it were an error, no node could
-// restart after an edit to -initialCluster. Unknown nodes in the list are an error in only two cases:
+// restart after an edit to -initialCluster. Naming a node that was never a member is an error in only two cases:
 //
 //   - This node is its cluster's only member. It would keep running alone, although the operator expects a larger
 //     cluster.
-//   - The list names none of this node's peers, which suggests the wrong data directory.
+//   - The flag names none of this node's peers, which suggests the wrong data directory.
 func (n *Node) checkInitialCluster(view *cluster.View) error {
 	isMember := func(name string) bool {
 		return slices.ContainsFunc(view.Members, func(m cluster.Member) bool { return m.Name == name })

@@ -140,7 +140,7 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 func handOffTimeout(status rebalance.Status, self ring.NodeID) time.Duration {
 	moving := slices.ContainsFunc(status.Moves, func(m rebalance.Move) bool { return m.Set.Leaves(self) })
 	switch {
-	case moving && status.Offline <= drainIdleTimeout: // completing a move needs etcd; a short outage is tolerated
+	case moving && status.Offline <= drainIdleTimeout: // moves need etcd to complete, but a short etcd outage is fine
 		return drainMoveTimeout
 	case status.Paused || status.Canceled:
 		return 0

@@ -195,10 +195,11 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		// Skip a table made by 'estorajed rescue', which rebuilds etcd from one node's stored view. Such a table must
-		// come from etcd, so that package cluster can refuse it if that view was older than this node's. A rescue adds
-		// RescueGap to the epoch. The threshold is half of that gap, because the rescuing node may have lagged behind
-		// this one.
+		// Skip a table made by 'estorajed rescue', which rebuilds etcd from one node's stored view. The rescuing node
+		// may have had an older table than this node. Package cluster checks for that, but only in tables from etcd.
+		//
+		// A rescue is recognized by its jump in the epoch: it adds RescueGap. Seen from this node, the jump is smaller
+		// if the rescuing node was behind, so the threshold is RescueGap/2.
 		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap/2 {
 			continue
 		}

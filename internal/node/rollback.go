@@ -32,10 +32,10 @@ import (
 // are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
 // Node.onRollbackReported).
 //
-// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). That leaves
-// a second gap. A node that coordinates a write stores its own copy without answering any peer, so it sends no report.
-// The node may acknowledge that write to the client, and die before the next report. A rollback that loses only these
-// unreported writes goes undetected.
+// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). But a node
+// that coordinates a write stores its own copy without answering any peer, so it sends no report. The node may
+// acknowledge that write to the client, and die before the next report. A rollback that loses only these unreported
+// writes goes undetected.
 
 // Timing of the rollback check, and of storing the peers' progress.
 const (

@@ -48,9 +48,10 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	p := n.parts.Load()
 
-	// In checkAndActivate, this node asks the peers whether its own data directory was rolled back (rollback.go). This
-	// node must already answer the same question from its peers, or nodes that start together would wait for each other
-	// forever. The peer server stops as soon as the node learns that its directory was rolled back.
+	// In checkAndActivate, this node asks the peers whether its own data directory was rolled back (rollback.go). The
+	// peers ask the same about their directories, so the peer server must start first. Otherwise, nodes that start
+	// together would wait for each other forever. The peer server stops as soon as this node learns that its directory
+	// was rolled back.
 	t.peers = t.launch(n.haltCtx, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
 	if err := n.checkAndActivate(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())

@@ -276,9 +276,11 @@ func foldRequestCode(labels []int) {
 	}
 }
 
-// foldDuration is like foldRequest, but also drops the series of status classes that cannot occur. labels[2] is the
-// index of the status class. No request ends with 1xx, and only RouteKey returns 3xx. The method _OTHER never gets a
-// 2xx, except on RouteKey and RouteDelete.
+// foldDuration is like foldRequest, but also rewrites labels[2], the index of the status class. It replaces the classes
+// that cannot occur, so that they need no series:
+//   - 1xx never ends a request.
+//   - 3xx occurs only on RouteKey.
+//   - 2xx with the method _OTHER occurs only on RouteKey and RouteDelete.
 func foldDuration(labels []int) {
 	foldRequest(labels)
 	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {

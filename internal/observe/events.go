@@ -16,8 +16,9 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// StoreEvents returns callbacks that count the store's events and log those that may need an operator's attention. The
-// scrub is the store's background check of all files. A leaf is a group of keys within a partition.
+// StoreEvents returns callbacks that count the store's events and log those that may need an operator's attention.
+// Several events come from the scrub, the store's background check of all files. Suspected names a leaf, which is a
+// group of keys within a partition.
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics
 	hits, misses := m.CacheHits.At(), m.CacheMisses.At()

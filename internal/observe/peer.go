@@ -151,13 +151,13 @@ type peerCall struct {
 	start    stopwatch
 }
 
-// begin starts timing a request, and starts its span if the trace is sampled. Recording the duration will need the
-// trace too. begin looks it up in advance, while ctx is still in the CPU's cache.
+// begin starts timing a request, and starts its span if the trace is sampled. It also saves the trace for
+// recordDuration. Looking the trace up later would be slower, because ctx may have left the CPU's cache by then.
 func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, peerCall) {
 	call := peerCall{trace: traceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
 	if call.trace.Sampled {
 		ctx, call.span = p.o.tracer.StartWithOptions(ctx, peerSpanNames[kind], clientSpanOptions)
-		if kind > RequestPurge { // for the kinds up to RequestPurge, endAsk names the node
+		if kind > RequestPurge { // the other kinds are Ask requests, for which endAsk sets this attribute
 			call.span.Set(nodeKey.String(p.o.nameOf(p.Node())))
 		}
 	}

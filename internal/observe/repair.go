@@ -37,7 +37,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			}
 		},
 		HintsReplayed: func(d repair.ReplayResult) {
-			level := hclog.Debug // a peer that was merely slow is routine
+			level := hclog.Debug // replays to a peer that was only slow, not down, are routine
 			if d.WasDown {
 				level = hclog.Info
 			}

@@ -36,7 +36,7 @@ func (s *session) do(ctx context.Context, e *wire.Envelope) callResult {
 		return r
 	case <-ctx.Done():
 		s.abandon(c, ctx.Err())
-		return <-done // the answer, if it arrived just before the call was abandoned
+		return <-done // holds ctx's error, unless the call finished just before it was abandoned
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // do runs one operation on the peer. It may return a *DownError, register.ErrOverload, a context error, or an error
-// sent by the peer. If the result "sent" is false, the peer did not start the operation.
+// from the peer. If it returns sent == false, the peer did not start the operation.
 func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, false, err

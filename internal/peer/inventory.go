@@ -36,9 +36,9 @@ func (p *Peer) Digests(ctx context.Context, req inventory.DigestRequest) (all in
 	}
 	all.Floor = slices.Max(floors)
 	if slices.Contains(floors, 0) {
-		// The floor is the time up to which the peer may have purged tombstones. A floor of 0 comes from estorajed's
-		// first release, whose digests cannot prove that a copy is complete. Pass the 0 on, so that the caller knows
-		// this (see repair.Comparison.Compare).
+		// The floor is the time up to which the peer may have purged tombstones. A floor of 0 means that the peer runs
+		// estorajed's first release. Pass the 0 on, because the caller must treat such a peer's digests as possibly
+		// incomplete (see repair.Comparison.Compare).
 		all.Floor = 0
 	}
 	return all, nil

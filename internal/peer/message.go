@@ -101,9 +101,11 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	return m, nil
 }
 
-// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. The answer to a Look (a request for
-// the replica's record) also omits the record's history and metadata. The exception is a Look from a survey, in which
-// repair compares all copies of a key. Only answers to a survey have Clock set.
+// encodeAnswer encodes a replica's answer without the value's bytes or staging ID.
+//
+// A Look is a request for the replica's record. Its answer also omits the record's history and metadata, unless the
+// Look belongs to a survey. In a survey, repair compares all copies of a key. encodeAnswer recognizes an answer to a
+// survey by its nonzero Clock.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Bound.Time), RestsNode: uint32(a.Bound.Node), Epoch: a.Epoch,
@@ -140,8 +142,8 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 }
 
 // encodeOrder encodes a write that is forwarded to a coordinator. wantStart is the coordinator's incarnation number,
-// which grows with each restart. If the number no longer matches, the coordinator refuses the write. The put or delete
-// itself is encoded as a record without a ballot.
+// as known to the sender. A coordinator that has restarted since then has a higher number, and refuses the write. The
+// put or delete itself is encoded as a record without a ballot.
 func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{
 		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Assignment.MaxBallot.Time), LastNode: uint32(o.Assignment.MaxBallot.Node), Taker: o.Assignment.SentBefore,

@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// An outboxItem is one envelope (a request or an answer) that waits to be sent in a batch. After push, the outbox owns
-// all of the item's fields except deadline.
+// An outboxItem is one envelope (a request or an answer) that waits to be sent in a batch. After push, only the outbox
+// may change the item.
 type outboxItem struct {
 	envelope  *wire.Envelope
 	deadline  time.Time // zero if there is no deadline

@@ -111,8 +111,8 @@ type Config struct {
 	Local        Local
 	LSN          func() uint64 // current log sequence number of the store; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should advance this node's clock to
-	// State.Clock, because this node sets the deadlines of the writes that it forwards. If its clock lagged far behind
-	// the receiver's, those writes would arrive already expired. May be nil.
+	// State.Clock. This node computes the deadline of a forwarded write from its own clock. If that clock lagged far
+	// behind the other node's clock, the write would arrive already expired. May be nil.
 	OnPeerState func(State)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.

@@ -102,8 +102,8 @@ func (s *session) receiveAnswers() {
 		s.received.Store(true)
 		if lsn := batch.GetMark(); lsn > lastLSN {
 			lastLSN = lsn
-			// Record the LSN before delivering the answers, so that it covers every write that they acknowledge. If the
-			// peer later restarts with a lower LSN, this node can tell that the peer has lost data.
+			// Record the LSN before delivering the answers. The recorded LSN then covers every acknowledged write. If
+			// the peer later restarts with a lower LSN, this node can tell that the peer has lost data.
 			s.peer.peers.recordProgress(s.peer.node, lsn, 0)
 		}
 		for _, e := range batch.GetEnvelopes() {

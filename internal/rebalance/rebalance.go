@@ -315,7 +315,7 @@ func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time)
 			nextHolders[node] = true
 		}
 	}
-	// Only members get an entry. A node without one counts as lost.
+	// These maps list only members. A node that is no longer a member counts as lost.
 	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
 	r.mu.Lock()
 	for _, m := range v.Members {

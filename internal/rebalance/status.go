@@ -11,7 +11,9 @@ import (
 
 // A Status describes the progress of rebalancing, and what blocks it.
 type Status struct {
-	Decider    ring.NodeID // this node if it publishes ring tables, else the lowest-numbered live node; 0 if none is up
+	// Decider is the node that publishes ring tables. Unless this node publishes them itself, the lowest-numbered live
+	// node is assumed to. Decider is 0 if no node is up.
+	Decider    ring.NodeID
 	Paused     bool
 	Canceled   bool
 	Left       int           // partitions that are not yet where they should be, including those now moving
@@ -112,7 +114,8 @@ func (r *Rebalancer) moveWaitReason(part int, m *move, now time.Time) string {
 		}
 	}
 	text := r.copyProgress(part, m, now)
-	// Nodes that stay in the set also copy the keys they lack. The move may not need them, so keep the progress too.
+	// A node that stays in the set also copies the keys it lacks, so it can be blocked too. The move may still finish
+	// without that node, so report both the progress and the obstacle.
 	for _, n := range s.Next {
 		if obstacle := r.obstacles[n]; obstacle != "" {
 			return fmt.Sprintf("%s; %s cannot finish copying yet: %s", text, r.config.Name(n), obstacle)

@@ -14,13 +14,13 @@ type Time uint64
 
 const counterBits = 16
 
-// counterTick is the real time per step of the counter, while hybrid time is ahead of the wall clock. A step is worth
-// only 15 ns of hybrid time (1 ms / 65536). So hybrid time runs at just under half speed until the wall clock catches
-// up.
+// counterTick sets the speed of hybrid time while it is ahead of the wall clock. The counter then grows by one for
+// every 32 ns of real time. That adds only 15 ns (1 ms / 65536) to hybrid time. So hybrid time runs at just under half
+// speed until the wall clock catches up.
 const counterTick = 32 * time.Nanosecond
 
-// maxElapsed caps the elapsed time that the counter takes into account between two readings of the wall clock. A longer
-// gap may be a clock correction.
+// maxElapsed is the longest gap between two readings of the wall clock that advances the counter in full. A longer gap
+// counts as maxElapsed, because it may be a clock correction.
 const maxElapsed = time.Second
 
 // TimeOf converts t to a hybrid time whose counter is zero.

@@ -9,9 +9,8 @@ import (
 // A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from
 // the client.
 type Report struct {
-	// Outcome is the result for the client. After a failed optimistic round (see Delegation), Outcome holds what the
-	// client would have received if the round had succeeded. The client gets that result only if a later round
-	// completes the same proposal.
+	// Outcome is the result for the client. An optimistic round (see Delegation) sets Outcome even if it fails, because
+	// a later round may still complete its proposal. Only then does the client get that Outcome.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's

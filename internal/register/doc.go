@@ -95,8 +95,9 @@
 //
 // Reads return chosen records. If a majority shows the same ballot, that record is chosen. By the previous invariant,
 // it reflects everything that was chosen at a lower ballot. If the answers differ, the read settles the newest record
-// itself. The same rules apply to a write whose condition fails. The condition is checked against the newest state that
-// the quorum showed. An older state is never used, even if it is known to be chosen.
+// itself. A write whose condition fails acts as a read: it reports the failure only once the state is known to be
+// chosen. The condition is always checked against the newest state that the quorum showed, even if only an older state
+// is known to be chosen.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is the
@@ -148,15 +149,15 @@
 //     them. The store drops the purge's entry only after the key's files are gone (package store). A staged value
 //     (bytes uploaded ahead of their record) is used only if a journal entry refers to it. A file that was quarantined
 //     as damaged is never used again.
-//   - From a disk that comes back empty or with older contents. Such a node is refused before it answers anything. For
-//     a disk that corrupts data, see the next section.
+//   - From a disk that comes back empty or with older contents. A node with such a disk is refused before it answers
+//     anything. For a disk that corrupts data, see the next section.
 //
 // After the purge, the replica has no record. 'No record' is a state like any other, and the key is absent if a
 // majority shows that state. 'No record' is compared with a tombstone as follows:
 //
 //   - A proven tombstone is the same state as 'no record', since every replica has held it.
-//   - An unproven tombstone is a different state. A replica that shows no record may have missed writes, and the
-//     tombstone may be newer than those writes.
+//   - An unproven tombstone is a different state. A replica that shows no record may have missed both a put and the
+//     delete that followed it. So its answer does not show that the tombstone is chosen.
 //
 // A purge also erases the key's history, which a coordinator may need to find an earlier attempt of its write. But
 // every purged version lies at or below the replica's floor. So a write on top of 'no record' starts its history with
@@ -179,11 +180,16 @@
 // A mend needs a full round, not just a read of the other replicas. The damaged replica may have acknowledged an accept
 // that is still on its way to the others.
 //
-// A mend's outcome replaces only the damaged copy that the mend began with. Suppose that the replica stores a tombstone
-// during the mend, the other replicas purge that tombstone, and the replica's copy is damaged again. Storing the older
-// outcome would then bring back a deleted value. So storing any record cancels the mend (Acceptor.mends). A mend is
-// also valid only in the epoch of its round. While the original copy stays damaged, no new tombstone of this key can be
-// proven: a proof needs an answer from every replica, and a damaged copy gives none.
+// A mend's outcome may replace only the damaged copy that the mend began with. Otherwise a deleted value could return:
+//
+//  1. The mend's round finds a value.
+//  2. Before the mend stores that value, the key is deleted, and the damaged replica stores the tombstone.
+//  3. The tombstone is proven, and the other replicas purge it.
+//  4. The replica's copy is damaged again, and the mend replaces it with the deleted value.
+//
+// To prevent this, storing any record cancels the mend (Acceptor.mends). If the replica misses the tombstone in step 2,
+// step 3 cannot happen: a proof needs an answer from every replica, and a damaged copy gives none. A mend is also valid
+// only in the epoch of its round.
 //
 // The outcome may be 'no record'. Let F be the highest floor of the replicas that showed no record. Whatever they have
 // purged lies below F. The mended replica durably raises its own floor to F before it applies the outcome.
@@ -238,8 +244,8 @@
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
 //     collects new bounds. If the retry finds an earlier attempt whose ballot lies above all the new bounds, it
 //     completes that attempt. If the new bounds all lie below the ballot of the first attempt, no attempt is among the
-//     lost records, so the coordinator may try again. In all other cases the outcome is unknown. That includes finding
-//     an attempt at or below a new bound, because a lost record may have replaced that attempt.
+//     lost records, so the coordinator may try again. In all other cases the outcome is unknown. For example, the retry
+//     may find an attempt at or below a new bound. It cannot complete that attempt, because a lost record may be newer.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
 //     bound is at least the tombstone's ballot. No round builds on a record older than the tombstone, or settles such a
 //     record. A blind delete leaves a tombstone, which needs the same proof.

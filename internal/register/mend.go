@@ -9,9 +9,9 @@ import (
 // even a quorum that included this node. While the key's partition moves to other nodes, this overlap holds for both
 // the current and the next replica set.
 //
-// So a proposal with a lower ballot than the mend shares a replica with the mend. If the proposal reaches that replica
-// first, the replica shows the accepted record to the mend. If the mend's prepare arrives first, the replica refuses
-// the proposal. So if the proposal ever succeeds, the mend has seen its record.
+// Consider a proposal with a lower ballot than the mend. Its quorum shares a replica with the mend's majority. If the
+// proposal reaches that replica first, the replica shows the accepted record to the mend. If the mend's prepare arrives
+// first, the replica refuses the proposal. So if the proposal ever succeeds, the mend has seen its record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
 // record, while the same accept is still on its way to another replica. That replica could then complete the write,

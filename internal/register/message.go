@@ -36,7 +36,7 @@ type Message struct {
 	// is damaged, so that the key can be overwritten.
 	Unconditional bool
 	// If NoWait is set, the request does not block. It ends without an answer if it would have to wait for the key's
-	// lock, or for the disk write of a RaiseCeiling step. The field is never sent to another node.
+	// lock, or for a new ceiling to reach the disk (see RaiseCeiling). NoWait is never sent to another node.
 	NoWait bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
@@ -103,8 +103,9 @@ type Answer struct {
 	Bound Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
-	// Record is set in Shown and Promised. If another node answers a read's Look, rely only on Ballot, Version and
-	// Kind. Promises, and answers to a Survey's Look, also include History and Metadata.
+	// Record is set in Shown and Promised. It may be incomplete if it comes from another node. In the answer to a
+	// read's Look, rely only on Ballot, Version and Kind. Answers to a Prepare or to a Survey's Look also include
+	// History and Metadata.
 	Record Record
 	Proven bool // Record is a tombstone that every replica is known to hold; set in Shown and Promised
 	// Clock is the replica's hybrid time after it read the record. It is set only in answers to a Survey's Look.

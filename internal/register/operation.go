@@ -63,7 +63,7 @@ type task struct {
 	value         Value
 	assignment    Assignment
 	damagedNode   ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
-	waitForRecord bool        // wait for more than a quorum while no replica shows a record; set by NewSettle
+	waitForRecord bool        // if a quorum shows no record, wait for the other replicas too; set by NewSettle
 }
 
 // rounds describes the current round, and what the operation has learned from earlier rounds.
@@ -146,7 +146,7 @@ func (o *Operation) State() (Record, error) {
 	return *o.result.record, o.result.err
 }
 
-// Report returns a decided write's result for the entry node.
+// Report returns a decided write's result for the entry node, which received the client's request.
 func (o *Operation) Report() Report {
 	r := Report{Outcome: o.result.outcome, Changed: o.result.changed, Sent: o.attempts.sent, Undeterminable: o.result.undeterminable, Err: o.result.err}
 	if o.task.assignment.Optimistic && o.attempts.sent {
@@ -219,7 +219,7 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 	case o.lookNext:
 		o.beginPhase(looking, Message{Phase: Look})
 	case !o.task.assignment.MaxBallot.IsZero() && o.task.assignment.MaxBallot.Less(ballot):
-		o.rounds.cause = errBallotLimit // the entry node may have assigned another coordinator
+		o.rounds.cause = errBallotLimit // the entry node may have given the write to another coordinator
 		o.giveUp()
 	default:
 		o.rounds.ballot = ballot
@@ -359,7 +359,7 @@ func (o *Operation) failRound() {
 	o.stage = idle
 	o.phaseID++ // late answers are ignored
 	o.outbox.taken = true
-	// A read returns to Look, because the conflicting write may be complete by now.
+	// A read's next round is a Look: the write that it conflicted with may be complete by now.
 	o.lookNext = !o.task.isWrite && o.task.damagedNode == 0
 }
 

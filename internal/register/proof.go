@@ -41,8 +41,8 @@ func (a *Acceptor) dropProof(k string, ballot Stamp) {
 func (a *Acceptor) Proven() int { return len(a.proofs) }
 
 // DueUnlinks returns up to maxCount Unlink requests, one for each tombstone that is due for removal. The caller must
-// carry out each request or call its Fail method. One reason to call Fail is that the key's epoch no longer matches the
-// request's epoch.
+// carry out each request or call its Fail method. For example, the caller must call Fail if the key's epoch no longer
+// matches the request's epoch.
 func (a *Acceptor) DueUnlinks(maxCount int) []Request {
 	var due []Request
 	if len(a.proofs) == 0 {

@@ -3,8 +3,8 @@ package register
 // A Step is what must happen before a request can be answered.
 type Step uint8
 
-// The steps. After each step except Done, the caller calls Request.Step again. For LoadRecord through ClearRecord, the
-// caller first reports the result by calling a method named in that step's comment.
+// The steps. The caller carries out a step as its comment below describes, and then calls Request.Step again. It
+// repeats this until the step is Done.
 //
 // A key's turn is a per-key lock. The ceiling is a time, kept on disk, that lies above every ballot promised or
 // accepted here. The floor is a time at or below which the acceptor refuses all ballots.
@@ -65,7 +65,9 @@ func (q *Request) next() Step {
 	case q.loaded:
 		return q.evaluate(q.acceptor.keys[q.Key])
 	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):
-		return RaiseCeiling // a restart must not set the clock back below Evidence, the start time of a Survey
+		// This Look belongs to a Survey, and Evidence is the Survey's start time. The replica's clock must not fall
+		// below that time, even after a restart. A ceiling above Evidence ensures this.
+		return RaiseCeiling
 	case q.Message.Phase == Look:
 		return q.await(LoadRecord)
 	default:

@@ -18,7 +18,7 @@ import (
 // the tombstone. These confirmations are the proof (see Proof). Each confirmation carries its sender's clock, and the
 // proof's time is no earlier than any of these clocks. So the proof's time is also past the survey's start.
 //
-// Each replica has a floor, and refuses the result of any survey that started below it (Acceptor.Floor). A replica
+// A replica refuses the result of any survey that started before a certain time, its floor (Acceptor.Floor). A replica
 // purges the tombstone only after its floor has passed the proof's time. So a replica that has purged the tombstone has
 // a floor above the survey's start, and refuses the survey's result. The older state cannot come back.
 type Survey struct {
@@ -42,8 +42,8 @@ func (s *Survey) Outbox() []Message {
 }
 
 // Deliver records an answer and returns false if the answer was ignored. Only the first valid answer from each replica
-// is used. An answer is invalid if its clock lies below the survey's start time. Its sender has failed to advance its
-// clock, or to report it. A proof based on its answer could let a tombstone be purged too early.
+// is used. An answer is invalid if Answer.Clock lies below the survey's start time: the replica did not advance its
+// clock, or did not report it. A proof based on such an answer could let a tombstone be purged too early.
 func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	if a.Reply != Shown || a.Clock < s.began || s.response(from) != nil || !s.set.Holds(from) {
 		return false

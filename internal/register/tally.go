@@ -132,7 +132,7 @@ func (t *tally) newest() (newest *Record, floor Stamp) {
 	return newest, floor
 }
 
-// isKnownChosen reports whether the collected promises prove that the newest state is chosen. It returns false if a
+// isKnownChosen reports whether the collected responses prove that the newest state is chosen. It returns false if a
 // quorum agrees only on an older state.
 func (t *tally) isKnownChosen(newest *Record) bool {
 	i, ok := t.findAgreed()

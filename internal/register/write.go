@@ -55,9 +55,11 @@ func (o *Operation) decide() {
 var errTooManyDamaged = errors.New("cannot tell whether the write was applied: too many copies are damaged")
 
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. lostBound is an upper
-// bound of the ballots that those copies had accepted. An earlier attempt of this write may be among the lost records,
-// if its version can lie at or below lostBound. That attempt may have been applied, so writing again could apply the
-// change twice. In this case the write ends with an unknown outcome instead.
+// bound of the ballots that those copies had accepted.
+//
+// Suppose that an earlier attempt of this write was sent, and minVersion is at or below lostBound. The damaged copies
+// may then have held that attempt, and writing again could apply the change twice. So in this case the write ends with
+// an unknown outcome instead.
 func (o *Operation) overwrite(lostBound Stamp) {
 	if o.anySent() && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
@@ -167,11 +169,11 @@ func (o *Operation) minVersion() Stamp {
 	return o.task.assignment.Operation
 }
 
-// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. The result
-// depends on the newest state, so it must not be reported until that state is chosen. So finishUnchanged first settles
-// a state that is not known to be chosen. It also settles the state if an earlier attempt of this write may have
-// reached a replica. Settling uses a higher ballot, which prevents that attempt from ever being chosen. If such an
-// attempt may exist but there is no record to settle, the outcome is unknown.
+// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. In two
+// cases, finishUnchanged first settles the newest state:
+//   - The state is not known to be chosen. The result depends on that state, so it must not be reported yet.
+//   - An earlier attempt of this write may have reached a replica. Settling uses a higher ballot, which prevents that
+//     attempt from ever being chosen. If there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {
 	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, noRecord := o.anySent(), newest.Ballot.IsZero()
@@ -210,7 +212,7 @@ func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue
 // attempts tracks a write's attempts, which are the proposals of its new record. Settling an existing state does not
 // count as an attempt.
 type attempts struct {
-	sent         bool      // Outbox has returned an attempt, so it may have reached a replica
+	sent         bool      // an attempt was handed out by Operation.Outbox, so it may have reached a replica
 	firstVersion Stamp     // version of the first attempt that was sent
 	lastVersion  Stamp     // version of the latest attempt
 	baseVersion  Stamp     // version that the latest attempt replaces; zero if there was no record

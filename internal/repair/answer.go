@@ -17,7 +17,7 @@ const (
 // Digests answers another node's DigestRequest about this node's copies.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.DigestRequest) inventory.Digests {
 	d := r.localDigests(i)
-	d.Floor = max(r.config.Clock.Floor(), 1) // the requester takes 0 to mean a release that reports no floor
+	d.Floor = max(r.config.Clock.Floor(), 1) // a floor of 0 is reserved for old releases, which report none
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())

@@ -171,9 +171,9 @@ func (r *Repairer) exchangeDigests(ctx context.Context, node ring.NodeID, c *Com
 	return nil
 }
 
-// MaxSetEpoch returns the highest epoch among the replica sets of the partitions in i. Digests are comparable only if
-// both nodes use the same replica sets. The ring may change during a round, so the nodes check that they agree on this
-// epoch.
+// MaxSetEpoch returns the highest epoch among the replica sets of the requested partitions. Digests are comparable only
+// if both nodes use the same replica sets. The ring may change during a round, so the nodes check that they agree on
+// this epoch.
 func MaxSetEpoch(t *ring.Table, i inventory.DigestRequest) (epoch uint64) {
 	for _, part := range i.Indexes {
 		if i.Depth == 2 {

@@ -102,8 +102,8 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 }
 
 // Begin starts a survey of the given replica set. The stamp is sent with the update, so that the receiver can tell how
-// old the survey is. The argument "now" is the start time from which Step measures the survey's age. The caller must
-// read it before it generates the stamp, so that Step never underestimates the age.
+// old the survey is. Step measures the survey's age from the argument "now". The caller must take "now" before
+// generating the stamp, so that Step never underestimates the age.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -156,9 +156,10 @@ func (c *CopyRepair) Asked() {
 	}
 }
 
-// compare compares the copy with the chosen state. A tombstone that every replica is known to hold counts as no record,
-// because it is being purged. If the chosen state is "no record", the copy gets no update, even if it still holds the
-// tombstone. If a replica missed the purge, the purging node resends the Purge message.
+// compare compares the copy with the chosen state. If that state is "no record", the copy gets no update.
+//
+// The survey also reports "no record" for a tombstone that is being purged, so the copy may still hold that tombstone.
+// Repair need not remove it: the purging node resends its Purge message to any replica that missed it.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {

@@ -89,7 +89,7 @@ func (g *governor) updateBaseline(measured p99s) {
 
 // slowdown divides the p99 of reads and of writes by their baselines, and returns the higher ratio. It skips reads or
 // writes if they have no baseline, and returns 0 (unknown) if it skips both. It also returns 0 if there is a baseline
-// but no current p99. Too few requests have finished then, perhaps because they hang.
+// but no current p99. A missing p99 means that too few requests have finished, perhaps because they hang.
 func (g *governor) slowdown() (worst float64) {
 	reads, writes := g.p99()
 	for i, measured := range (p99s{reads, writes}) {

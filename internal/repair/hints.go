@@ -13,7 +13,7 @@ import (
 const (
 	hintsMax     = 64 << 10 // hints for one peer
 	hintBytesMax = 4 << 20  // total size of the keys in one peer's hints
-	hintTriesMax = 4        // attempts to replay a hint, if each is refused or comes too late
+	hintTriesMax = 4        // maximum attempts to replay a hint; see recordAttempt for which failures count
 )
 
 // The hints type holds one queue per peer. A hint is a note that a replica missed a write to a key. To replay a hint is
@@ -77,8 +77,8 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTriesMax attempts.
 //   - Anything else: the hint is dropped, and a repair round will find the key. If the replay failed for lack of a
-//     quorum, the caller must still pause. Such a replay ran a Paxos round, which failed and created new hints for the
-//     key. Without a pause, they would be replayed at once and fail again.
+//     quorum, the caller must still pause. The replay's failed Paxos round has created new hints for the key. Without a
+//     pause, those hints would be replayed at once and fail again.
 func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:

@@ -12,8 +12,8 @@ import (
 
 // Store gives a repairer access to this node's disk. It is safe for concurrent use.
 type Store interface {
-	// Digest returns a copy of a partition's leaves. Each leaf is a hash over a subset of the partition's keys. The
-	// leaves cover all durable records, but not writes that are still being committed.
+	// Digest returns one hash for each leaf of a partition, in a new slice. A leaf is a subset of the partition's keys.
+	// The hashes cover all durable records, but not writes that are still being committed.
 	Digest(partition int) []uint64
 	// List yields every record in the wanted leaves, in no particular order. A key that is written during the call may
 	// be yielded twice, or in an older state.
@@ -29,7 +29,7 @@ type Store interface {
 	// IsSuspect reports whether a leaf is suspect, even if Suspects does not return it yet.
 	IsSuspect(s inventory.LeafID) bool
 	// ClearSuspect marks a leaf as healthy again. The caller must have repaired every key that the other nodes listed
-	// for the leaf. listedAt is a time from before the first of these nodes was asked.
+	// for the leaf. listedAt must be a time before the caller sent its first List request for the leaf.
 	ClearSuspect(ctx context.Context, s inventory.LeafID, listedAt time.Time) error
 }
 

@@ -13,8 +13,8 @@ import (
 
 // A LeafRepair repairs a suspect leaf. A leaf is one hash in a partition's digest, and is suspect if it does not match
 // this node's files. The LeafRepair repairs every key that this node or another replica lists for the leaf. Then it
-// marks the leaf as healthy (ClearLeaf). A leaf with many keys is processed in pieces, each small enough for one
-// listing of its keys.
+// marks the leaf as healthy (ClearLeaf). A leaf with many keys is processed in pieces, so that a node can list all keys
+// of a piece in one answer.
 //
 // A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and reports the result
 // through the method listed for that LeafStep.
@@ -44,8 +44,8 @@ const (
 	LeafDone
 )
 
-// NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The caller must read the start time (now)
-// before it asks any node for keys.
+// NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The argument now is the repair's start
+// time. The caller must take it from the clock before asking any node for keys.
 func NewLeafRepair(s inventory.LeafID, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
 	l := &LeafRepair{self: self, set: set, began: now}
 	l.pushPieces(inventory.ListRequest{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})

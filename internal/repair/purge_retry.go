@@ -35,8 +35,8 @@ type purgeTarget struct {
 func (r *PurgeRetry) target() purgeTarget { return purgeTarget{r.Key, r.Message.To} }
 
 // PurgeRetries holds at most purgeMax undelivered purges, and allows maxPurgeRetries attempts for each. Dropping a
-// purge is safe: a later comparison of the replicas notices that their copies differ. The type reads no clock, and is
-// not safe for concurrent use.
+// purge is safe: a later repair round notices that one replica still holds the tombstone, and repairs the key. The type
+// reads no clock, and is not safe for concurrent use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 
 // Add queues an undelivered purge. Queuing the same purge again does not reset its backoff.

@@ -11,8 +11,8 @@
 //     then the leaves of partitions that differ, then the keys of leaves that differ (round.go, compare.go). Where
 //     nothing differs, only digests are sent. Each of the two nodes pulls only the records that it lacks.
 //
-// While a partition moves, its future holders compare their copies immediately, and report when their copies are
-// complete (verify.go).
+// When a partition starts to move, its future holders immediately compare their copies with those of the current
+// holders. Each future holder reports when its copies are complete (verify.go).
 //
 // A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
 // state (copy.go). If a quorum holds the same state, that state is known to be chosen (in the Paxos sense). Repair may

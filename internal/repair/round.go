@@ -176,7 +176,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // a slice this small should always fit in one answer, so stop splitting
+			c.result.Failed++ // stop splitting: such a small part of a leaf should always fit in one answer
 			return
 		}
 		halves := l.Halves()

@@ -22,10 +22,10 @@ type schedule struct {
 	peers  map[ring.NodeID]*peerSchedule
 	jitter func(time.Duration) time.Duration
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up. Catching
-	// up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the copies
-	// agree with those of all other nodes that are up. While this node catches up, the others postpone their rounds
-	// with it. Their rounds would be useless: a round only pulls records, and a node that is behind has little to give.
-	// If two nodes are catching up, the one that came back later fetches its missing keys first.
+	// up begins at startup. It begins again whenever the node cannot reach a majority. It ends when the copies agree
+	// with those of all other nodes that are up. While this node catches up, the others postpone their rounds with it.
+	// Their rounds would be useless: a round only pulls records, and a node that is behind has little to give. If two
+	// nodes are catching up, the one that came back later fetches its missing keys first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
 }

@@ -112,7 +112,7 @@ func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, ca
 }
 
 // repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is a hash over a
-// subset of a partition's keys, and is suspect if it does not match their files.
+// subset of a partition's keys. It is suspect if it does not match the files of those keys.
 func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.LeafID) error {
 	t := r.config.Table()
 	l := NewLeafRepair(s, r.config.Node, t.Sets[s.Partition], time.Now())

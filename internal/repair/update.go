@@ -12,13 +12,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-const lookGrace = 1 * time.Second // time left for the remaining replicas once enough have answered
+const lookGrace = 1 * time.Second // how long to wait for the other replicas once enough have answered
 
 var errOverwritten = errors.New("the key was overwritten during the repair, so the version to be copied is no longer available")
 
 // repairCopy brings a node's copy up to date. It returns the outcome and the number of bytes transferred. It first asks
-// the replicas for their state of the key. It asks the replica askLast only if the others' answers are inconclusive. If
-// askLast is 0, all replicas are asked at once.
+// the replicas for their state of the key. The argument askLast names one replica that is asked only if the others'
+// answers are inconclusive. If askLast is 0, all replicas are asked at once.
 func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, askLast ring.NodeID) (result Result, bytes int64, err error) {
 	c := NewCopyRepair(node, askLast)
 	for step := c.Step(time.Now()); step != CopyDone; step = c.Step(time.Now()) {

@@ -31,7 +31,7 @@ type Store interface {
 	// of each key increase.
 	//
 	// A record may come without its value's bytes: they are neither inline nor staged. Put then reuses the bytes of the
-	// local copy, which must have the same Version. Otherwise Put returns a *register.NotWrittenError that wraps
+	// local copy. If there is no local copy with the same Version, Put returns a *register.NotWrittenError that wraps
 	// register.ErrNoBytes.
 	//
 	// epoch is the epoch of the key's replica set when the record was accepted. Put refuses the record if this node

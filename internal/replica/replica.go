@@ -61,7 +61,7 @@ type Replica struct {
 	wall         func() time.Time
 	events       Events
 
-	active     atomic.Bool   // set by each request; Run raises the ceiling only if it is set, and then clears it
+	active     atomic.Bool   // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
 	ceilingSem chan struct{} // held by the goroutine that raises the ceiling; capacity 1
 	purging    atomic.Bool   // tombstones are being removed
 
@@ -105,8 +105,8 @@ func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (regis
 }
 
 // Open answers a Look message (a read that promises nothing), as Ask does. If the record in the answer is Present, Open
-// also returns its value as body. The caller closes body. As with Ask, the record is durable, and the replica reads
-// Answer.Floor only after it has read the record.
+// also returns its value as body. The caller closes body. As with Ask, the record is durable. Answer.Floor is read
+// after the record, so the floor covers any tombstone that was purged before the record was read.
 func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error) {
 	a, err = r.ask(ctx, k, m, &body)
 	return a, body, err
@@ -116,7 +116,7 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 // goroutine of its own. The result is true only if the record is in memory. If withValue is set, the value must be in
 // memory too. For a Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
 func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
-	if m.Phase > register.Prepare || m.Evidence != 0 { // a Look with Evidence may have to raise the ceiling first
+	if m.Phase > register.Prepare || m.Evidence != 0 { // the ceiling may first have to be raised above m.Evidence
 		return false
 	}
 	if _, inMemory := r.store.Peek(k, withValue); !inMemory || m.Phase == register.Look {
@@ -153,8 +153,9 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
-	// The request may have waited, and the key's replicas may have changed meanwhile. A new replica that copied the
-	// partition before this record was stored lacks the record. So the answer must not count towards a quorum.
+	// The request may have waited, and the key's replicas may have changed meanwhile. A new replica may have copied the
+	// partition too early to get this request's record. So after such a change, the answer must not count towards a
+	// quorum.
 	if localEpoch := r.epoch(k); localEpoch != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()

@@ -182,8 +182,8 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 
 // nextHasAllRecords reports whether every record that Paxos chose before the move is on a majority of Next. A chosen
 // record is on a majority of Current. In the worst case, each leaving node takes one of those copies away. For example,
-// two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. A node that reported
-// complete copies is also certain to have the record, and counts towards the majority of Next.
+// two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. Nodes that reported
+// complete copies can make up the rest of the majority, because they are certain to have the record.
 func (s Set) nextHasAllRecords(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

@@ -27,10 +27,10 @@
 // quorum needs a majority of Current and a majority of Next. Such a quorum shares a node with every quorum before,
 // during and after the move. A node in both Current and Next has a vote in each.
 //
-// Each epoch has one table. Each table replaces its predecessor in one etcd transaction, a compare-and-swap (package
-// cluster). So no two tables have the same epoch, and a higher epoch is a later decision. Each node persists the newest
-// table that it has seen, and loads that table at startup. Otherwise, a restarted node could use a quorum that the
-// other nodes no longer use.
+// Each epoch has one table. The epoch is a table's version number. Each table replaces its predecessor in one etcd
+// transaction, a compare-and-swap (package cluster). So no two tables have the same epoch, and a higher epoch is a
+// later decision. Each node persists the newest table that it has seen, and loads that table at startup. Otherwise, a
+// restarted node could use a quorum that the other nodes no longer use.
 //
 // Each set has an epoch, too: the epoch of the table in which the set's holders last changed. Every message to a
 // replica names the set's epoch. The replica refuses the message if its own table gives the set another epoch (package

@@ -68,7 +68,7 @@ func formatNumbers(numbers []int) string {
 	return strings.ReplaceAll(text, " ", ", ")
 }
 
-// AcceptLoss gives up on the lost nodes, and returns the table that follows t. Each partition that has lost its
+// AcceptLoss gives up on the lost nodes, and returns the table that replaces t. Each partition that has lost its
 // majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are assigned
 // to the fallback node, and start out empty.
 func AcceptLoss(t *Table, lost func(NodeID) bool, fallback NodeID) (*Table, Loss) {

@@ -7,8 +7,9 @@ import "slices"
 //
 // A partition has one place to fill for each of its replicas. A place that has been given to a node is called a slot. A
 // node's share is the number of partitions that it should hold, which may be fractional; share.low is that number
-// rounded down. The pool is a vertex that limits how many shares are rounded up. These are the steps of a path, and
-// their costs:
+// rounded down. Only maxRoundedUp shares may be rounded up. The network has a vertex for each partition, node and slot.
+// One more vertex, the pool, lets a node round its share up if another node rounds down. These are the steps of a path,
+// and their costs:
 //
 //   - Partition -> node gives an empty place to the node. It costs 0 if the node held the partition in the old table (a
 //     previous holder), else 1.
@@ -35,8 +36,8 @@ type search struct {
 	queue  []int // vertices to which a cheaper path was found
 	queued []bool
 
-	zoneMaxCost []int // by zone: upper bound on the cost of reaching any of its nodes
-	maxCost     int   // upper bound on the cost of reaching any node
+	zoneMaxCost []int // by zone: no node of the zone costs more than this to reach
+	maxCost     int   // no node costs more than this to reach
 
 	taken []bool // by vertex: whether an applied path uses it; a slot counts as its partition
 }

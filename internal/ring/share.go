@@ -118,10 +118,9 @@ func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 	return sum >= limits.zone*l.weight
 }
 
-// evenShares helps to fill the partitions' preference orders, one position at a time. A node's share is the number of
-// partitions in which it should get the next position. unranked[i] lists the holders of partition i that have no
-// position yet. places is the number of unfilled positions per partition. A node that appears in n lists gets the share
-// n/places.
+// evenShares returns, for each node, in how many partitions it should take the next position of the preference order.
+// unranked[i] lists the holders of partition i that have no position yet. places is the number of unfilled positions
+// per partition. For example, if a node is unranked in 90 partitions and places is 3, its share is 30.
 func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)
 	for _, list := range unranked {

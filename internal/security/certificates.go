@@ -31,8 +31,8 @@ const (
 	keyFile         = "tls.key"
 )
 
-// etcdPairFile holds both the certificate and its key in etcd's copy. One rename replaces both, so a failed copy cannot
-// leave a new certificate beside an old key.
+// etcdPairFile is the file from which the embedded etcd reads both the certificate and its key (see etcdCopy). One
+// rename replaces both, so a failed update cannot leave a new certificate beside an old key.
 const etcdPairFile = "tls.pem"
 
 // certPollInterval is how often Watch reads the files. A change is applied only after two consecutive reads return the

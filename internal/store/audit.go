@@ -25,7 +25,7 @@ import (
 //
 // A write updates both the digest and the files, so it does not change the difference between them. A difference that
 // the audit finds can therefore be corrected later, despite further writes. Until that correction, the leaf is marked
-// as suspect: its hash does not match its files. The difference stays valid until the leaf is corrected or its
+// as suspect: its hash does not match its files. The difference changes only when the leaf is corrected or its
 // partition is discarded.
 type audit struct {
 	s      *Store
@@ -290,8 +290,8 @@ func (a *audit) differences() (diffs [leafCount]uint64, valid bool) {
 }
 
 // surplus returns the partition's tally minus the tally computed from its files. The audit must cover all leaves. ok is
-// false if a file's damage is not journalled yet, or if the tally was corrected during the audit. The caller must have
-// checked all files, and holds the store's lock.
+// false if an unreadable file is not yet marked as damaged, or if the tally was corrected during the audit. The caller
+// must have checked all files, and holds the store's lock.
 func (a *audit) surplus() (diff journal.Tally, ok bool) {
 	diff = a.tally
 	for hash, sh := range a.shares {
@@ -308,10 +308,11 @@ func (a *audit) surplus() (diff journal.Tally, ok bool) {
 	return diff, !a.tallyCorrected
 }
 
-// assumeDurable treats queued entries as if they were already durable. Once durable, an entry removes its key's
-// previous record (Entry.Prior) from the digest. So the audit must count that record even if its file is missing.
-// Otherwise the record would be removed twice: by the entry, and by the audit's correction. The caller holds the
-// store's lock.
+// assumeDurable treats queued entries as if they were already durable. The caller holds the store's lock.
+//
+// Suppose that a key's file is missing, and an entry for that key is queued. Once durable, the entry removes the key's
+// previous record (Entry.Prior) from the digest. The audit must not report that record as missing, or the audit's
+// correction would remove it a second time.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
 		a.provisional = a.provisional || it.HasKey() && it.Part == a.part

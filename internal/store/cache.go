@@ -13,7 +13,7 @@ import (
 // A cacheEntry is a cached record with its value inline.
 type cacheEntry struct {
 	rec register.Record
-	gen uint32 // the partition's generation when cached; a discard raises it, and reads then ignore the entry
+	gen uint32 // the partition's generation when cached; reads ignore the entry once the partition is discarded
 }
 
 // cost estimates the memory that the entry takes, in bytes.
@@ -105,7 +105,8 @@ func (s *Store) cacheRecord(v *view, rec *register.Record) {
 // write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often
 // read soon. The key's next write needs this record, too. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {
-	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // after a replay, the file may be newer
+	// A record that was replayed from the journal is not cached, because the key file may hold a newer one.
+	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered {
 		return
 	}
 	if s.m.unwritten(job.key) == job.item {

@@ -16,7 +16,7 @@ type phase int
 const (
 	phaseIdle      phase = iota
 	phaseCreating        // the next segment is being created
-	phaseWaiting         // waiting until the journal write (batch) in flight ends; later ones use the next segment
+	phaseWaiting         // waiting for the current batch (journal write) to end; later batches go to the next segment
 	phaseWriteback       // waiting until all records of the old segments are written to their key files
 	phaseSyncing         // those files are being made durable
 	phaseSaving          // the snapshot (checkpointer.state) is being saved
@@ -33,9 +33,9 @@ type checkpointer struct {
 	began     time.Time // when this checkpoint began; used only for Events.Checkpointed
 	busy      bool      // the current phase's checkpointStep is running
 	requested bool      // a checkpoint was requested although the segment is not full
-	// fileFailed is true if a key file could not be written since phaseWriteback began. That phase normally writes only
-	// the files that the checkpoint waits for. After a failure it handles all pending files, because some may be
-	// deletions that free space.
+	// fileFailed is true if a key file could not be written since phaseWriteback began. In that phase, the store
+	// normally writes only the key files that the checkpoint waits for. After a failure, the store also works on the
+	// other pending key files. The disk may be full, and a pending deletion would free space.
 	fileFailed  bool
 	nextSegment uint64           // ID of the segment being created
 	state       snapshot         // the state to save; copied when the journal switched to the new segment

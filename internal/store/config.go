@@ -35,7 +35,9 @@ type Config struct {
 	FileWriters    int           // number of goroutines that write key files
 	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 
-	Clock func() time.Time // times the delay before repair and the expiry of staged values; defaults to time.Now
+	// Clock returns the current time; the default is time.Now. The store uses it to expire unused uploads, and to
+	// measure suspectRepairDelay.
+	Clock func() time.Time
 
 	Events Events
 }
@@ -117,8 +119,8 @@ type Events struct {
 	StagedExpired func(files int, bytes int64)
 	// Damaged: a key file was found to be damaged; foundBy is FoundByRead or FoundByScrub.
 	Damaged func(ctx context.Context, file, what, foundBy string)
-	// Suspected: a scrub (the background check of all key files) found a group of keys that no longer matches its
-	// stored hash. The group is called a leaf. Files have vanished or were replaced by older versions.
+	// Suspected: a scrub (the background check of all key files) found a leaf that no longer matches its stored hash.
+	// A leaf is a group of keys. A mismatch means that key files have vanished or were replaced by older versions.
 	Suspected func(folder string, leaf int)
 	// Stray: a scrub found an unexpected file in a partition's folder, and left it alone.
 	Stray func(file string)

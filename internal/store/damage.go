@@ -88,8 +88,8 @@ var (
 )
 
 // recordDamage journals a mark for the damaged copy of k. If there are too many marks already, it makes the key's leaf
-// suspect instead. A leaf is a group of keys with one hash in the digest. In a suspect leaf, each key is untrusted
-// until it is rewritten. It returns errNothingToRecord if neither entry is needed.
+// suspect instead. A leaf is a subset of a partition's keys. In a suspect leaf, each key is untrusted until it is
+// rewritten. recordDamage returns errNothingToRecord if there is no need to mark the copy or to make the leaf suspect.
 func (s *Store) recordDamage(ctx context.Context, k key.Key, write func(context.Context, *item) error) error {
 	hash, part := s.cfg.Locate(k)
 	gen := s.generations[part].Load()

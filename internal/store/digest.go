@@ -200,8 +200,7 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 }
 
 // inMemoryEntries returns the inventory entries that are known without reading a file. They describe copies marked as
-// damaged, and records whose key files are not written yet. Only the leaves that the audit (a walk over the partition's
-// files) covers are included.
+// damaged, and records whose key files are not written yet. A key is skipped if a.wanted is false for its leaf.
 func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

@@ -164,7 +164,7 @@ func (s *Store) isInstalled(job fileJob, target string) (bool, error) {
 }
 
 // isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file
-// already holds the new record. The caller must not quarantine that file as if it were the old damaged copy.
+// already holds the new record. So even if the item replaces a damaged copy, the key file must not be quarantined.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
 		return false

@@ -26,7 +26,7 @@ import (
 //	keys/p0311.g7/deleted/k-NAME  tombstones of the same partition
 //	keys/p0311.g7/tkNAME        a temporary file, to be renamed
 //	staging/                    large values: u-ID until a record refers to them, then s-ID
-//	quarantine/                 files that were found damaged, or that lost to another file of the same key
+//	quarantine/                 files that were found damaged, or superseded by another file of the same key
 //
 // Any other name is a stray, such as .DS_Store or lost+found. The store ignores strays and leaves them in place.
 // Only a stray in journal/ stops a start (see segmentIDs).
@@ -119,9 +119,9 @@ func isStagingPath(path string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a staged value once a record refers to it. The file is already a complete key file, and
-// only needs to be renamed. An uploaded value has a fresh id. A value copied from the local key file uses the record's
-// ballot as its id. In both cases the path is never reused, so the delayed removal of an old staged file cannot delete
-// a newer one.
+// only needs to be renamed. No id is used twice, so the delayed removal of an old staged file cannot delete a newer
+// one. An upload gets a fresh id. If the store instead copies the value from the key's existing file, the id is the new
+// record's ballot.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the
@@ -323,7 +323,7 @@ func (s *Store) fixFileNames(folder, dir string) error {
 		}
 		if t != nil {
 			k = t.Key
-			known = name == key.HashedName(k) || strings.EqualFold(name, key.FileName(k)) // false for a backup, "k-Foo~"
+			known = name == key.HashedName(k) || strings.EqualFold(name, key.FileName(k)) // false for strays: "k-Foo~"
 		}
 		if !known || s.fileName(k) == name {
 			continue
@@ -337,9 +337,10 @@ func (s *Store) fixFileNames(folder, dir string) error {
 
 // renameKeyFile gives k's file the name that this file system needs. t is the file's trailer, or nil if it is damaged.
 //
-// The key may have a value or tombstone under that name already. An older release does not look for hashed names of
-// short keys, so it writes a second file. The file with the higher ballot stays, and the other moves to quarantine. A
-// damaged file counts as the newer one, so that reads report damage instead of a record that may be outdated.
+// The key may have a value or tombstone under that name already. For example, this release stores 'Foo' under a hashed
+// name. After a downgrade, the older release overlooks that file and writes a second one, k-Foo. The file with the
+// higher ballot stays, and the other moves to quarantine. A damaged file counts as the newer one, so that reads report
+// damage instead of a record that may be outdated.
 func (s *Store) renameKeyFile(folder, from string, k key.Key, t *keyfile.Trailer) error {
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		rival := s.keyPath(folder, k, kind)

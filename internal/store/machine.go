@@ -197,7 +197,7 @@ func (m *machine) makeVisible(it *item) {
 	p := &m.state.parts[it.Part]
 	s := m.slots[it.Key]
 	s.unsynced--
-	if !m.state.trust.knowsShare(it) { // the old copy's contribution to the digest is unknown
+	if !m.state.trust.knowsShare(it) { // the replaced record's part in the partition's digest is unknown
 		m.addSuspect(it.Part, leafOf(it.hash), it.segment)
 	}
 	if it.Kind == journal.MarkDamaged {
@@ -288,10 +288,12 @@ func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records from before a leaf became suspect (was found not to
-// match its key files). While such records remain, the leaf's hash must not be recomputed from the files. Suppose that
-// the file of such a record was lost. The recomputed hash would omit the record, but a replay after a crash would
-// restore the record's file. The hash and the files would then disagree again.
+// mayReplay reports whether the journal may still hold records written before a leaf became suspect. A leaf is suspect
+// if its hash may not match its key files.
+//
+// While mayReplay is true, the leaf's hash must not be recomputed from the files. Suppose that a record is still in the
+// journal, but its key file was lost. The recomputed hash would omit the record. After a crash, the journal replay
+// would restore the file, and the hash would be wrong again.
 func (m *machine) mayReplay(u *suspectLeaf) bool { return u.segment >= m.segments[0].id }
 
 // isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its

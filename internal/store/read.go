@@ -11,8 +11,8 @@ import (
 )
 
 // Head and Read answer from memory if they can. Otherwise they read the key's file without a lock, so a write may
-// interfere. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence number. A reader
-// that sees a new sequence number may start over.
+// interfere. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence number. If that
+// number changes during a read, the read may have to start over; headOnce and readOnce say when.
 
 // errRaced means that a write interfered with a read. Only retryRaced sees this error.
 var errRaced = errors.New("a write overlapped the read")
@@ -51,8 +51,8 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 }
 
 // headOnce makes one attempt for head. Any write to the stripe causes a retry. This is stricter than readOnce, because
-// writers rely on head for the exact record that they replace. They remove that record from the digest, the hashes that
-// summarize a partition.
+// writers rely on head for the exact record that they replace. A writer must remove that record from the partition's
+// digest (a set of hashes over its records).
 func (s *Store) headOnce(ctx context.Context, v *view, allowUntrusted bool) (register.Record, error) {
 	trusted := v.untrustedReason == ""
 	switch {
@@ -73,7 +73,7 @@ func (s *Store) headOnce(ctx context.Context, v *view, allowUntrusted bool) (reg
 	switch {
 	case err != nil:
 		return register.Record{}, s.reportDamage(ctx, v.key, err)
-	case outdated && allowUntrusted: // the digest includes the record last written, not the one in the file
+	case outdated && allowUntrusted: // the file has lost its last write, but the digest still includes that write
 		return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, nil
 	case outdated:
 		return register.Record{}, s.reportOutdated(v.folder, v.key)
@@ -127,7 +127,7 @@ type view struct {
 	hash            uint64
 	gen             uint32           // the partition's generation, which rises when its records are discarded
 	seq             uint64           // the sequence number of the key's stripe
-	unwritten       *item            // the newest durable record, if its file is still to be written
+	unwritten       *item            // the newest record in the journal, if durable but not yet in the key's file
 	head            *register.Record // the record in the key's file, if the stripe has cached it
 	folder          string
 	untrustedReason string        // why the copy is not trusted; "" for a trusted copy

@@ -157,7 +157,7 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 	it := &item{Entry: e, segment: seg.id, recovered: true}
 	if e.HasKey() {
 		if e.Gen < m.state.parts[e.Part].gen {
-			// This cannot happen, because the journal has all entries of a generation before the discard that ends it.
+			// This cannot happen: in the journal, a generation's entries all precede the discard that ends it.
 			// The check is a safeguard: such an entry would bring back discarded records.
 			return
 		}

@@ -201,7 +201,7 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s, a := sc.s, sc.slice
 	s.mu.Lock()
 	diffs, valid := a.differences()
-	var changed []int // suspect leaves in which a repaired key has lost its latest write
+	var changed []int // leaves that are already suspect and have stale keys; see newRecheckItem
 	for leafID := range s.m.state.trust.suspects {
 		if valid && leafID.Partition == a.part && a.wanted(leafID.Leaf) && len(a.staleHashes(leafID.Leaf)) > 0 {
 			changed = append(changed, leafID.Leaf)

@@ -287,10 +287,10 @@ func (p pausingFS) Walk(dir string, yield func(name string) error) error {
 	return p.FS.Walk(dir, yield)
 }
 
-// Scrub returns a Task that runs one scrub pass. The pass compares key files with leaves, the stored hashes of groups
-// of keys. It works in slices, each a range of leaves. It calls beforeSlice before each slice, and afterSlice once the
-// slice's findings are durable. afterSlice receives a function that reports whether a leaf was checked in that slice.
-// Concurrent changes can make a leaf impossible to check.
+// Scrub returns a Task that runs one scrub pass. A leaf is the stored hash of a group of keys. The pass checks each
+// leaf against the files of its keys. It works in slices, each a range of leaves. It calls beforeSlice before each
+// slice, and afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether a
+// leaf was checked in that slice. Concurrent changes can make a leaf impossible to check.
 func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, conclusive func(leaf int) bool), done func(error)) *Task {
 	return sd.newTask(func(t *Task) error {
 		sc := &scrubber{s: sd.s, write: t.write}
@@ -321,8 +321,8 @@ func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, c
 	}, done)
 }
 
-// MarkDamage returns a Task that writes one copy's damage mark to the journal. Reads that find a damaged copy queue it
-// for marking. MarkDamage returns false if that queue is empty.
+// MarkDamage returns a Task that marks one copy as damaged in the journal. When a read finds a damaged copy, it adds
+// the copy to a queue. The Task takes its copy from that queue. MarkDamage returns false if the queue is empty.
 func (sd *Stepped) MarkDamage() (*Task, bool) {
 	if len(sd.s.toMark) == 0 {
 		return nil, false
@@ -374,7 +374,7 @@ func (sd *Stepped) Suspects() []inventory.LeafID { return sd.s.Suspects() }
 func (sd *Stepped) IsSuspect(leafID inventory.LeafID) bool { return sd.s.IsSuspect(leafID) }
 
 // AllSuspects returns all suspect leaves: those found not to match their files. Unlike Suspects, it includes leaves
-// that are not ready for repair.
+// that became suspect too recently to be repaired.
 func (sd *Stepped) AllSuspects() []inventory.LeafID { return sd.s.m.state.trust.suspectLeaves() }
 
 // IsUntrusted reports whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.

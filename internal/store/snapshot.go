@@ -145,8 +145,9 @@ const (
 	// sparseMagic starts the sparse format, which omits the digests of empty partitions. A digest is an array of
 	// hashes, called leaves, that summarizes a partition's records.
 	sparseMagic = checkpointMagicPrefix + "4\n"
-	// maxDensePartitions is the largest partition count that uses the dense format, which stores every digest. The
-	// first release supports this many partitions and reads only that format. Larger stores use the sparse format.
+	// maxDensePartitions is the largest partition count that uses the dense format, which stores every digest. Larger
+	// stores use the sparse format. This count is the most that estorajed's first release supports, and that release
+	// reads only the dense format.
 	maxDensePartitions = 1 << 14
 )
 

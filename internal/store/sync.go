@@ -46,8 +46,8 @@ func (r *recentWrites) add(it *item) {
 	r.sinceSync[it.hash] = writtenRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
-// lookup returns the record that was last written to the key's file. It returns the zero Prior if the file was not
-// written recently. A file that holds an older record is outdated.
+// lookup returns the ballot, kind and length of the record that was last written to the key's file. A file that holds
+// an older record is outdated. The result is zero if the file was not written recently.
 func (r *recentWrites) lookup(hash uint64) journal.Prior {
 	if f, ok := r.sinceSync[hash]; ok {
 		return f.Prior

@@ -22,10 +22,10 @@ import (
 // its leaf, called the record's share. The leaf is the XOR of these shares. A leaf that does not match its key files
 // becomes suspect, and all its keys lose trust.
 //
-// Marks and suspect leaves must survive a restart, so a checkpoint saves them (see snapshot). Each begins and ends with
-// a journal entry. A replay applies these entries in their original order, and the checkpoint saves the result. A
-// damaged file is moved to quarantine only after its mark is durable. A power cut may undo the move, but the mark
-// survives, so the file is still not trusted.
+// Marks and suspect leaves must survive a restart, so a checkpoint saves them (see snapshot). Every change to them is
+// also a journal entry, and a restart replays these entries in their original order. A damaged file is moved to
+// quarantine only after its mark is durable. A power cut may undo the move, but the mark survives, so the file is still
+// not trusted.
 type trustState struct {
 	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
 	suspects    map[inventory.LeafID]*suspectLeaf
@@ -38,7 +38,7 @@ const (
 	// A key in a suspect leaf becomes trusted again when it is rewritten. maxTrustedKeys limits the total number of
 	// such keys. At this limit, the store refuses writes that would replace an untrusted copy.
 	maxTrustedKeys = 1 << 20
-	maxRecheckKeys = 4 << 10 // maximum number of keys in one Recheck entry
+	maxRecheckKeys = 4 << 10 // maximum number of keys in one journal entry of kind Recheck (see trustState.recheck)
 )
 
 // A mark stands for one damaged copy.
@@ -153,9 +153,9 @@ func (d *trustState) revokeTrust(susp *suspectLeaf, hash uint64) {
 	d.trustedKeys += len(susp.trusted)
 }
 
-// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A share was
-// unknown only if the copy's ballot was unreadable. The leaf's hash has just been recomputed without such copies, so
-// their shares are now 0.
+// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. Until now,
+// copies with an unreadable ballot had unknown shares. The leaf's hash has just been recomputed without these copies,
+// so their shares are now known to be 0.
 func (d *trustState) clearSuspect(leafID inventory.LeafID) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)

@@ -175,10 +175,11 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 // record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. The
-// write must remove the old record from the digest, the hashes that summarize a partition. So loadPrior reads even a
-// copy that may be damaged or outdated. If the file is unreadable, only the record's kind is known: the folder shows
-// whether it is a value or a tombstone.
+// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit.
+//
+// A partition's digest is a set of hashes over its records, and each write must remove the old record from it. The old
+// record is therefore needed even if the copy may be damaged or outdated. If the file is unreadable, only the record's
+// kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false

@@ -62,10 +62,9 @@ func (m *machine) overMemoryLimit() bool {
 // nextFile returns the job for the key that has waited longest for writeback.
 //
 // A checkpoint cannot drop old journal segments until their records are in key files. If the journal fills again before
-// the checkpoint ends, all writes stop. To help a waiting checkpoint finish sooner, nextFile defers the records of the
-// newest segment, which the checkpoint keeps. Deferring also saves file writes for hot keys. nextFile stops deferring
-// if pending records take too much memory (see overMemoryLimit), or if a file write has failed (see
-// checkpointer.fileFailed).
+// the checkpoint ends, all writes stop. So while a checkpoint waits, nextFile serves only the old segments, and defers
+// the records of the newest one. Deferring also saves file writes for hot keys. nextFile stops deferring if pending
+// records take too much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(diskFull bool) (fileJob, bool) {

@@ -16,7 +16,7 @@ import (
 
 // An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which Go's
 // garbage collector need not scan. The counters add up: ended = exported + failed + dropped + pending. This equation
-// may be briefly off while the methods add and send run.
+// may be briefly off during a call to exportQueue.add or exportQueue.send.
 type exportQueue struct {
 	client       otlptrace.Client
 	buildRequest func(spans []byte) exportRequest

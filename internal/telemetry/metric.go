@@ -20,8 +20,8 @@ type Metric struct {
 
 	Buckets []float64 // upper bounds of a histogram's classic buckets
 
-	// Fold, if set, reduces the number of series. It receives a combination of label values, as one index per label.
-	// Fold may overwrite the indexes; the combination is then recorded in the series with the new indexes.
+	// Fold, if set, merges series. It receives a combination of label values, as one index per label, and may change
+	// the indexes in place. For example, it can change a rare status code to "other", so that the code needs no series.
 	Fold func(indexes []int)
 
 	// Lazy, if set, reports whether a series is hidden until its first observation. It applies to histograms only.

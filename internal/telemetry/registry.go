@@ -62,9 +62,9 @@ func NewMetrics(table []Metric) *Metrics {
 	return m
 }
 
-// register registers one metric and stores its series in row.Target. It normally returns nil. A ScrapedCounter or
-// ScrapedGauge is not registered here: register returns its descriptor, and the caller registers all these descriptors
-// as one collector.
+// register registers one metric and stores its series in row.Target. For a ScrapedCounter or ScrapedGauge, it only
+// returns the metric's descriptor. The caller then registers all such descriptors as one collector. For the other
+// types, register returns nil.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
 	c := &familyCollector{desc: prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)}
 	switch into := row.Target.(type) {

@@ -12,7 +12,7 @@ const sectorSize = 512
 type sector = [sectorSize]byte
 
 // An inode is a file's contents, or a folder. A sector that is missing from inode.sectors reads as zeros. A write
-// replaces a sector with a changed copy, so several maps can share one sector.
+// replaces a sector with a changed copy, so inode.sectors and inode.durable can safely point to the same sector.
 type inode struct {
 	folder  bool
 	size    int64

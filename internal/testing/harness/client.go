@@ -105,7 +105,7 @@ func (r Response) TraceID() string {
 }
 
 // NothingChanged reports whether the answer to a failed write says that nothing was changed. An 'outcome unknown'
-// answer does not count, although it may quote these words from one replica's error.
+// answer does not count, even if it quotes one replica's error that ends in 'nothing was written'.
 func (r Response) NothingChanged() bool {
 	return bytes.Contains(r.Body, []byte("; nothing was ")) && !bytes.Contains(r.Body, []byte("outcome unknown"))
 }

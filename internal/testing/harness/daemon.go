@@ -124,9 +124,9 @@ const (
 	pollDivisor = 50
 )
 
-// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the last error from before
-// that moment, or else the error of the first attempt. The pauses grow over time, because each attempt uses CPU time on
-// the nodes.
+// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the error of the last attempt
+// that finished in time. If none finished in time, it returns the first attempt's error. The pauses grow over time,
+// because each attempt uses CPU time on the nodes.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
 	var lastErr error

@@ -249,10 +249,10 @@ func (c *HistoryClient) recordResponse(op *history.Operation, resp Response, err
 		op.Result = history.Refused
 		return true
 	case resp.Status >= http.StatusBadRequest && (op.Kind != history.Get || resp.Status != http.StatusNotFound):
-		return false // 429: the operation was never started
+		return false // a 4xx such as 429 means that the operation was never started
 	}
 	op.Result = history.Done
-	op.Created = resp.Status == http.StatusCreated // 200 does not prove that the key existed before
+	op.Created = resp.Status == http.StatusCreated // op.Replaced stays false: a new key may also get a 200
 	if op.Kind == history.Get && resp.Status == http.StatusOK {
 		op.Got, err = strconv.ParseUint(string(resp.Body), 10, 64)
 		if err != nil {

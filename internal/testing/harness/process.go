@@ -125,9 +125,9 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Freeze suspends all threads, so that the process sends nothing more. Freeze does not wait for a thread that is
-// blocked in a disk sync. That is safe: when the sync finishes, the kernel suspends the thread before it can run any
-// more of the program's code.
+// Freeze suspends all threads, so that the process sends nothing more. It waits until each thread is suspended or is
+// blocked in a disk sync. A blocked thread is harmless: when the sync finishes, the kernel suspends the thread before
+// it can run any more of the program's code.
 func (p *Process) Freeze(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err

@@ -54,7 +54,7 @@ type Operation struct {
 	Key      string
 	Kind     Kind
 	Value    uint64 // for a put: the number of the value to write
-	Expected uint64 // for If-Match: the number of the expected value; the condition fails if that value was never written
+	Expected uint64 // for If-Match: the number of the value that the key must have; 0 never matches
 	Result   Result
 	Got      uint64 // for a successful read: the number of the value returned
 	Created  bool   // the write succeeded, and the key is known to have had no value before

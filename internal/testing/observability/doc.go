@@ -3,6 +3,6 @@
 // only four nodes and Prometheus. `make test-observability` runs both tests. The unit tests of the helper functions
 // need none of these programs.
 //
-// The rules use time windows of minutes or hours, but the test runs for only a few minutes. So Prometheus reads the
+// The rules use time windows of minutes or hours, but a test runs for only a few minutes. So Prometheus reads the
 // rules with all durations divided by a constant factor (see [speedup]). Nothing else in an expression changes.
 package observability

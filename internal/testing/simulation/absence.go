@@ -55,7 +55,7 @@ func (w *world) beginAbsence(n *node, crashes, clockStops bool) {
 }
 
 // skipTime advances the wall clocks by d, while simulated time stands still. Each node's clock jumps after its own
-// short random delay. Until then, the timestamps of other nodes may look too far in the future to it.
+// short random delay. A node whose clock has not jumped yet may find other nodes' timestamps too far in the future.
 func (w *world) skipTime(d time.Duration) {
 	w.skipped += d
 	w.logf("wall clocks skip %v", d)

@@ -315,8 +315,8 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 //
 // A blind write cannot name its real predecessor, so overwritten fills in that link. Among newVersion and its
 // ancestors, it finds the earliest blind write whose version is above the ballot. It then makes oldVersion that write's
-// predecessor in c.parent. The result is false if there is no such blind write. It is also false if the new link would
-// drop the write's former predecessor from the chain.
+// predecessor in c.parent. The result is false if there is no such blind write. The predecessor that c.parent held
+// until now must stay in the chain, so the result is also false if oldVersion cannot be traced back to it.
 func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp
 	for ; !newVersion.IsZero(); newVersion = c.parent[newVersion] {

@@ -9,8 +9,8 @@ import (
 )
 
 // This file checks that the cluster converges after the faults. Scrubs (checks of all key files) and repairs continue
-// until all copies are equal and undamaged, and no leaf is suspect. A leaf is a group of keys with one hash in the
-// partition's digest. It is suspect if that hash does not match the key files.
+// until all copies are equal and undamaged, and no leaf is suspect. A leaf is a group of keys. The partition's digest
+// holds one hash per leaf. A leaf is suspect if its hash does not match its key files.
 
 const (
 	convergeTimeout  = 5 * time.Minute

@@ -98,8 +98,8 @@ func (e *entryWrite) stage(content string) {
 }
 
 // begin starts the delegation, which offers the write to one coordinator after another until the deadline. If the entry
-// node is a replica, it sometimes starts with an optimistic round. It then coordinates the write itself for one Paxos
-// round, at the risk of a conflict with other coordinators.
+// node is a replica, it sometimes starts with an optimistic round: a single Paxos round that it coordinates itself.
+// That round may conflict with other coordinators.
 func (e *entryWrite) begin() {
 	e.delegation = register.NewDelegation(e.id)
 	e.scheduleOn(e.n, e.deadline-e.now, e.expire)

@@ -177,9 +177,9 @@ func (w *world) jumpClock(n *node) fault {
 // damageCopy damages a copy of a key on disk. Usually a majority of the copies stays intact, but some runs damage a
 // majority, which puts the key beyond repair.
 //
-// Runs with tampering (tamper.go) never damage a majority. Damage can make a node distrust a whole leaf (a group of
-// keys that share one digest hash) until all its keys are repaired. So one key beyond repair would leave the leaf's
-// other keys untrusted forever.
+// Runs with tampering (tamper.go) never damage a majority. Tampering makes a node distrust a whole group of keys,
+// called a leaf. The node trusts the leaf again only when every key in it is repaired. With one key beyond repair, the
+// leaf would stay untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
 	tolerable := w.canLoseLeaf(n, c)
 	if !tolerable && (w.profile.tamperRate > 0 || !w.chance(w.profile.majorityDamageRate)) {

@@ -16,7 +16,7 @@ import (
 // a node has caught up. The functions below execute these decisions, as packages node and repair do.
 
 const (
-	maxTables          = 60                     // moves pause at this many ring tables, until the faults end
+	maxTables          = 60                     // after this many ring tables, moves pause until finishMoves runs
 	reportTimeout      = 300 * time.Millisecond // the longest wait for nodes to report whether they have caught up
 	maxConcurrentMoves = 4                      // maximum number of concurrent moves per node
 )

@@ -43,8 +43,8 @@ type node struct {
 	away            bool                        // it reaches no node, and no node reaches it
 	clockStopped    bool                        // while it is away, its wall clock stands still; see absence.go
 	generation      [partCount]uint64           // by partition: the epoch in which its copies were last discarded
-	cutTo           [nodesMax + 1]bool
-	slowTo          [nodesMax + 1]bool // by destination: messages are lost (cutTo) or delayed (slowTo)
+	cutTo           [nodesMax + 1]bool          // by destination: its messages are lost
+	slowTo          [nodesMax + 1]bool          // by destination: its messages are delayed
 
 	// In-memory state.
 	stalledUntil     time.Duration // it does nothing until then
@@ -225,7 +225,7 @@ func (w *world) diskError(n *node, op, name string) error {
 	return nil
 }
 
-// readError makes the read of a key file fail once. The store may then take the copy for damaged, so the checker counts
+// readError makes the read of a key file fail once. The store may then treat the copy as damaged, so the checker counts
 // the copy as damaged too. readError injects no failure that would leave a key without a majority of intact copies.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))

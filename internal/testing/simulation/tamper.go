@@ -169,8 +169,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// Do not ask the store before it has written the key file. Only then does it notice if the value's staged bytes
-	// (uploaded ahead of the record) are lost.
+	// A large value waits in a staged file, which may have been lost. The store notices that loss only when it writes
+	// the key file. Until then, rely on n.maybeSuspect instead of asking the store.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}

@@ -40,8 +40,9 @@ func (w *world) rewrite(c *checker, deadline time.Duration, onDone func()) {
 	}
 	op := w.newOp(49, c, pick(w.rng, put, put, del), nil)
 	op.onDone = func() {
+		// A delete that found no value does not count as done. It is retried, because damaged copies may remain.
 		switch {
-		case op.result == done: // retry a delete that found no value: it may have left damaged copies on disk
+		case op.result == done:
 			onDone()
 		case w.now > deadline:
 			w.fail("%s cannot be rewritten although all faults are over: %v", c.key, op)

@@ -8,7 +8,7 @@ import (
 	"sync"
 )
 
-// Counts holds the counters of events over all runs. It is safe for concurrent use.
+// Counts records how often each event happened, summed over all runs of a test. It is safe for concurrent use.
 type Counts struct {
 	mu      sync.Mutex
 	byEvent map[string]int

@@ -17,9 +17,9 @@
 // every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle
 // (converge.go). No goroutine may leak.
 //
-// The random seed determines each client's load, the faults and their times, and each network path's sequence of random
-// numbers. It does not determine the order in which goroutines run, and thus which message gets which number. So a seed
-// that failed once is likely, but not certain, to fail again.
+// The random seed determines each client's load, the faults and their times, and the random numbers that decide delays
+// and losses on each network path. It does not determine the order in which goroutines run, so a rerun may delay or
+// lose different messages. A seed that failed once is therefore likely, but not certain, to fail again.
 //
 // Two things differ from a real node. First, a goroutine of a frozen node blocks only when it uses the disk, clock,
 // network or clients. Until then it keeps running, and the node's timers still fire. Second, a starting node does not

@@ -164,8 +164,8 @@ func (in *incarnation) handleAsk(ctx context.Context, k key.Key, m register.Mess
 
 // stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes
 // and staging ID. From the answer to a Look (a request for the replica's record), it also removes the history and
-// metadata. The exception is a Look from a survey, in which repair compares all copies of a key. Only answers to a
-// survey have Clock set.
+// metadata, unless the Look belongs to a survey (repair's comparison of all copies of a key). stripForWire recognizes
+// an answer to a survey by its nonzero Clock.
 func stripForWire(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {

@@ -6,8 +6,8 @@ import (
 	"net/http"
 )
 
-// measureAgainstBaseline compares the CPU time of a write with that of another build of the daemon, which -baseline
-// names. Each repetition starts new clusters, for the reason given at measureTelemetry.
+// measureAgainstBaseline compares the CPU time per write of two builds: the current one and the one given by -baseline.
+// Even two clusters of the same build can differ in speed. To average that out, each repetition starts new clusters.
 func (b *bench) measureAgainstBaseline(ctx context.Context) error {
 	if b.baseline == "" {
 		fmt.Println("Not measured: -baseline names no other build.")

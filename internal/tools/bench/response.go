@@ -52,7 +52,7 @@ func responseComplete(buf []byte, method string, valueSize int) (bool, error) {
 }
 
 // contentLength returns the Content-Length from header lines that all end in CRLF. A case-sensitive match is enough,
-// because both the daemon and the bare server use the canonical spelling.
+// because both the daemon and the minimal HTTP server in bare.go use the canonical spelling.
 func contentLength(header []byte) (int, bool) {
 	const name = "\r\nContent-Length: "
 	_, after, ok := bytes.Cut(header, []byte(name))

@@ -91,8 +91,8 @@ func parseFlags(args []string) (o options, err error) {
 	return o, nil
 }
 
-// run is the whole program, for two processes. The parent stays outside the campaign's namespaces, and starts the child
-// inside them.
+// run is the entry point of both the parent and the child process. The parent stays outside the campaign's namespaces,
+// and starts the child inside them.
 func run(ctx context.Context, args []string, out io.Writer) (code int, err error) {
 	o, err := parseFlags(args[1:])
 	if err != nil {

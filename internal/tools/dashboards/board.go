@@ -152,13 +152,13 @@ func stringArray(values ...string) dashboard.StringOrArrayOfString {
 }
 
 // restarted selects the nodes that started within the last minute. The changes() term works even if the node's clock is
-// wrong, but needs a sample from before the restart. The time() term catches a node that was down too long to have one
-// in the window.
+// wrong, but needs a sample from before the restart. The time() term catches a node that was down so long that the
+// last minute has no such sample.
 const restarted = `changes(estorajed_start_timestamp_seconds{$cluster}[1m]) > 0 or time() - estorajed_start_timestamp_seconds{$cluster} < 60`
 
 // newVersion selects the nodes whose version has appeared within the last minute. A node that merely returns from an
-// outage would match too. So the second "unless" excludes nodes that were already seen in the last day, and only with
-// this version.
+// outage would match too. So the second "unless" excludes a node that was seen earlier in the last day and ran no other
+// version in that day.
 const newVersion = `estorajed_build_info{$cluster} unless estorajed_build_info{$cluster} offset 1m unless ` +
 	`(last_over_time(estorajed_build_info{$cluster}[1d] offset 1m) and on (instance) count by (instance) (last_over_time(estorajed_build_info{$cluster}[1d])) == 1)`
 

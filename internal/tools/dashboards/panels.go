@@ -32,8 +32,8 @@ const (
 // byNode is the legend of a query with one series per node.
 const byNode = "{{instance}}"
 
-// orZero is appended to an expression to turn an empty result into 0. If Prometheus has metrics from no node at all,
-// the value is unknown, and the result stays empty.
+// orZero is appended to an expression to turn an empty result into 0. The result stays empty if no node reports any
+// metrics, because the true value is then unknown.
 const orZero = ` or 0 * max(estorajed_ready{$cluster})`
 
 // firingAlerts selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus

@@ -53,8 +53,8 @@ func nodeAddresses(dataDir, firstAddr string) ([]string, error) {
 
 // moveDataDir moves a cluster's data folder to a new location. It returns an error if the cluster is running.
 //
-// The old location lies in the data folder of the standalone node that `make run` starts. A regular file at that
-// location belongs to the standalone node, and is left alone.
+// If 'from' is a regular file, moveDataDir does nothing. The Makefile passes data/cluster as 'from', and a file of that
+// name would belong to the standalone node (`make run`), which keeps its data in ./data.
 func moveDataDir(from, to string) error {
 	if info, err := os.Stat(from); err != nil || !info.IsDir() {
 		return nil
