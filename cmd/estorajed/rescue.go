@@ -47,7 +47,7 @@ func (r *rescueCommand) run(ctx context.Context, c Config, stdout, stderr io.Wri
 	case err != nil:
 		return failUsage(stderr, err)
 	case !r.confirmed:
-		fmt.Fprintf(stdout, "nothing was changed yet. Without %s, %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(r.lost, " and "), loss)
+		fmt.Fprintf(stdout, "nothing was changed yet. If you give up %s: %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(r.lost, " and "), loss)
 		return exitFailure
 	}
 	fmt.Fprintf(stdout, "this node can start again, without %s; %s.\nOn every other surviving node, remove the 'etcd' folder from the data directory before starting that node.\n", strings.Join(r.lost, " and "), loss)

@@ -78,7 +78,7 @@ usage: estorajed [flags]                run a node
        estorajed rescue NODE... [-yes] [flags]
                                         like forget, but for when etcd has permanently lost its majority; run it on a stopped surviving node
        estorajed weight NODE NUMBER [flags]
-                                        change a node's share of the partitions; 0 restores the node's own -weight
+                                        change a node's share of the partitions; 0 returns to its -weight flag
        estorajed pause [flags]          start no new partition moves
        estorajed cancel [flags]         pause, and also roll back the moves in progress
        estorajed resume [flags]         continue moving partitions after pause or cancel

@@ -109,7 +109,7 @@ func (d *digests) expect(field string, lines []string) error {
 	}
 	members, err := httpsfv.UnmarshalDictionary(lines)
 	if err != nil {
-		return refuse(http.StatusBadRequest, ReasonBadRequest, "%s is malformed (%v): write sha-256=:<base64>:; nothing was stored", field, err)
+		return refuse(http.StatusBadRequest, ReasonBadRequest, "%s is malformed (%v): use the form 'sha-256=:<base64>:'; nothing was stored", field, err)
 	}
 	before := len(d.expected)
 	for _, name := range members.Names() {

@@ -93,7 +93,7 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 6s when idle and up to 1m40s under load; each key keeps 2 or more copies"; !strings.HasPrefix(text, want) {
 		t.Errorf("%s\nwant %s", text, want)
 	}
-	if f = newForecast(current, current, 1, func(ring.NodeID) bool { return true }, sizeOf); f.text(nil) != "make no copies, and each key keeps 3 or more copies that can be reached" {
+	if f = newForecast(current, current, 1, func(ring.NodeID) bool { return true }, sizeOf); f.text(nil) != "make no copies, and each key keeps 3 or more reachable copies" {
 		t.Errorf("forecast for an unchanged table: %s; want no copies made", f.text(nil))
 	}
 }

@@ -106,7 +106,7 @@ func newForecast(current, target *ring.Table, self ring.NodeID, up func(ring.Nod
 
 func (f *forecast) text(name func(ring.NodeID) string) string {
 	if f.copies == 0 {
-		return fmt.Sprintf("make no copies, and each key keeps %d or more copies that can be reached", f.minCopies)
+		return fmt.Sprintf("make no copies, and each key keeps %d or more reachable copies", f.minCopies)
 	}
 	var names []string
 	var bytes int64
@@ -125,6 +125,6 @@ func (f *forecast) text(name func(ring.NodeID) string) string {
 		size = "of unknown size"
 	}
 	slices.Sort(names)
-	return fmt.Sprintf("copy %d partitions, %s, to %s, in about %v when idle and up to %v under load; each key keeps %d or more copies that can be reached",
+	return fmt.Sprintf("copy %d partitions, %s, to %s, in about %v when idle and up to %v under load; each key keeps %d or more reachable copies",
 		f.copies, size, strings.Join(names, ", "), idleTime.Round(time.Second), busyTime.Round(time.Second), f.minCopies)
 }

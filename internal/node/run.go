@@ -61,7 +61,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 
 	t.store = t.launch(taskCtx, n.cluster.Run, n.runStore, p.replica.Run,
 		func(ctx context.Context) error {
-			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.DefaultScrubRate})
+			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.MaxScrubRate})
 		},
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
 		n.resumeJoining, n.discardMovedLoop,

@@ -47,10 +47,10 @@ func (o *Observer) ClusterEvents() cluster.Events {
 		},
 		SpaceReclaimed: func(err error) {
 			if err != nil {
-				o.logger.Error("no room could be made in etcd's file; retrying; make sure that all voters are healthy", "error", err)
+				o.logger.Error("cannot free space in etcd's database; retrying; make sure that all voters are healthy", "error", err)
 				return
 			}
-			o.logger.Info("etcd takes changes again")
+			o.logger.Info("etcd accepts changes again")
 		},
 		Defragmented: func(before, after int64, err error) {
 			if err != nil {

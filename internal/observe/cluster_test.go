@@ -25,8 +25,8 @@ func TestClusterEventsAreLogged(t *testing.T) {
 		{func() { e.WatchLost(failure) }, "etcd does not answer, so membership and the ring cannot change; keys are still served; make sure that a majority of the voters is healthy"},
 		{func() { e.LeaseLost(failure) }, "this node lost its liveness lease in etcd; retrying"},
 		{e.Full, "etcd rejects membership and ring changes because its database reached the quota; keys are served, and the etcd leader will free space"},
-		{func() { e.SpaceReclaimed(failure) }, "no room could be made in etcd's file; retrying; make sure that all voters are healthy"},
-		{func() { e.SpaceReclaimed(nil) }, "etcd takes changes again"},
+		{func() { e.SpaceReclaimed(failure) }, "cannot free space in etcd's database; retrying; make sure that all voters are healthy"},
+		{func() { e.SpaceReclaimed(nil) }, "etcd accepts changes again"},
 		{func() { e.Defragmented(2, 1, nil) }, "etcd's file was made smaller"},
 		{func() { e.Defragmented(2, 2, failure) }, "etcd's file could not be made smaller"},
 	} {

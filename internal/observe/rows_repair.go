@@ -65,7 +65,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Target: &f.TombstonesProven,
 			Help: "Tombstones that every replica is known to hold, and that may therefore be removed.",
-			Use:  "The result 'error' means that a replica could not be told yet to remove the tombstone. The count lags behind deletes by a minute or more. Removal slows down while copies are being repaired, and stops while a node is down.",
+			Use:  "The result 'error' means that a replica could not yet be told to remove the tombstone. The count lags behind deletes by a minute or more. Removal slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{
 			Name: "repair_leaves_acquitted_total", Unit: "leaves", Labels: []telemetry.Label{DoneFailed}, Target: &f.LeavesCleared,

@@ -18,8 +18,8 @@ type Report struct {
 	Sent           bool
 	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
-	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time, so
-	// that the next ballot limit (Assignment.MaxBallot) lies above this coordinator's clock.
+	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time. If
+	// its clock lagged behind, its next assignment could carry a deadline (Assignment.MaxBallot) that has passed.
 	Clock Time
 }
 
@@ -113,7 +113,7 @@ func (d *Delegation) HandleReport(number int, r Report) {
 	case d.decided:
 	case r.isDefinite() && (current || r.Changed):
 		if r.Changed && r.Outcome.Version == d.optimisticOutcome.Version {
-			r.Outcome = d.optimisticOutcome // only the proposer knows whether the key was new
+			r.Outcome = d.optimisticOutcome // only the optimistic round saw whether the key existed before
 		}
 		d.decided, d.report = true, r
 	case !current:

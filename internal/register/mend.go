@@ -44,8 +44,8 @@ func (q *Request) Gathered(res MendResult) {
 }
 
 // install replaces a damaged copy, in two steps. First it registers the mend, unlocks the key and asks the caller to
-// run the round. The round cannot start earlier: only a ballot generated after the damage was found is sure to exceed
-// the lost record's ballot. Second, install stores the round's outcome, but only if nothing else was stored meanwhile.
+// run the round. The round's ballot is thus generated after the damage was found, so it exceeds the lost record's
+// ballot. Second, install stores the round's outcome, but only if nothing else was stored meanwhile.
 // A record stored meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is now
 // damaged too.
 func (q *Request) install(ks keyState) Step {

@@ -20,7 +20,7 @@
 // (Message.Evidence), so that the receiver can refuse outdated updates. A state that is not known to be chosen is never
 // copied. Instead, repair has this node's coordinator settle the key: run a Paxos round to choose a state.
 //
-// The package has two more duties. Each node repairs its own damaged copies (leaf.go, sweep.go). The first node of each
+// The package has two more duties. Each node repairs its own damaged copies (leaf.go, damaged.go). The first node of each
 // replica set also purges tombstones: it checks that every replica holds a tombstone, and then tells each replica to
 // remove it (purge.go). An undelivered purge is retried. Losing or abandoning the retries is safe: a later repair round
 // notices that the copies differ, and settles the key again.

@@ -200,7 +200,7 @@ func (c *Comparison) queueKeys(part int, keys []key.Key) {
 }
 
 // differences returns the keys whose copy is newer at the other node (lacking), and those whose copy is newer at this
-// node (newerHere). It skips this node's damaged copies, which are repaired in sweep.go. The boolean result reports
+// node (newerHere). It skips this node's damaged copies, which are repaired in damaged.go. The boolean result reports
 // whether either node has a damaged copy, which may hide a difference.
 func differences(local, remote []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
 	type ballots struct {

@@ -34,8 +34,8 @@ const (
 	progressMagic = "estorajed scrub 1"
 )
 
-// DefaultScrubRate is the default limit on a scrub's read rate, in bytes per second.
-const DefaultScrubRate = 32 << 20
+// MaxScrubRate caps a scrub's read rate, in bytes per second. Below the cap, the flag -scrub-period sets the pace.
+const MaxScrubRate = 32 << 20
 
 // A Pace sets how fast a scrub goes.
 type Pace struct {

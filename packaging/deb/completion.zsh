@@ -14,7 +14,7 @@ commands=(
 	'forget:go on without a node whose disk is lost, and say which keys are lost with it'
 	'certs:make a CA and a certificate for each node, for TLS; run it again to renew certificates or add a node'
 	'rescue:like forget, but for when etcd has permanently lost its majority; run it on a stopped surviving node'
-	'weight:change a node'\''s share of the partitions; 0 restores the node'\''s own -weight'
+	'weight:change a node'\''s share of the partitions; 0 returns to its -weight flag'
 	'pause:start no new partition moves'
 	'cancel:pause, and also roll back the moves in progress'
 	'resume:continue moving partitions after pause or cancel'

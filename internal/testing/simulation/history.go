@@ -113,7 +113,7 @@ func (w *world) checkHistory() {
 //
 // An unanswered write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw.
 // If the write was chosen, its call and return times are both set to the earliest moment at which it can have taken
-// effect. At that moment the write has started, and so has every operation that saw an earlier state.
+// effect. That moment is the latest start time among the write and the operations that saw an earlier state.
 func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	earliest := w.earliestEffectTimes(c)
 	for i, op := range w.history {

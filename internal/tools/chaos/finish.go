@@ -33,7 +33,7 @@ func (c *campaign) runFinalChecks(ctx context.Context) error {
 		}
 		c.checkLinearizable(h)
 	}
-	c.addNote("%d rarely written keys and the hot keys of %d steps were read from each of %d nodes and checked against the acknowledged writes; the check took %s",
+	c.addNote("checked against the acknowledged writes: %d rarely written keys, and %d sets of hot keys (one set per step), each read from %d nodes; the check took %s",
 		keys, len(c.histories), len(c.members), formatSeconds(time.Since(began)))
 	if err := c.checkLogs(false, "at the end"); err != nil {
 		return err

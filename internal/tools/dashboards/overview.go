@@ -43,7 +43,7 @@ func overviewBoard() board {
 					Thresholds(warnAt(threshold{0.1, "orange"}, threshold{0.25, "red"})).NoValue("no requests"),
 			}},
 			{title: "Node comparison", panels: panels{
-				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. 'Ring share' is the node's number of partitions relative to its target. 'Undelivered' counts the keys for which the node missed a write and still awaits it. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
+				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. 'Ring share' is the node's number of partitions relative to its target. 'Undelivered' counts the keys whose missed writes have not reached the node yet. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
 					column{title: "State", unit: units.NoUnit, expr: nodeStateExpr(), states: new(nodeStateMapping())},
 					column{title: "Requests", unit: units.RequestsPerSecond, expr: rate("estorajed_http_requests_total", keyRequests, "instance")},
 					column{

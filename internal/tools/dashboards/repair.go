@@ -10,7 +10,7 @@ func repairBoard() board {
 		sections: []section{
 			{panels: panels{
 				statPanel(1, "Undelivered writes", units.Short,
-					"Keys for which a node missed a write, because it was down or too slow. Normal: 0. The number falls once that node is up. Start it; the panel 'Undelivered writes, by target node' names it.",
+					"Keys for which a node missed a write, because it was down or too slow. Normal: 0. The number falls once that node is up. The panel 'Undelivered writes, by target node' says which node to start.",
 					instantQuery("", `sum(estorajed_repair_hints_pending_keys{$cluster})`)).Thresholds(warnAt(threshold{1, "orange"})),
 				statPanel(2, "Out-of-sync partitions", units.Short,
 					"Partitions whose copies differed at the last comparison between two running nodes. Normal: 0. Repair removes differences automatically. If differences last for hours, see EstorajedCopiesDiffer in the runbook.",
@@ -81,7 +81,7 @@ func repairBoard() board {
 					query("{{instance}}: stored", `sum by (instance) (estorajed_store_tombstones{$nodes})`),
 					query("{{instance}}: about to be purged", `sum by (instance) (estorajed_replica_proven_tombstones{$nodes})`)),
 				graph(41, "Deletes confirmed by all replicas", units.OpsPerSecond,
-					"Deletes that every replica is known to have seen. Their tombstones can be removed. Normal: follows the rate of deletes, a few minutes later. The result 'error' means that a replica could not be told yet to remove the tombstone. If errors last, run 'estorajed status', and start the nodes that are down.",
+					"Deletes that every replica is known to have seen. Their tombstones can be removed. Normal: follows the rate of deletes, a few minutes later. The result 'error' means that a replica could not yet be told to remove the tombstone. If errors last, run 'estorajed status', and start the nodes that are down.",
 					query("{{result}}", rate("estorajed_repair_tombstones_proven_total", "$nodes", "result"))),
 				graph(42, "Partitions compared", units.OpsPerSecond,
 					"Partitions are compared by digest, which needs little traffic. Normal: the result is 'equal'. The result 'divergent' means that the digests differed in two checks a second apart. If it persists, see EstorajedCopiesDiffer in the runbook.",
