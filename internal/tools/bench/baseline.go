@@ -18,25 +18,30 @@ func (b *bench) measureAgainstBaseline(ctx context.Context) error {
 		return err
 	}
 	defer collector.stop()
-	var results []cpuComparison
-	var baselineCosts []float64
-	for repetition := range b.rounds {
-		c, err := b.compareWithBaseline(ctx, repetition, collector.url)
-		if err != nil {
-			return err
-		}
-		results, baselineCosts = append(results, c), append(baselineCosts, c.costs[0]...)
-	}
-	fmt.Println("| processor time per request | rounds | baseline, ms | ratio to the baseline |")
+	fmt.Println("| processor time per POST | rounds | baseline, ms | ratio to the baseline |")
 	fmt.Println("| --- | ---: | ---: | ---: |")
-	fmt.Printf("| POST | %d | %.3f | %s |\n", len(baselineCosts), median(baselineCosts), formatRatio(1, results...))
+	for _, conns := range b.conns {
+		if conns < numNodes {
+			continue // some nodes would have no connection
+		}
+		var results []cpuComparison
+		var baselineCosts []float64
+		for repetition := range b.rounds {
+			c, err := b.compareWithBaseline(ctx, conns, repetition, collector.url)
+			if err != nil {
+				return err
+			}
+			results, baselineCosts = append(results, c), append(baselineCosts, c.costs[0]...)
+		}
+		fmt.Printf("| %d callers | %d | %.3f | %s |\n", conns, len(baselineCosts), median(baselineCosts), formatRatio(1, results...))
+	}
 	return nil
 }
 
 // compareWithBaseline runs one repetition: it starts a cluster of each build, and puts them under load in turn.
-func (b *bench) compareWithBaseline(ctx context.Context, repetition int, collectorURL string) (cpuComparison, error) {
+func (b *bench) compareWithBaseline(ctx context.Context, conns, repetition int, collectorURL string) (cpuComparison, error) {
 	binaries := []string{b.baseline, b.binary}
-	sides := []*side{{name: fmt.Sprint("baseline-", repetition)}, {name: fmt.Sprint("current-", repetition)}}
+	sides := []*side{{name: fmt.Sprint("baseline-", conns, "-", repetition)}, {name: fmt.Sprint("current-", conns, "-", repetition)}}
 	for n := range sides {
 		i := (n + repetition) % len(sides) // the builds take turns at starting first
 		defer sides[i].stop()
@@ -48,5 +53,5 @@ func (b *bench) compareWithBaseline(ctx context.Context, repetition int, collect
 	if err != nil {
 		return cpuComparison{}, err
 	}
-	return b.compareCPU(ctx, operation{method: http.MethodPost}, sides, idle, writeRounds, b.duration/2)
+	return b.compareCPU(ctx, operation{method: http.MethodPost}, conns, sides, idle, writeRounds, b.duration/2)
 }

@@ -26,8 +26,8 @@ type cpuComparison struct {
 // That charge includes CPU time that a side would use even without requests. compareCPU subtracts this idle use for the
 // pause between loads, because adding the same amount to every side would pull all ratios towards 1. The parameter idle
 // gives the idle use in milliseconds per second; see idleCost.
-func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
-	l := load{Method: op.method, Eventual: op.eventual, Conns: optimalConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
+func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
+	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
 	requests := 0
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round

@@ -111,7 +111,7 @@ func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results [][
 		if op.method == http.MethodPost {
 			rounds, duration = writeRounds, b.duration/2 // longer, so that enough writes share the cost of connecting
 		}
-		c, err := b.compareCPU(ctx, op, sides, idle, rounds, duration)
+		c, err := b.compareCPU(ctx, op, optimalConns, sides, idle, rounds, duration)
 		if err != nil {
 			return err
 		}

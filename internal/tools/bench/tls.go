@@ -64,7 +64,7 @@ func (b *bench) measureTLS(ctx context.Context) error {
 	fmt.Println("| processor time per request | rounds | without TLS, ms | with TLS on every port |")
 	fmt.Println("| --- | ---: | ---: | ---: |")
 	for _, op := range operations() {
-		c, err := b.compareCPU(ctx, op, sides, idle, 2*b.rounds, b.duration) // long rounds, so that handshakes matter little
+		c, err := b.compareCPU(ctx, op, optimalConns, sides, idle, 2*b.rounds, b.duration) // long rounds, so that handshakes matter little
 		if err != nil {
 			return err
 		}
