@@ -25,13 +25,10 @@ func decodeStamp(time uint64, node uint32) register.Stamp {
 // otherwise the ID under which the value was uploaded (its staging ID).
 func encodeRecord(r *register.Record) *wire.Record {
 	return &wire.Record{
-		Fields: r.AppendFields(make([]byte, 0, fieldsSizeHint)), Inline: r.Value.Inline,
+		Fields: r.AppendFields(nil), Inline: r.Value.Inline,
 		StageTime: uint64(r.Value.Stage.Time), StageNode: uint32(r.Value.Stage.Node),
 	}
 }
-
-// fieldsSizeHint is a buffer size, in bytes, that fits the fields of most records.
-const fieldsSizeHint = 160
 
 func decodeRecord(w *wire.Record) (*register.Record, error) {
 	r, err := decodeFields(w.GetFields())
@@ -45,18 +42,18 @@ func decodeRecord(w *wire.Record) (*register.Record, error) {
 		r.Value.Inline = w.Inline
 	}
 	r.Value.Stage = decodeStamp(w.GetStageTime(), w.GetStageNode())
-	return r, nil
+	return &r, nil
 }
 
-func decodeFields(b []byte) (*register.Record, error) {
+func decodeFields(b []byte) (register.Record, error) {
 	r, rest, err := register.DecodeFields(b)
 	if err != nil {
-		return nil, malformed(err.Error())
+		return r, malformed(err.Error())
 	}
 	if len(rest) > 0 {
-		return nil, malformed("unexpected bytes after a record")
+		return r, malformed("unexpected bytes after a record")
 	}
-	return &r, nil
+	return r, nil
 }
 
 func encodeAsk(m *register.Message) *wire.Ask {
@@ -118,7 +115,7 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 		if a.Reply == register.Shown && a.Clock == 0 {
 			record.History, record.Metadata = nil, nil
 		}
-		w.Record = record.AppendFields(make([]byte, 0, fieldsSizeHint))
+		w.Record = record.AppendFields(nil)
 	}
 	return w
 }
@@ -132,13 +129,9 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 		return a, malformed("an answer has an unknown kind")
 	}
 	if len(w.GetRecord()) > 0 {
-		r, err := decodeFields(w.GetRecord())
-		if err != nil {
-			return a, err
-		}
-		a.Record = *r
+		a.Record, err = decodeFields(w.GetRecord())
 	}
-	return a, nil
+	return a, err
 }
 
 // encodeOrder encodes a write that is forwarded to a coordinator. wantStart is the coordinator's incarnation number,

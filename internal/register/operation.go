@@ -3,6 +3,7 @@ package register
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/ring"
@@ -89,7 +90,7 @@ func (b *outbox) fill(set ring.Set, m Message) {
 	if b.messages == nil {
 		b.messages = b.buf[:0]
 	}
-	b.messages, b.taken = b.messages[:0], false
+	b.messages, b.taken = slices.Grow(b.messages[:0], len(set.Current)), false
 	for node := range set.Members() {
 		m.To = node
 		b.messages = append(b.messages, m)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/ring"
@@ -93,6 +94,7 @@ const (
 
 // AppendFields writes all of r except the value's bytes and Value.Stage. Journal, key file and wire share this form.
 func (r *Record) AppendFields(b []byte) []byte {
+	b = slices.Grow(b, r.fieldsSizeMax())
 	b = append(b, byte(r.Kind))
 	b = r.Ballot.Append(b)
 	b = r.Version.Append(b)
@@ -109,6 +111,16 @@ func (r *Record) AppendFields(b []byte) []byte {
 	}
 	b = binary.AppendUvarint(b, uint64(r.Value.Length))
 	return binary.LittleEndian.AppendUint64(b, r.Value.Sum)
+}
+
+// fieldsSizeMax returns an upper bound on the number of bytes that AppendFields appends.
+func (r *Record) fieldsSizeMax() int {
+	const numbersMax = 32 // the kind, two counts, and the value's length and checksum
+	n := numbersMax + (3+2*len(r.History))*StampSize
+	for _, f := range r.Metadata {
+		n += 2*binary.MaxVarintLen32 + len(f.Name) + len(f.Value)
+	}
+	return n
 }
 
 var errMalformedFields = errors.New("record fields are malformed")

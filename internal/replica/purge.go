@@ -68,7 +68,7 @@ var errMendOutdated = errors.New("the copy was overwritten and damaged again dur
 func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error {
 	r.markActive()
 	q := r.acceptor.Begin(string(k), register.Message{Phase: register.Mend})
-	err := r.process(ctx, k, &q, nil, func(ctx context.Context, q *register.Request) error {
+	err := r.process(ctx, k, &q, nil, func(ctx context.Context) error {
 		res, err := runRound(ctx)
 		if err != nil {
 			return err

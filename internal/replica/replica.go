@@ -190,7 +190,7 @@ var errReplicasChanged = errors.New("the key's replicas have changed, so all rep
 
 // process carries out the request's steps. For a Mend request, it calls gather to run the Paxos round that repairs the
 // damaged copy.
-func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, body *io.ReadSeekCloser, gather func(context.Context, *register.Request) error) error {
+func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, body *io.ReadSeekCloser, gather func(context.Context) error) error {
 	for {
 		step, turn := r.step(k, q)
 		var err error
@@ -210,7 +210,7 @@ func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, b
 				err = reportStored(q, r.store.Purge(ctx, k, q.Message.Ballot))
 			}
 		case register.GatherRecord:
-			err = gather(ctx, q)
+			err = gather(ctx)
 		case register.ClearRecord:
 			err = reportStored(q, r.store.Clear(ctx, k))
 		}

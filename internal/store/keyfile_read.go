@@ -217,7 +217,7 @@ func (b *fileBody) Close() error {
 	return b.openFile.Close()
 }
 
-// blockPool holds buffers of one block each. Each reader of a large value borrows one buffer.
+// blockPool holds buffers of one block each. A reader of a large value borrows one, and so does the writer of a key file.
 type blockPool struct{ sync.Pool }
 
 func (p *blockPool) get() *[keyfile.BlockSize]byte {

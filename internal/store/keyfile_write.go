@@ -190,16 +190,13 @@ func (s *Store) installEmpty(job fileJob, target string) error {
 	return f.Close()
 }
 
-// trailerSizeHint is the buffer space, in bytes, for the metadata that follows the value in a key file. It is enough
-// for most records. Space for the key is added separately.
-const trailerSizeHint = 450
-
 // installInline writes the file of a record whose value is in memory.
 func (s *Store) installInline(job fileJob, target string) error {
 	rec := &job.item.Rec
 	value := rec.Value.Inline
-	b := make([]byte, 0, len(value)+len(job.key)+trailerSizeHint)
-	b = append(b, value...)
+	buf := s.blocks.get()
+	defer s.blocks.Put(buf)
+	b := append(buf[:0], value...)
 	b = keyfile.AppendTrailer(b, job.key, rec, keyfile.Checksums(value))
 	if done, err := s.overwrite(target, b); done {
 		return err

@@ -183,8 +183,7 @@ var errEarlierEpoch = errors.New("the partition's copies were discarded after th
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
-	var damage *register.DamageError
-	if errors.As(err, &damage) {
+	if damage, ok := errors.AsType[*register.DamageError](err); ok {
 		it.Damaged = true
 		it.Prior.Kind = register.Data
 		if strings.Contains(damage.Where, "/"+deletedDir+"/") {

@@ -48,7 +48,7 @@ func AppendTrailer(b []byte, k key.Key, rec *register.Record, blocks []uint32) [
 	}
 	length := len(b) - start
 	b = append(b, footerMagic...)
-	b = append(b, fmt.Sprintf("%-9s", rec.Kind)...)
+	b = fmt.Appendf(b, "%-9s", rec.Kind)
 	b = append(b, " length "...)
 	b = appendPadded(b, uint64(rec.Value.Length), 10, 20)
 	b = append(b, " trailer "...)
