@@ -114,8 +114,8 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	return resp.Status, nil
 }
 
-// intendedCluster asks the node's API for the id of its cluster. The admin port may belong to another cluster's node
-// on this machine. Such a node refuses a command that carries this id.
+// intendedCluster asks the node's API for the id of its cluster. The id is sent with the command, because the admin
+// port may belong to another cluster's node on this machine. Such a node sees that the id differs, and refuses.
 //
 // Failing to get the id is an error if the user selected a node (see selectsNode). If the user selected none,
 // intendedCluster returns "" instead, and the command goes to whichever node holds the admin port. A plain

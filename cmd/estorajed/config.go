@@ -50,7 +50,7 @@ type Config struct {
 	ScrubPeriod    time.Duration
 
 	debug           bool // the -debug flag; derive applies it to LogLevel
-	literalDataPath bool // ~ or $NAME in DataPath was not expanded, because a folder with that literal name holds a node's data
+	literalDataPath bool // ~ or $NAME in DataPath was left unexpanded; withDataPath explains why
 }
 
 // A Command is what the daemon is asked to do.
@@ -77,7 +77,7 @@ type Setting struct {
 }
 
 // installedConfig is the configuration file that the Debian package installs. Subcommands that contact a node read this
-// file, unless a flag or environment variable gives the node's address or another file.
+// file by default. They skip it if a flag or environment variable names another file or gives the node's address.
 const installedConfig = "/etc/estorajed/estorajed.yaml"
 
 // Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and an

@@ -96,8 +96,8 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 		if status.Node != "" {
 			o.nodesByTokenDigest[status.Tokens] = append(o.nodesByTokenDigest[status.Tokens], status.Node)
 		}
-		// The decider is the node that schedules partition moves. Only the decider knows what blocks a move. Several
-		// nodes may claim to be the decider, so prefer the first one that is connected to etcd.
+		// The decider is the node that schedules partition moves. Only the decider knows what blocks a move. A node
+		// that is cut off from etcd may wrongly claim to be the decider, so prefer a node that is connected to etcd.
 		if !haveConnectedDecider && status.Rebalance != nil && status.Node == status.Rebalance.Decider {
 			o.Rebalance, o.Moves = status.Rebalance, status.Moves
 			haveConnectedDecider = status.Etcd.Connected

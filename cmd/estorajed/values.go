@@ -219,7 +219,7 @@ func parseHost(text string) (string, error) {
 	}
 	label := `[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?`
 	namePattern := regexp.MustCompile(`^` + label + `(\.` + label + `)*\.?$`)
-	numeric := regexp.MustCompile(`(^|\.)[0-9]+\.?$`) // no host name ends in a number, so a match is a mistyped IP address
+	numeric := regexp.MustCompile(`(^|\.)[0-9]+\.?$`) // a last label of only digits means a mistyped IP address
 	if len(text) > 253 || !namePattern.MatchString(text) || numeric.MatchString(text) {
 		return "", fmt.Errorf("not an IP address or host name (no port, no http://, no brackets)%s", hostHint(text))
 	}

@@ -77,7 +77,7 @@ func (b *body) Read(p []byte) (int, error) {
 }
 
 // receive reads from the client. The timeout for a client that sends nothing (stall.go) applies only during this call.
-// After the body's last byte, net/http keeps reading to detect a disconnect, and manages the deadline itself.
+// After the body's last byte, net/http starts its own read to detect a disconnect. That read must not time out.
 func (b *body) receive(p []byte) (int, error) {
 	if b.conn != nil {
 		b.conn.readingBody.Store(true)

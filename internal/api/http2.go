@@ -7,8 +7,8 @@ import (
 )
 
 // HTTP/2 carries many requests over one connection. One request can stall while the connection as a whole still makes
-// progress. Each read and write of an HTTP/2 request is therefore timed separately. After stalledAfter without
-// progress, the request counts as stalled. After Limits.StallTimeout, it is cut off.
+// progress. Each read and write of an HTTP/2 request is therefore timed separately. A request counts as stalled once it
+// has made no progress for the duration stalledAfter. It is cut off once it has made none for Limits.StallTimeout.
 
 // maxHTTP2WriteBytes is the maximum size of one write to an HTTP/2 response. The stall timeout restarts with each
 // write.

@@ -8,8 +8,8 @@ import (
 	"github.com/julienschmidt/httprouter"
 )
 
-// Commands that change the cluster have a port of their own (package admin). The only such command in the public API is
-// removing a node. Removal requires a token with the admin scope. If the server is configured without tokens, the
+// Commands that change the cluster use the admin port (package admin). As an exception, the public API also offers
+// the removal of a node. Removal requires a token with the admin scope. If the server is configured without tokens, the
 // client must instead be on the server's machine.
 
 // remove answers DELETE /_nodes/delete/{node}: the named node hands its partitions to the other nodes and leaves the

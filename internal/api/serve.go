@@ -14,9 +14,9 @@ import (
 )
 
 // Serve answers requests from l and enforces the configured Limits. When ctx ends, Serve closes l, lets the requests in
-// progress finish, and returns nil. A request that is still running after StopTimeout is cut off and reported, so that
-// slow clients cannot block shutdown. Serve returns an error only if the listener fails. Serve closes l in any case.
-// All handlers have ended when Serve returns. Call Serve only once.
+// progress finish, and returns nil. A request that is still running after StopTimeout is cut off, so that slow clients
+// cannot block shutdown. Such a request is reported through Events. Serve returns an error only if the listener fails.
+// Serve closes l in any case. All handlers have ended when Serve returns. Call Serve only once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler:           s,

@@ -71,8 +71,8 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	e.GRPCKeepAliveMinTime = minPingInterval
 	e.EnableGRPCGateway = false
 	// CompactHashCheck compares the voters' data at each compaction. InitialCorruptCheck, which compares the data at
-	// startup, stays off. A voter answers that check only after finishing its own, so voters that start together would
-	// block each other.
+	// startup, stays off. A voter answers another voter's startup check only after its own check has finished. So
+	// voters that start together would block each other.
 	if gates, ok := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); ok {
 		_ = gates.SetFromMap(map[string]bool{string(features.CompactHashCheck): true}) // fails for unknown names only
 	}

@@ -136,10 +136,11 @@ func mustMarshal(v any) string {
 	return string(b)
 }
 
-// keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. For
-// settingsKey, the condition compares the value, which contains the cluster id. Callers always include the
-// condition on settingsKey. So a write fails if it reaches another cluster's etcd, which may have taken over a voter's
-// address.
+// keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read.
+//
+// The condition on settingsKey also guards against writing to another cluster's etcd, which may have taken over a
+// voter's address. Callers therefore always include it. It compares the key's value instead of its revision, because
+// the value contains the cluster id.
 func (snap keySnapshot) keyUnchanged(key string) clientv3.Cmp {
 	kv := snap[key]
 	switch {

@@ -156,9 +156,10 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 }
 
 // awaitCompaction waits up to compactTimeout for all voters to drop the old revisions, and returns the voters that
-// answer. Defragmentation cannot shrink a file that still holds these revisions. A successful Compact call shows only
-// that one voter is done. So awaitCompaction compares the bytes in use, since all voters hold the same data. All count
-// as done once the largest database is at most twice the size of the smallest.
+// answer. Defragmentation cannot shrink a file that still holds these revisions.
+//
+// A successful Compact call proves only that one voter is done. All voters hold the same data, so the others will end
+// up with about as many bytes in use. The wait ends once no voter uses more than twice as many bytes as any other.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
 		reachable = nil

@@ -47,7 +47,7 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	table, loss := v.dropCopies(nodes...)
 	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueGap, Sets: slices.Clone(table.Sets)}
 	for i := range after.Table.Sets {
-		after.Table.Sets[i].Epoch = after.Table.Epoch // outranks later changes that the lost etcd made to this set
+		after.Table.Sets[i].Epoch = after.Table.Epoch // higher than any epoch that the lost etcd gave this set
 	}
 	return &after, loss
 }

@@ -26,7 +26,7 @@ const (
 //   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
 //     cache, marked clean. A new etcd would read data that no disk holds, treat it as durable, and acknowledge it to
 //     the other voters. So an operator must check the disk first. Any error that might come from a sync counts as a
-//     failed sync (see retryable), even if it occurs while an etcd that has already failed is being closed.
+//     failed sync (see retryable). This includes errors from closing etcd after an earlier failure.
 //   - All files are synced before each start. They may hold data that the last etcd wrote but did not sync, and the new
 //     etcd would treat that data as durable.
 //   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may run

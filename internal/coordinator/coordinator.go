@@ -22,12 +22,13 @@
 // coordinates the request itself. Otherwise it forwards the request to a live replica. There is one hop at most:
 // Execute and Get, which serve forwarded requests, never forward again.
 //
-// Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
-// preempting each other's ballots. If the key does not seem contended, the replica that receives a write coordinates
-// that write itself. But contention may begin at any moment, and retries at several replicas would compete. So only the
-// first replica retries. Any other replica tries just one round (the optimistic round). If that round fails, the first
-// replica takes the write over. Many other writes may have followed the failed round by then. To find out whether that
-// round applied the write, the first replica searches the key's recent states (Lineage).
+// A key's preferred replica is the first live one in the key's preference order. Writes of a contended key go to the
+// preferred replica, and queue there instead of preempting each other's ballots. If the key does not seem contended,
+// the replica that receives a write coordinates that write itself. But contention may begin at any moment, and retries
+// at several replicas would compete. So only the preferred replica retries. Any other replica tries just one round (the
+// optimistic round). If that round fails, the preferred replica takes the write over. The failed round may still have
+// applied the write, and many other writes may have followed since. The preferred replica therefore looks for the write
+// among the key's recent states (Lineage).
 //
 // # Takeover
 //

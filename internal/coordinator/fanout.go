@@ -18,7 +18,7 @@ type fanout struct {
 	timer     *time.Timer        // times the current phase; see proposer.gather
 	allOK     bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted bool               // a replica has refused the ballot of this phase
-	hedges    []register.Message // messages held back; sent only if the first replicas' answers do not suffice
+	hedges    []register.Message // messages held back in case the replicas that were asked first do not suffice
 	exchanges []exchange         // the latest message to each replica, and what came of it
 	cancels   []func()           // one for each Look or Prepare that was sent; proposer.close calls them
 	localCopy openRecord         // this node's record and value, from its latest answer to a read (Look)
@@ -84,8 +84,8 @@ func (p *proposer) close() {
 	}
 }
 
-// isOK reports whether the replica showed its record or promised the ballot, and has an undamaged copy. A late reply
-// from an earlier round always counts as OK, so that it does not clear fanout.allOK.
+// isOK reports whether the replica granted a Look or a Prepare, and has an undamaged copy. A late reply from an earlier
+// round always counts as OK, so that it does not clear fanout.allOK.
 func (resp *reply) isOK(round uint32) bool {
 	return resp.message.Round != round || resp.err == nil && !resp.answer.Damaged && (resp.answer.Reply == register.Shown || resp.answer.Reply == register.Promised)
 }

@@ -139,7 +139,7 @@ func (p *proposer) dispatch(ctx context.Context, out []register.Message, now tim
 		}
 		p.send(ctx, out[i], now)
 	}
-	if numDown > 0 && accept { // live replicas get the accept first, even if a quorum is out of reach
+	if numDown > 0 && accept { // done last, so that live replicas get the Accept even if no quorum is possible
 		p.failUnreachable(ctx, out, down[:numDown])
 	}
 	return localMsg, askInline

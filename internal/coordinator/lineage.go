@@ -27,8 +27,8 @@ type Lineage struct {
 }
 
 // Note remembers the history of a chosen record, if its key is hot. A key is hot if that history lists at least four
-// (HistoryDepth/2) recent writes. A write is recent if its version is at most DefaultTimeout older than the record's
-// ballot.
+// (HistoryDepth/2) recent writes. A write is recent if it was made at most DefaultTimeout before the time of the
+// record's ballot.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

@@ -37,8 +37,8 @@ func (c *Coordinator) newQuorumError(k key.Key, set ring.Set, cause error, excha
 }
 
 // fillQuorumError fills in a quorum error's partition, and lists the replicas that failed to answer. An operation gives
-// up as soon as a quorum is impossible, so it may not have heard from every live replica. Such a replica counts as
-// having answered, unless its request has already timed out.
+// up as soon as a quorum is impossible, without waiting for the remaining replicas. So a live replica that has not
+// answered yet counts as having answered, unless the message to it has timed out.
 func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *register.QuorumError, exchanges []exchange) {
 	quorumErr.Partition, _ = c.locate(k)
 	quorumErr.RetryAfter = retryAfter

@@ -67,8 +67,8 @@ func (c *Coordinator) readInline(ctx context.Context, id register.Stamp, body io
 }
 
 // unstage drops the staged value of a finished write. If maybeUsed is set, an accept message that needs the value may
-// still be in flight. The value is then dropped only after a delay. Unstaging has no effect on a replica that has
-// already accepted the value.
+// still be in flight. The value is then dropped only after a delay, or left to expire if this node is the only replica.
+// Unstaging has no effect on a replica that has already accepted the value.
 func (c *Coordinator) unstage(set ring.Set, value register.Value, maybeUsed bool) {
 	switch {
 	case value.Stage.IsZero():

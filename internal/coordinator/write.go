@@ -130,10 +130,13 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return d.state.Report()
 }
 
-// tryOptimisticRound runs a single round locally, which avoids forwarding the write to the first live replica. The
-// round runs only if this node holds a copy and nobody else seems to be writing the key. If the round fails, the first
-// live replica takes over. That replica needs the key's recent states (see Lineage) to find out whether the round
-// applied the write. So the round is skipped if that replica runs an older release that keeps no Lineage.
+// tryOptimisticRound tries to decide the write in a single round at this node. Success saves forwarding the write to
+// its usual coordinator, the first live replica in preference order. The round runs only if this node holds a copy and
+// nobody else seems to be writing the key.
+//
+// If the round fails, the usual coordinator takes over and must find out whether the round applied the write. For that
+// it needs the key's recent states (see Lineage), which an older release does not keep. So the round is skipped if
+// the usual coordinator runs such a release.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := d.nextCoordinator(ctx)
 	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {

@@ -14,8 +14,8 @@ import (
 
 // The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
 // written first, then its copy. The node acts on new contents only after both writes are durable. So both files contain
-// every change that the node has acted on. If NAME.copy cannot be updated, it is removed, because restoring from a
-// stale copy would roll the file back.
+// every change that the node has acted on. There is one exception: if NAME.copy cannot be updated, the node removes it
+// and goes on with NAME alone. Restoring from a stale copy would roll the file back.
 //
 // Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older releases
 // of estorajed can still read the file. A file without a checksum was written by an older release or by hand. It is

@@ -35,9 +35,11 @@ type LeafID struct {
 //   - 2: each index is a group of leaves; group g of partition p has the number p*Fanout+g. The answer has one digest
 //     per leaf.
 //
-// If Indexes is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if
-// the partitions' replica sets have not changed since Epoch. An epoch is a version number of the ring table, which
-// assigns partitions to nodes. A replica set's epoch is the version in which that set last changed.
+// If Indexes is empty, the answer has no digests, but its other fields are filled in.
+//
+// An epoch is a version number of the ring table, which assigns partitions to nodes. A replica set's epoch is the
+// version in which that set last changed. A node returns digests only if the partitions' replica sets have not changed
+// since the request's Epoch.
 type DigestRequest struct {
 	Epoch   uint64 // highest epoch of the partitions' replica sets, as the requester knows them
 	Depth   int

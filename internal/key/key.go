@@ -82,8 +82,8 @@ const metricsKey = "metrics"
 
 // FromPath reads the key from a URL's path as it was sent (url.URL.EscapedPath). The key is everything after the first
 // slash, with its percent-escapes decoded once. The path is not normalized: "a", "a/", "a//b" and "a/../b" are four
-// different keys. A plus sign is not decoded to a space. The paths /a%2Fb and /a/b name the same key. A key without
-// escapes shares the path's memory. Errors: *PathError.
+// different keys. A plus sign is not decoded to a space. The paths /a%2Fb and /a/b name the same key. If the path has
+// no escapes, FromPath returns a substring of it and copies nothing. Errors: *PathError.
 func FromPath(escaped string) (Key, error) {
 	raw, ok := strings.CutPrefix(escaped, "/")
 	if !ok {

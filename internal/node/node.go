@@ -14,9 +14,9 @@
 // need no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node
 // uses it. So a restart never takes the node back to an older ring table.
 //
-// The data directory could have been replaced by an older copy. To detect this, the node asks its peers how far its
-// directory had advanced when they last heard from it (rollback.go). The node and its etcd take part in the cluster
-// only after that check.
+// The data directory could have been replaced by an older copy. To detect this, the node asks its peers what progress
+// it last reported to them (rollback.go). An older copy shows less progress than the peers remember. The node and its
+// etcd take part in the cluster only after that check.
 //
 // commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node
@@ -112,7 +112,7 @@ type Node struct {
 	peersReady      chan struct{}                // closed once all peers are connected, or that wait has timed out
 	startupWaitDone chan struct{}                // once closed, requests fail instead of waiting for peersReady
 	endStartupWait  func()                       // closes n.startupWaitDone; idempotent
-	refusal         atomic.Pointer[string]       // set while the data directory is in doubt: why requests are refused
+	refusal         atomic.Pointer[string]       // why requests are refused; set while the data may be outdated or lost
 	haltCtx         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
 	tables          tableState

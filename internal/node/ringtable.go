@@ -195,8 +195,9 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		// Skip a table made by 'estorajed rescue', which rebuilds etcd from one node's stored view. The rescuing node
-		// may have had an older table than this node. Package cluster checks for that, but only in tables from etcd.
+		// Skip a table made by 'estorajed rescue', which rebuilds etcd from one node's stored view. This node must
+		// refuse the rescue if the rescuing node had an older table than this node. Package cluster makes that check,
+		// so a rescued table must come from etcd, not from a peer.
 		//
 		// A rescue is recognized by its jump in the epoch: it adds RescueGap. Seen from this node, the jump is smaller
 		// if the rescuing node was behind, so the threshold is RescueGap/2.

@@ -21,7 +21,7 @@ import (
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
 // writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
 // known progress of every other node (peer.KnownProgress). Progress includes the node's count of starts, its journal's
-// log sequence number and the epoch of its ring table. A starting node first asks its peers for its own last known
+// log sequence number and the epoch of its ring table. A starting node first asks its peers what they know of its
 // progress. The node waits for answers from a majority, counting itself. If any peer has recorded more progress than
 // the directory shows, the node refuses to start. Waiting for a majority costs little, since the node could not serve
 // without one anyway.
@@ -43,7 +43,7 @@ const (
 	probeRetryDelay      = 100 * time.Millisecond // delay between attempts
 	majorityGracePeriod  = 300 * time.Millisecond // extra wait for the remaining nodes once a majority has answered
 	startingPeerTimeout  = 10 * time.Second       // longest extra wait for silent nodes whose port is open
-	startupWaitTimeout   = 2 * time.Second        // after this long in the check, the node refuses clients and warns
+	startupWaitTimeout   = 2 * time.Second        // client requests wait this long for the check, then are refused
 	progressSaveInterval = 2 * time.Second
 )
 

@@ -97,7 +97,7 @@ func (n *Node) stop(t *tasks) error {
 	stopTask(t.api)    // client requests in flight finish
 	stopTask(t.repair) // canceled above; this only waits
 	stopTask(t.peers)  // peer requests in flight finish, and new ones are refused
-	n.disconnect()     // no remaining task sends requests to peers
+	n.disconnect()     // safe now, because the remaining tasks send no requests to peers
 	stopTask(t.store)  // the store and its background work stop; pending records are written to their files
 	n.stopCluster()    // etcd stops as late as possible, since the other voters may need its vote
 	n.flushTraces()    // last, because the steps above may produce spans

@@ -7,9 +7,9 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// ClusterEvents returns callbacks that log what happens to this node's etcd and to its connection with the cluster. A
-// voter is a node that runs a voting member of etcd. The cluster's metrics come from scrapeCluster, not from these
-// callbacks.
+// ClusterEvents returns callbacks that log what happens to this node's etcd and to its connection with the cluster.
+// The cluster's metrics come from scrapeCluster, not from these callbacks. In the log messages, a voter is a node that
+// runs a voting member of etcd.
 func (o *Observer) ClusterEvents() cluster.Events {
 	return cluster.Events{
 		Log: func(level, message string, args []any) {

@@ -17,7 +17,7 @@ import (
 )
 
 // StoreEvents returns callbacks that count the store's events and log those that may need an operator's attention.
-// Several events come from the scrub, the store's background check of all files. Suspected names a leaf, which is a
+// Several events come from the scrub, the store's background check of all files. In these events, a leaf is a
 // group of keys within a partition.
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics

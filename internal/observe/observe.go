@@ -21,8 +21,8 @@
 // forwarded write; its children show the work of the remote coordinator.
 //
 // The following steps usually touch only memory: `store head`, `store read`, `store stage`, and answering a peer's
-// Paxos prepare or look (a request for the key's accepted state). These steps get a span only if they failed or took
-// longer than Config.Quick. Such a span is created after its step has ended, so it has no children.
+// Prepare or Look message. (A Look asks for the key's accepted state.) These steps get a span only if they failed or
+// took longer than Config.Quick. Such a span is created after its step has ended, so it has no children.
 //
 // A journal batch serves many writes, so it gets its own trace, with the root span `journal commit`. That span links to
 // each sampled write. The write's `journal sync` span links back.

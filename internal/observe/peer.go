@@ -157,7 +157,7 @@ func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context
 	call := peerCall{trace: traceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
 	if call.trace.Sampled {
 		ctx, call.span = p.o.tracer.StartWithOptions(ctx, peerSpanNames[kind], clientSpanOptions)
-		if kind > RequestPurge { // the other kinds are Ask requests, for which endAsk sets this attribute
+		if kind > RequestPurge { // kinds up to RequestPurge are Ask requests; endAsk sets their node attribute
 			call.span.Set(nodeKey.String(p.o.nameOf(p.Node())))
 		}
 	}

@@ -81,7 +81,7 @@ func (o *Observer) RepairEvents() repair.Events {
 }
 
 // blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. Repair keeps
-// retrying such keys, which would flood the log. Each cause (repair.Obstacle) has its own interval.
+// retrying such keys, which would flood the log. The limit applies to each repair.Obstacle separately.
 const blockedLogInterval = time.Minute
 
 // blockedLogger returns a function that logs a key whose repair is blocked. The log line includes advice for the

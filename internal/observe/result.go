@@ -114,12 +114,12 @@ func resultOfUpload(body io.Reader, err error) int {
 	return result
 }
 
-// A downloadReader wraps the value that a read in a sampled trace returns. Close ends the read's span.
+// A downloadReader wraps the value of a read whose trace is sampled. Close ends the read's span.
 type downloadReader struct {
 	io.ReadSeekCloser
 	getSpan   func(result int, readTime time.Duration) telemetry.Span // returns the span to end; called by Close
 	result    int                                                     // index into Results.Values
-	readTime  time.Duration                                           // total time inside Read; waiting for the client happens between calls
+	readTime  time.Duration                                           // time in Read; excludes waits for the client
 	bytesRead int64
 	err       error // error to report in the span; never io.EOF
 }

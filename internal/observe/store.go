@@ -56,7 +56,7 @@ func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Recor
 	if !traceOf(ctx).Sampled {
 		return rec, body, err
 	}
-	if body == nil || !s.tracer.IsSampled(ctx) { // the trace is sampled, but this node may have span export turned off
+	if body == nil || !s.tracer.IsSampled(ctx) { // IsSampled is false if this node does not export spans
 		endSpan(s.backdateSpan(ctx, storeSpanNames[StoreRead], start, took, result, trace.SpanKindInternal), result, err)
 		return rec, body, err
 	}

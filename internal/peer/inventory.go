@@ -15,12 +15,13 @@ import (
 )
 
 // Package repair uses the requests in this file to compare the copies of keys that two nodes hold. Digests returns
-// hashes that summarize a node's copies, and List returns one entry per key. If the two nodes disagree about a
-// partition's replica set, the answer has neither digests nor entries.
+// hashes that summarize a node's copies, and List returns one entry per key. Each request carries the sender's ring
+// epoch. The peer rejects the request if its own ring is older, or if a requested partition's replica set has changed
+// since that epoch. A rejection carries the peer's epoch, and neither digests nor entries.
 
 // Digests returns digests of the peer's copies. A large ring has more partitions than fit into one request, so Digests
-// may send several requests. The peer rejects a request by answering with a ring epoch other than req.Epoch. Digests
-// then returns only that answer, and no error.
+// may send several requests. If the peer rejects one, Digests returns only the rejection, and no error. The caller
+// recognizes a rejection by its Epoch, which differs from req.Epoch.
 func (p *Peer) Digests(ctx context.Context, req inventory.DigestRequest) (all inventory.Digests, _ error) {
 	if len(req.Indexes) <= digestsMax {
 		return p.requestDigests(ctx, req)

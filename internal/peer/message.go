@@ -100,9 +100,9 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 
 // encodeAnswer encodes a replica's answer without the value's bytes or staging ID.
 //
-// A Look is a request for the replica's record. Its answer also omits the record's history and metadata, unless the
-// Look belongs to a survey. In a survey, repair compares all copies of a key. encodeAnswer recognizes an answer to a
-// survey by its nonzero Clock.
+// The answer to a Look (a request for the replica's record) also omits the record's history and metadata. The exception
+// is a Look in a survey, where repair compares all copies of a key. encodeAnswer recognizes an answer to a survey by
+// its nonzero Clock.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Bound.Time), RestsNode: uint32(a.Bound.Node), Epoch: a.Epoch,

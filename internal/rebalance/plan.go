@@ -55,7 +55,7 @@ func MinDuration(moves, partitions int) time.Duration {
 // A progressTracker tracks the progress of a rebalancing.
 type progressTracker struct {
 	remaining  int       // partitions that are not where they should be
-	peak       int       // highest value of the field remaining since it was last 0
+	peak       int       // the highest value that 'remaining' has reached; reset when 'remaining' is 0
 	began      time.Time // when peak was reached; shifted later by the time spent on hold
 	lastChange time.Time // when the ring table last changed, or when remaining was last 0
 	completed  uint64    // number of completed moves

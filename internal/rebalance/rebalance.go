@@ -133,7 +133,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 		r.recordOffline(v.Table, now)
 		return
 	}
-	if now.Sub(r.lastViewAt) > goneAfter { // this node may have been cut off, so its peers may only seem down
+	if now.Sub(r.lastViewAt) > goneAfter { // lastUp is stale: this node could not see which peers were up
 		clear(r.lastUp)
 	}
 	r.lastViewAt = now

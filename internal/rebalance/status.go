@@ -11,8 +11,8 @@ import (
 
 // A Status describes the progress of rebalancing, and what blocks it.
 type Status struct {
-	// Decider is the node that publishes ring tables. Unless this node publishes them itself, the lowest-numbered live
-	// node is assumed to. Decider is 0 if no node is up.
+	// Decider is the node that publishes ring tables. If this node is not publishing, Decider is a guess: the
+	// lowest-numbered live node. Decider is 0 if no node is up.
 	Decider    ring.NodeID
 	Paused     bool
 	Canceled   bool

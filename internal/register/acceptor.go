@@ -113,8 +113,8 @@ func (a *Acceptor) floorBallot() Stamp { return Stamp{Time: a.floor} }
 
 // markDamaged records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of
 // them exceeds a.maxStored. So the replica treats a.maxStored as a promised ballot, and from then on accepts only
-// higher ballots. Like any promise, this one is forgotten once the floor has passed it. The next prepare then calls
-// markDamaged again, and a.maxStored may be higher by then.
+// higher ballots. Like any promise, this one is forgotten once the floor has passed it. If the copy is still damaged,
+// the next prepare calls markDamaged again and gets a new bound, which may be higher.
 func (a *Acceptor) markDamaged(ks keyState) keyState {
 	ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, a.maxStored)
 	ks.accepted, ks.acceptedKnown = Stamp{}, false
@@ -146,8 +146,8 @@ func (a *Acceptor) unlockKey(k string, ks keyState) {
 	a.keys[k] = ks
 }
 
-// Forget drops what the acceptor knows about the records of keys whose copies were discarded from the disk. It keeps
-// the promises for those keys, which remain binding.
+// Forget is called when the copies of some keys were discarded from the disk. It drops what the acceptor knows about
+// those copies. It keeps the promises for those keys, because they remain binding.
 func (a *Acceptor) Forget(discarded func(k string) bool) {
 	for k, ks := range a.keys {
 		if discarded(k) {

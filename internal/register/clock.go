@@ -15,8 +15,8 @@ type Time uint64
 const counterBits = 16
 
 // counterTick sets the speed of hybrid time while it is ahead of the wall clock. The counter then grows by one for
-// every 32 ns of real time. That adds only 15 ns (1 ms / 65536) to hybrid time. So hybrid time runs at just under half
-// speed until the wall clock catches up.
+// every 32 ns of real time. After 65536 such steps, or about 2.1 ms, the counter overflows and adds 1 ms to hybrid
+// time. So hybrid time runs at just under half speed until the wall clock catches up.
 const counterTick = 32 * time.Nanosecond
 
 // maxElapsed is the longest gap between two readings of the wall clock that advances the counter in full. A longer gap

@@ -9,8 +9,8 @@ import (
 // A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from
 // the client.
 type Report struct {
-	// Outcome is the result for the client. An optimistic round (see Delegation) sets Outcome even if it fails, because
-	// a later round may still complete its proposal. Only then does the client get that Outcome.
+	// Outcome is the result for the client. A failed optimistic round (see Delegation) also sets Outcome. The entry
+	// node saves that Outcome, and gives it to the client only if a later round completes the failed round's proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
@@ -18,8 +18,8 @@ type Report struct {
 	Sent           bool
 	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
-	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time. If
-	// its clock lagged behind, its next assignment could carry a deadline (Assignment.MaxBallot) that has passed.
+	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time.
+	// Otherwise the next Assignment.MaxBallot, which is derived from that clock, could lie in the coordinator's past.
 	Clock Time
 }
 

@@ -96,8 +96,8 @@
 // Reads return chosen records. If a majority shows the same ballot, that record is chosen. By the previous invariant,
 // it reflects everything that was chosen at a lower ballot. If the answers differ, the read settles the newest record
 // itself. A write whose condition fails acts as a read: it reports the failure only once the state is known to be
-// chosen. The condition is always checked against the newest state that the quorum showed, even if only an older state
-// is known to be chosen.
+// chosen. The condition is always checked against the newest state that the quorum showed, never against an older
+// state that is already known to be chosen.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is the
@@ -142,8 +142,8 @@
 //     the survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
 //     their clock readings.
 //   - By a message of another epoch. In another epoch, the key may have other replicas, which lack T and still hold V.
-//     But i refuses messages of any epoch but its own. A proof also counts only in its own epoch, even after a replica
-//     has recorded it. And no proof starts while the partition moves.
+//     But i refuses messages of any epoch but its own. A proof also expires with its epoch: after an epoch change, i
+//     does not purge T under the old proof. And no proof starts while the partition moves.
 //   - From the store of i itself. The purge holds the key's lock, so it comes after all queued writes of that key. The
 //     store logs the purge in its journal, like a write. So a recovery that replays V and T replays the purge after
 //     them. The store drops the purge's entry only after the key's files are gone (package store). A staged value
@@ -213,10 +213,10 @@
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below a maximum that the node keeps in memory
-// (Acceptor.maxStored). Everything stored earlier lies below the ceiling that the node read at startup. When it answers
-// the first prepare of an unconditional write, the damaged replica treats this bound as a promised ballot
-// (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound. It behaves like
-// any other replica, except that it shows the bound instead of a record.
+// (Acceptor.maxStored). Everything stored earlier lies below the ceiling that the node read at startup. The higher of
+// these two is the bound. When an unconditional write sends it a prepare, the damaged replica treats the bound as a
+// promised ballot (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound.
+// It behaves like any other replica, except that it shows the bound instead of a record.
 //
 // This is still Paxos. Call the blind write's record the blind record. The replicas that promised its ballot accept
 // nothing more from rounds at lower ballots. A round at a higher ballot shares a replica with every majority that could
@@ -247,8 +247,9 @@
 //     lost records, so the coordinator may try again. In all other cases the outcome is unknown. For example, the retry
 //     may find an attempt at or below a new bound. It cannot complete that attempt, because a lost record may be newer.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
-//     bound is at least the tombstone's ballot. No round builds on a record older than the tombstone, or settles such a
-//     record. A blind delete leaves a tombstone, which needs the same proof.
+//     bound is at least the tombstone's ballot. A round that uses that replica's promise builds on a record, or
+//     settles it, only if the record's ballot lies above the bound. So the round cannot revive a record older than the
+//     tombstone. A blind delete leaves a tombstone, which needs the same proof.
 //
 // Intact copies are preferred. Promises from damaged replicas are used only if the intact replicas cannot form a
 // majority, or if the round times out before they form one. A damaged copy that accepts a new record is intact from

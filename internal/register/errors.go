@@ -13,8 +13,7 @@ var (
 	ErrPrecondition = errors.New("the condition does not hold")
 	// ErrFull: the disk is full, or short of inodes; nothing was written.
 	ErrFull = errors.New("the disk is full")
-	// ErrFailed: a sync or write of the store failed. The store takes no more writes until the node is replaced or
-	// repaired.
+	// ErrFailed: a sync or write of the store failed. The store takes no more writes until the node restarts.
 	ErrFailed = errors.New("the store takes no writes because its disk failed")
 	// ErrStateUnknown: a write of the key was in progress when the disk failed. The key's state on this node is unknown
 	// until the node restarts. An error that wraps ErrStateUnknown also wraps ErrFailed.

@@ -14,12 +14,12 @@ import (
 // first, the replica refuses the proposal. So if the proposal ever succeeds, the mend has seen its record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
-// record, while the same accept is still on its way to another replica. That replica could then complete the write,
-// although the repaired copy lacks the record.
+// record, while the same accept is still on its way to another replica. If that replica accepts after the read, the
+// write may reach a quorum that counts this node. But this node's repaired copy would lack the record.
 //
-// Once the operation is decided, State returns the record to install. That record carries the mend's ballot. If there
-// is no record, Floor returns the highest floor of the replicas that promised. A replica's floor is the time up to
-// which it may have purged tombstones.
+// Once the operation is decided, State returns the record to install. That record carries the mend's ballot. Each
+// replica also reports its floor: the time up to which it may have purged tombstones. If the mend finds no record,
+// Floor returns the highest floor among the replicas that promised.
 func NewMend(self ring.NodeID) *Operation { return &Operation{task: task{damagedNode: self}} }
 
 // Floor is the highest floor among the answers that decided the operation. It is 0 if the operation found a record.
@@ -43,9 +43,9 @@ func (q *Request) Gathered(res MendResult) {
 	q.Message.Record = &res.Record
 }
 
-// install replaces a damaged copy, in two steps. First it registers the mend, unlocks the key and asks the caller to
-// run the round. The round's ballot is thus generated after the damage was found, so it exceeds the lost record's
-// ballot. Second, install stores the round's outcome, but only if nothing else was stored meanwhile.
+// install replaces a damaged copy, in two steps. First it notes the mend in Acceptor.mends, unlocks the key and asks
+// the caller to run the round. The round's ballot is thus generated after the damage was found, so it exceeds the lost
+// record's ballot. Second, install stores the round's outcome, but only if nothing else was stored meanwhile.
 // A record stored meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is now
 // damaged too.
 func (q *Request) install(ks keyState) Step {

@@ -306,7 +306,7 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 	}
 	o.rounds.cause = cause
 	if _, notWritten := errors.AsType[*NotWrittenError](cause); notWritten && o.stage == accepting && o.hasSingleReplica() && o.proposal.count == 1 {
-		o.attempts.sent = false // this was the only proposal, and the only replica will never accept it
+		o.attempts.sent = false // the key's single replica will never write this proposal, and there was no earlier one
 	}
 	o.exclude(from)
 }
@@ -342,7 +342,7 @@ func (o *Operation) Timeout() {
 	switch {
 	case o.stage == decided || o.stage == idle:
 	case o.stage == preparing && !o.rounds.refused && o.tally.promises.Verdict() == ring.Won:
-		// With the promises of damaged copies there is a quorum, so stop waiting for undamaged ones.
+		// A quorum has promised, if damaged copies are counted too. Stop waiting for a quorum of undamaged copies.
 		o.rounds.quorums++
 		o.decide()
 	default:

@@ -10,9 +10,10 @@ import (
 // further keys, and repair sends those proofs again later.
 const MaxProven = 1 << 16
 
-// A tombstoneProof records that every replica of the key durably held a tombstone. The tombstone is due for removal
-// once the acceptor's floor has passed provenAt, the time of the proof. The acceptor refuses all ballots and Learn
-// messages that are older than its floor. So from then on, no late message can bring back the deleted value.
+// A tombstoneProof records that every replica of the key durably held a tombstone. The acceptor must keep the
+// tombstone as long as a late message could bring back the deleted value. The acceptor refuses all ballots and Learn
+// messages that are older than its floor, a time that only rises. So the tombstone is due for removal once the floor
+// has passed provenAt, the time of the proof.
 type tombstoneProof struct {
 	ballot    Stamp
 	epoch     uint64 // the proof holds in this epoch only; other epochs may have other replicas

@@ -19,10 +19,10 @@ const (
 	ClearRecord              // durably discard the damaged copy, which leaves no record, then call Stored or Fail
 )
 
-// A Request tracks one message while an acceptor processes it. Except for Looks, requests for the same key run one at a
-// time: while one request reads the key's record or makes an accept durable, the others wait. So promises and
-// acknowledgements are always based on the newest durable state. A crash loses only in-memory state: the Request and
-// the Acceptor.
+// A Request tracks one message while an acceptor processes it. Requests for the same key run one at a time: while one
+// request reads the key's record or makes an accept durable, the others wait. So promises and acknowledgements are
+// always based on the newest durable state. Only a Look, which just reads the record, does not wait for the others.
+// A crash loses only in-memory state: the Request and the Acceptor.
 type Request struct {
 	Key     string
 	Message Message
@@ -33,7 +33,7 @@ type Request struct {
 	loaded    bool // answer.Record is what the disk holds
 	stored    bool
 	mendSeq   uint64 // this Mend's number in Acceptor.mends; 0 until Step has returned GatherRecord
-	gathered  bool   // Gathered has reported what a Mend must install
+	gathered  bool   // the caller has passed the repair round's result to Request.Gathered
 	done      bool
 	answer    Answer
 }
@@ -243,8 +243,8 @@ func (q *Request) write(ks keyState) Step {
 // The start time is checked only once, while the request has the key's turn. Storing the record may be slow, because
 // the value's bytes may come from another replica. So the floor may pass the start time before the record is durable.
 // That is safe:
-//   - The check passed, so no newer tombstone had been purged here before. Such a purge requires a floor above the
-//     start time (Survey explains why).
+//   - Before the check, no newer tombstone was purged here. Such a purge requires a floor above the start time (Survey
+//     explains why), so the check would have failed.
 //   - After the check, the turn is kept until the record is durable. Until then, this replica cannot store a newer
 //     tombstone, and so cannot show one to a Look. A tombstone is purged only after all replicas have shown it. So no
 //     replica can purge a newer tombstone meanwhile. A purge at this replica would also have to wait for the turn.

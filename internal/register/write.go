@@ -57,9 +57,9 @@ var errTooManyDamaged = errors.New("cannot tell whether the write was applied: t
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. lostBound is an upper
 // bound of the ballots that those copies had accepted.
 //
-// Suppose that an earlier attempt of this write was sent, and minVersion is at or below lostBound. The damaged copies
-// may then have held that attempt, and writing again could apply the change twice. So in this case the write ends with
-// an unknown outcome instead.
+// Suppose that an earlier attempt of this write was sent, and that its version may be at or below lostBound (see
+// minVersion). The damaged copies may then have held that attempt, and writing again could apply the change twice. So
+// in this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lostBound Stamp) {
 	if o.anySent() && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
@@ -101,8 +101,8 @@ func (o *Operation) finishUndecidable(reason error) {
 //   - The search cannot tell whether an attempt was applied. The write ends with an unknown outcome.
 //   - No attempt was applied or ever will be. Only then is notApplied true, and the caller evaluates the change.
 //
-// If the newest state is the one that the last attempt built on, the returned version is that attempt's version, for
-// the caller to reuse. Otherwise it is zero.
+// The returned version is normally zero. But if the last attempt built on the state that is still the newest, its
+// version is returned. The caller then reuses that version.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {

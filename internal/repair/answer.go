@@ -31,8 +31,8 @@ func (r *Repairer) localDigests(i inventory.DigestRequest) inventory.Digests {
 	return ComputeDigests(r.config.Table(), r.config.Store.Digest, i)
 }
 
-// ComputeDigests computes the digests that a DigestRequest asks for. The digest callback returns a partition's leaves,
-// each a hash over a subset of its keys.
+// ComputeDigests computes the digests that a DigestRequest asks for. The digest callback returns one hash for each leaf
+// of a partition. A leaf is a subset of the partition's keys.
 func ComputeDigests(t *ring.Table, digest func(part int) []uint64, i inventory.DigestRequest) inventory.Digests {
 	d := inventory.Digests{Epoch: i.Epoch}
 	for _, index := range i.Indexes {

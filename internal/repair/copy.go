@@ -158,7 +158,7 @@ func (c *CopyRepair) Asked() {
 
 // compare compares the copy with the chosen state. If that state is "no record", the copy gets no update.
 //
-// The survey also reports "no record" for a tombstone that is being purged, so the copy may still hold that tombstone.
+// "No record" may also mean that the key's tombstone is being purged. The copy may then still hold that tombstone.
 // Repair need not remove it: the purging node resends its Purge message to any replica that missed it.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)

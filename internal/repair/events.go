@@ -95,7 +95,7 @@ type ReplayResult struct {
 type Round struct {
 	Node       ring.NodeID
 	Partitions int // partitions compared
-	Divergent  int // partitions that still differed after the wait for writes in flight
+	Divergent  int // partitions that still differed after a pause to let writes in flight finish
 	Lacking    int // keys that the listings showed as missing or outdated on this node
 	Updated    int // keys brought up to date here
 	Settled    int // keys for which a new Paxos round chose a state

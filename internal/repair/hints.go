@@ -28,7 +28,7 @@ type hintQueue struct {
 	queued   map[key.Key]bool
 	bytes    int
 	inFlight int             // keys that are being replayed
-	tries    map[key.Key]int // by key: how many replay attempts were refused or came too late
+	tries    map[key.Key]int // by key: how many replay attempts have failed; see retryOrDrop
 	began    time.Time       // when the replay began
 	result   ReplayResult    // the result so far
 }
@@ -75,7 +75,8 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 // because the key was requeued. What happens after a failure depends on its cause:
 //
 //   - The replica cannot be reached: the hint stays.
-//   - The replica refused the update, or the update came too late: the hint stays, for up to hintTriesMax attempts.
+//   - The replica refused the update, the attempt timed out, or the key was overwritten meanwhile: the hint stays, for
+//     up to hintTriesMax attempts.
 //   - Anything else: the hint is dropped, and a repair round will find the key. If the replay failed for lack of a
 //     quorum, the caller must still pause. The replay's failed Paxos round has created new hints for the key. Without a
 //     pause, those hints would be replayed at once and fail again.

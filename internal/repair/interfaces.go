@@ -29,7 +29,7 @@ type Store interface {
 	// IsSuspect reports whether a leaf is suspect, even if Suspects does not return it yet.
 	IsSuspect(s inventory.LeafID) bool
 	// ClearSuspect marks a leaf as healthy again. The caller must have repaired every key that the other nodes listed
-	// for the leaf. listedAt must be a time before the caller sent its first List request for the leaf.
+	// for the leaf. listedAt must be a time before the caller first asked another node to list the leaf.
 	ClearSuspect(ctx context.Context, s inventory.LeafID, listedAt time.Time) error
 }
 

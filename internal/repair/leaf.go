@@ -125,8 +125,8 @@ func (l *LeafRepair) Repaired(failed int) {
 
 // Floor returns the highest floor of the nodes that listed their keys. A node refuses ballots at or below its floor,
 // and may have purged tombstones up to that time. Once a tombstone is purged, only the floor stops a delayed write from
-// bringing a deleted value back. So before reporting that a key has no record, this node must raise its own floor to
-// the returned time.
+// bringing a deleted value back. This node may have lost such a tombstone with its files. So it must raise its own
+// floor to the returned time before it marks the leaf as healthy.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

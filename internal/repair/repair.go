@@ -18,7 +18,8 @@
 // state (copy.go). If a quorum holds the same state, that state is known to be chosen (in the Paxos sense). Repair may
 // then send the state as an update to any replica that lags behind. The update carries the survey's start time
 // (Message.Evidence), so that the receiver can refuse outdated updates. A state that is not known to be chosen is never
-// copied. Instead, repair has this node's coordinator settle the key: run a Paxos round to choose a state.
+// copied. Instead, repair asks this node's coordinator to settle the key. Settling runs a Paxos round to choose a
+// state.
 //
 // The package has two more duties. Each node repairs its own damaged copies (leaf.go, damaged.go). The first node of each
 // replica set also purges tombstones: it checks that every replica holds a tombstone, and then tells each replica to

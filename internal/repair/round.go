@@ -13,10 +13,12 @@ const (
 	keyBatchSize    = 64  // keys that a round collects before it examines them
 )
 
-// A Comparison compares this node's copies with another node's, from the digests down to the entries (one per key). A
-// partition's digest is a list of hashes, called leaves, each over a subset of the keys. A Comparison reads no clock
-// and sends nothing. The caller asks Step what to do next, does that, and reports the result. The comment on each
-// ComparisonStep names the method that takes the result.
+// A Comparison compares this node's copies with another node's. It first compares the partitions' digests. A digest is
+// a list of hashes, called leaves, and each leaf covers a subset of the keys. Where a leaf differs, both nodes list its
+// entries, one per key.
+//
+// A Comparison reads no clock and sends nothing. The caller asks Step what to do next, does that, and reports the
+// result. The comment on each ComparisonStep names the method that takes the result.
 type Comparison struct {
 	parts         []int        // partitions that both nodes hold
 	bothWays      map[int]bool // partitions where keys are examined even if this node's copy is the newer one

@@ -25,7 +25,7 @@ type schedule struct {
 	// up begins at startup. It begins again whenever the node cannot reach a majority. It ends when the copies agree
 	// with those of all other nodes that are up. While this node catches up, the others postpone their rounds with it.
 	// Their rounds would be useless: a round only pulls records, and a node that is behind has little to give. If two
-	// nodes are catching up, the one that came back later fetches its missing keys first.
+	// nodes are catching up, the one whose catchUpStart is later runs its round first.
 	catchUpStart time.Time
 	begun        bool // schedule.updatePeers has been called
 }
@@ -39,9 +39,9 @@ type peerSchedule struct {
 	agreedAt    time.Time     // when a round last found no difference; reset to zero when the peer reconnects
 	differing   int           // partitions that differed in the latest round
 	settled     bool          // the latest round ran Paxos for some keys, but copied none
-	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. Either
-	// the other node has yet to fetch its missing keys, or this node holds newer states that Paxos never chose. To tell
-	// which, the next round also examines the keys that are newer on this node (Comparison.bothWays).
+	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. So some
+	// keys are newer on this node. The peer may simply not have fetched them yet. Or they may be left over from writes
+	// that Paxos never chose. To find out, the next round examines those keys too (Comparison.bothWays).
 	nothingToPull map[int]bool
 }
 
@@ -110,7 +110,7 @@ func (s *schedule) next(now time.Time) ring.NodeID {
 
 // postpone delays the round with the given peer if other work will probably repair the differences. There are two such
 // cases. First, hints (missed writes) are waiting to be replayed to this node or to the peer. Second, the peer is
-// catching up, and should run its own round first. If both nodes are catching up, the one that came back later goes
+// catching up, and should run its own round first. If both nodes are catching up, the one that began later goes
 // first. peerBehind is how long the peer has been catching up. No round is put off for longer than maxPostponement.
 func (s *schedule) postpone(now time.Time, node ring.NodeID, hasHints bool, peerBehind time.Duration) bool {
 	ps, selfBehind := s.peers[node], s.catchUpDuration(now)

@@ -18,9 +18,10 @@ import (
 //
 // A complete copy has every record that a majority of the current set accepted before the move. The comparison finds
 // each such record, because any two majorities share a node. Concurrent writes do not break this guarantee. During the
-// move, the two sets form the joint set, and a write needs a majority of each. Each replica set has a number, its
-// epoch, and a delayed write from before the move carries an earlier epoch. A replica answers the comparison only after
-// it has entered the joint set's epoch. From then on, the replica acknowledges no write from an earlier epoch.
+// move, a write needs a majority of both the current set and the next set. Together, these two sets are called the
+// joint set. Each replica set has an epoch number. A delayed write from before the move carries an earlier epoch than
+// the joint set's. A replica answers the comparison only after it has entered the joint set's epoch. From then on, the
+// replica acknowledges no write from an earlier epoch.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {

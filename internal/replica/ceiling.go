@@ -99,9 +99,9 @@ func (r *Replica) Floor() register.Time {
 	return r.acceptor.Floor()
 }
 
-// RaiseFloor raises this replica's floor to another node's floor. The new floor must survive a restart, and a restart
-// sets the floor to the ceiling. So RaiseFloor first persists a ceiling above the new floor. Errors:
-// *register.SkewError; those of the store or ctx.
+// RaiseFloor raises this replica's floor to another node's floor. It first persists a ceiling above the new floor. A
+// restart sets the floor to that ceiling, so the floor cannot fall back. Errors: *register.SkewError; those of the
+// store or ctx.
 func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 	if err := r.Merge(floor); err != nil {
 		return err

@@ -17,15 +17,15 @@ type Store interface {
 	Head(ctx context.Context, k key.Key) (register.Record, error)
 	// Read is like Head, but also returns the value's bytes. The caller closes body, which is nil unless rec.Present().
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
-	// Peek looks k up in memory only. It returns the ballot of the newest durable record, or zero if that record is
-	// unknown or absent. inMemory predicts whether Head can answer without reading the disk. If withValue is set, the
+	// Peek looks k up in memory only. It returns the ballot of k's newest durable record, or zero if memory holds no
+	// such record. inMemory predicts whether Head can answer without reading the disk. If withValue is set, the
 	// prediction is for Read instead.
 	Peek(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
 	// Stage reads a value from body and holds it for a later Put. Values of up to register.InlineMax are returned
 	// inline. Longer ones are written to disk under id and synced. size is the expected length, or -1 if unknown.
 	// Errors: register.ErrFull, register.ErrFailed, those of body (wrapped with %w).
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
-	// Unstage drops a staged value. It does nothing if the value is inline or was accepted.
+	// Unstage drops a staged value. It does nothing if the value is inline, or if Put has already stored it.
 	Unstage(v register.Value)
 	// Put makes rec the only record of k. It returns when rec is on stable storage. The caller ensures that the ballots
 	// of each key increase.

@@ -3,8 +3,8 @@
 // Each key is a register that several replicas hold (package register). This package implements one such replica. It
 // applies the rules of register.Acceptor to each message from a local or remote coordinator, and carries out the
 // resulting steps on the store. A replica's answers reflect only durable state. Package register decides what may be
-// promised or accepted, and which request must wait. It needs no goroutines, real clock or real disk, so a simulation
-// can run the same rules.
+// promised or accepted, and which request must wait. Those rules need no goroutines, real clock or real disk, so a
+// simulation can run them too.
 //
 // A message may carry a record without the value's bytes. Usually the local copy already has that record's version, and
 // therefore its bytes. If not, the replica fetches the bytes from another replica that has the version, verifies them
@@ -154,8 +154,8 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
 	// The request may have waited, and the key's replicas may have changed meanwhile. A new replica may have copied the
-	// partition too early to get this request's record. So after such a change, the answer must not count towards a
-	// quorum.
+	// partition before this request stored its record, and so may lack that record. After such a change, the answer
+	// must therefore not count towards a quorum.
 	if localEpoch := r.epoch(k); localEpoch != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()

@@ -25,8 +25,8 @@ type placement struct {
 	maxPerZone int     // maximum replicas of one partition in one zone
 	old        [][]int // by partition: its previous holders; keeping one costs 0
 	allowed    [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
-	// The ID of each node. The other fields identify a node by its index, which changes as members come and go.
-	// Ties between nodes are broken by a hash of the ID instead, so that the next plan breaks them in the same way.
+	// id maps a node's index, which the other fields use, to its ID. Ties between nodes are broken by a hash of the ID.
+	// Unlike the index, the ID stays the same as members come and go, so the next plan breaks ties in the same way.
 	id           []NodeID
 	zone         []int   // by node
 	zoneNodes    [][]int // by zone: its nodes

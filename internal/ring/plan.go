@@ -42,8 +42,8 @@ type Member struct {
 //     all replicas to fit.
 //  2. Each node's number of replicas is its ideal share, rounded down or up. The ideal share is proportional to the
 //     node's weight, except where rule 1 caps it. However large its weight, a node holds each partition at most once.
-//     If a zone reaches its limit, the zone's replicas go to its nodes in proportion to their weights. The remaining
-//     replicas go to the nodes that are not capped, also in proportion to their weights.
+//     A zone that reaches its limit divides its replicas among its nodes by weight. The remaining replicas go to the
+//     nodes that are not capped, also in proportion to their weights.
 //  3. The plan moves as few replicas as rules 1 and 2 allow. A replica has moved if its node did not hold the partition
 //     before.
 //  4. Positions in the preference order are spread evenly. With three replicas, for example, each node comes first in a

@@ -174,7 +174,7 @@ func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Tim
 		}
 		if copyPending && c.copyFiles() == nil {
 			copyPending = false
-			if !rejected { // otherwise the report would suggest that the rejected files are in use
+			if !rejected { // after a rejection, a nil error would wrongly say that the rejected files are in use
 				onChange(c.Expires(), nil)
 			}
 		}
@@ -197,8 +197,8 @@ func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Tim
 	}
 }
 
-// reload validates the files of a snapshot and puts them into use. It copies them for etcd last, so that a full disk
-// cannot block a renewal.
+// reload validates the files of a snapshot and puts them into use. It updates etcd's copy last, so the node uses a
+// renewed certificate even if the disk is too full for the copy.
 func (c *Certificates) reload(s snapshot) error {
 	if s.err != nil {
 		return s.err

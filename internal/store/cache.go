@@ -13,7 +13,7 @@ import (
 // A cacheEntry is a cached record with its value inline.
 type cacheEntry struct {
 	rec register.Record
-	gen uint32 // the partition's generation when cached; reads ignore the entry once the partition is discarded
+	gen uint32 // the partition's generation; discarding the partition raises it, so reads then ignore this entry
 }
 
 // cost estimates the memory that the entry takes, in bytes.

@@ -147,8 +147,8 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 	notify(s.checkpointWork)
 }
 
-// invalidate drops the cached state that the item (a journal entry) makes stale. It also reports the item to the
-// audits, the running checks of key files. It runs when the item becomes durable. The caller holds mu.
+// invalidate drops the cached state that the item (a journal entry) makes stale. It also reports the item to each
+// running audit (a check of key files). invalidate is called when the item becomes durable. The caller holds mu.
 func (s *Store) invalidate(it *item) {
 	for _, a := range s.audits {
 		a.observe(it)

@@ -35,8 +35,8 @@ type Config struct {
 	FileWriters    int           // number of goroutines that write key files
 	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 
-	// Clock returns the current time; the default is time.Now. The store uses it to expire unused uploads, and to
-	// measure suspectRepairDelay.
+	// Clock returns the current time; the default is time.Now. The store uses it for two timers: the expiry of staged
+	// values (see Events.StagedExpired), and the wait before a suspect leaf is repaired (see suspectRepairDelay).
 	Clock func() time.Time
 
 	Events Events
@@ -114,8 +114,8 @@ type Events struct {
 	Checkpointed func(took time.Duration, err error)
 	// Recovered: Open has replayed the journal.
 	Recovered func(Recovered)
-	// StagedExpired: staged values (large ones, written to files in advance) expired and were removed. No record had
-	// referred to them in time.
+	// StagedExpired: the store removed staged values that no Put had used within register.StageTTL. A staged value is a
+	// large value that is written to a file ahead of its Put.
 	StagedExpired func(files int, bytes int64)
 	// Damaged: a key file was found to be damaged; foundBy is FoundByRead or FoundByScrub.
 	Damaged func(ctx context.Context, file, what, foundBy string)

@@ -141,8 +141,8 @@ func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	return seq, errNothingToRecord
 }
 
-// quarantine moves a key's damaged files into the quarantine folder, for the operator to examine. The journal holds the
-// record that replaces them.
+// quarantine moves a key's damaged files into the quarantine folder, for the operator to examine. It runs just before a
+// newer record from the journal is written in their place.
 func (s *Store) quarantine(job fileJob) error {
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		_, err := s.verifyFile(s.keyPath(job.folder, job.key, kind), job.key, nil)

@@ -119,9 +119,9 @@ func isStagingPath(path string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a staged value once a record refers to it. The file is already a complete key file, and
-// only needs to be renamed. No id is used twice, so the delayed removal of an old staged file cannot delete a newer
-// one. An upload gets a fresh id. If the store instead copies the value from the key's existing file, the id is the new
-// record's ballot.
+// only needs to be renamed. An uploaded value gets a fresh id. A value copied from the key's existing file gets the new
+// record's ballot as its id. Either way, no id is used twice, so the delayed removal of an old staged file cannot
+// delete a newer one.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the
@@ -299,10 +299,10 @@ func (s *Store) createFoldedMarker() error {
 	return nil
 }
 
-// fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
-// two keys that differ only in case once shared a file. For a damaged file, fixFileNames takes the key from the old
-// name, unless that name is a hash. Reads then report that key as damaged, not as missing. dir is either the
-// partition's folder or the tombstone folder inside it.
+// fixFileNames makes the name of each file in dir match the key inside the file. dir is either the partition's folder
+// or the tombstone folder inside it. Name and contents may disagree if two keys that differ only in case once shared a
+// file. A damaged file is renamed too, so that reads report its key as damaged, not as missing. Its key is taken from
+// its old name. If that name is a hash, the key is unknown, and the damaged file keeps its name.
 func (s *Store) fixFileNames(folder, dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -72,7 +72,7 @@ type item struct {
 	journal.Entry
 	hash             uint64
 	segment          uint64 // ID of the journal segment that holds the item; set once the item is durable
-	mayHaveOtherFile bool   // the key may have a file of the other kind (value or tombstone) to remove
+	mayHaveOtherFile bool   // an old file may need removal: a tombstone if this is a value, or vice versa
 	// recovered is true if this item, or one that it replaces, was replayed from the journal. In that case, a crash may
 	// have left the key's files in any state.
 	recovered bool
@@ -197,7 +197,7 @@ func (m *machine) makeVisible(it *item) {
 	p := &m.state.parts[it.Part]
 	s := m.slots[it.Key]
 	s.unsynced--
-	if !m.state.trust.knowsShare(it) { // the replaced record's part in the partition's digest is unknown
+	if !m.state.trust.knowsShare(it) { // the store cannot tell what the replaced record contributed to the digest
 		m.addSuspect(it.Part, leafOf(it.hash), it.segment)
 	}
 	if it.Kind == journal.MarkDamaged {

@@ -201,7 +201,7 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s, a := sc.s, sc.slice
 	s.mu.Lock()
 	diffs, valid := a.differences()
-	var changed []int // leaves that are already suspect and have stale keys; see newRecheckItem
+	var changed []int // suspect leaves in which a rewritten key has lost its latest write; see newRecheckItem
 	for leafID := range s.m.state.trust.suspects {
 		if valid && leafID.Partition == a.part && a.wanted(leafID.Leaf) && len(a.staleHashes(leafID.Leaf)) > 0 {
 			changed = append(changed, leafID.Leaf)
@@ -261,8 +261,8 @@ func (a *audit) newSuspectItem(ctx context.Context, leaf int) *item {
 	return it
 }
 
-// newRecheckItem returns the item that makes a suspect leaf's stale keys untrusted again. A key is stale if it was
-// repaired, but its file has since lost the latest write (see audit.staleHashes).
+// newRecheckItem returns the item that marks the stale keys of a suspect leaf as untrusted. A key in a suspect leaf
+// becomes trusted when it is rewritten. It is stale if its file then loses the latest write (see audit.staleHashes).
 func (a *audit) newRecheckItem(ctx context.Context, leaf int) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Recheck, Part: a.part, Leaf: leaf}, ctx: ctx}
 	it.check = func() error {

@@ -321,8 +321,8 @@ func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, c
 	}, done)
 }
 
-// MarkDamage returns a Task that marks one copy as damaged in the journal. When a read finds a damaged copy, it adds
-// the copy to a queue. The Task takes its copy from that queue. MarkDamage returns false if the queue is empty.
+// MarkDamage returns a Task that marks one copy as damaged in the journal. Reads put the damaged copies that they
+// find into a queue, and the Task marks the first one. MarkDamage returns false if the queue is empty.
 func (sd *Stepped) MarkDamage() (*Task, bool) {
 	if len(sd.s.toMark) == 0 {
 		return nil, false

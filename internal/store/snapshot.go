@@ -146,8 +146,8 @@ const (
 	// hashes, called leaves, that summarizes a partition's records.
 	sparseMagic = checkpointMagicPrefix + "4\n"
 	// maxDensePartitions is the largest partition count that uses the dense format, which stores every digest. Larger
-	// stores use the sparse format. This count is the most that estorajed's first release supports, and that release
-	// reads only the dense format.
+	// stores use the sparse format. The first release of estorajed reads only the dense format, and supports at most
+	// maxDensePartitions partitions.
 	maxDensePartitions = 1 << 14
 )
 

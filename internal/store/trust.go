@@ -132,8 +132,8 @@ func (d *trustState) addSuspect(leafID inventory.LeafID, inMemory trustedShares,
 	}
 }
 
-// recheck applies a Recheck entry. The entry names a suspect leaf, and lists the hashes of the keys whose files changed
-// after repair. These keys become untrusted again, unless their records are in memory.
+// recheck applies a Recheck entry. The entry names a suspect leaf, and lists the hashes of repaired keys whose files no
+// longer hold their latest write. These keys become untrusted again, unless their records are in memory.
 func (d *trustState) recheck(leafID inventory.LeafID, hashes []uint64, inMemory trustedShares, segment uint64) {
 	susp := d.suspects[leafID]
 	if susp == nil {

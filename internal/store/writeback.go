@@ -48,8 +48,8 @@ func (s *Store) writeNextFile() (bool, time.Duration) {
 }
 
 // filesDue reports whether it is time to write key files. This work is called writeback. While the journal is busy,
-// writeback is deferred until the pending records reach a memory limit. Deferring lets several writes of one key share
-// a single file write, and leaves the CPU free for requests.
+// writeback is deferred until the pending records (those not yet in key files) reach a memory limit. Deferring lets
+// several writes of one key share a single file write, and leaves the CPU free for requests.
 func (m *machine) filesDue(idle bool) bool {
 	return idle || m.checkpoint.phase == phaseWriteback || m.overMemoryLimit()
 }
@@ -62,9 +62,10 @@ func (m *machine) overMemoryLimit() bool {
 // nextFile returns the job for the key that has waited longest for writeback.
 //
 // A checkpoint cannot drop old journal segments until their records are in key files. If the journal fills again before
-// the checkpoint ends, all writes stop. So while a checkpoint waits, nextFile serves only the old segments, and defers
-// the records of the newest one. Deferring also saves file writes for hot keys. nextFile stops deferring if pending
-// records take too much memory (see overMemoryLimit), or if a file write has failed (see checkpointer.fileFailed).
+// the checkpoint ends, all writes stop. So while a checkpoint waits, nextFile picks only records from the old segments,
+// and defers those in the newest segment. Deferring also saves file writes for hot keys. nextFile stops deferring if
+// pending records take too much memory (see overMemoryLimit), or if a file write has failed (see
+// checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(diskFull bool) (fileJob, bool) {

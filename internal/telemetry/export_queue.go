@@ -137,7 +137,8 @@ func (q *exportQueue) run() {
 		case <-q.closing:
 			stopping = true
 		}
-		for b, ok := q.nextBatch(allowPartial); ok; b, ok = q.nextBatch(stopping) { // later partial batches wait, unless stopping
+		// After a tick, only the first batch sent may be partial. When stopping, every batch is sent.
+		for b, ok := q.nextBatch(allowPartial); ok; b, ok = q.nextBatch(stopping) {
 			q.send(b)
 		}
 	}

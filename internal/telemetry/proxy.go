@@ -16,7 +16,8 @@ import (
 )
 
 // proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The
-// daemon overwrites NO_PROXY with * in its own environment. getenv must return the values from before that change.
+// daemon overwrites NO_PROXY with * in its own environment, so that its embedded etcd uses no proxy. getenv must return
+// the values from before that change.
 func proxyFromEnv(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	_, httpProxy := firstEnv(getenv, "HTTP_PROXY", "http_proxy")
 	_, httpsProxy := firstEnv(getenv, "HTTPS_PROXY", "https_proxy")

@@ -56,8 +56,8 @@ func parseRatio(text string, warn warnFunc) float64 {
 	return ratio
 }
 
-// shouldSample decides whether t is sampled. fromCaller is true if t carries a remote caller's decision that may be
-// followed.
+// shouldSample decides whether t is sampled. fromCaller is true if t.Sampled comes from a remote caller, unless that
+// caller's request for sampling exceeds maxClientSampleRate.
 func (s sampler) shouldSample(t Trace, fromCaller bool) bool {
 	if fromCaller && s.parentBased {
 		return t.Sampled

@@ -6,8 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A Prior describes the old record that a new record replaces. The store needs it to remove the old record from the
-// partition's digest, the hashes that summarize its records.
+// A Prior describes the old record that a new record replaces. With a Prior, the store can remove the old record from
+// the partition's digest. A digest is a list of hashes that summarize a partition's records.
 type Prior struct {
 	Ballot register.Stamp
 	Kind   register.Kind

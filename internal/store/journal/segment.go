@@ -128,8 +128,10 @@ func (s *Segment) updateMaxDurable(h Header) {
 
 // Trim decides where each segment ends. An incomplete batch is normally a write torn by a crash, and is discarded. But
 // a later batch's header may show that the incomplete batch had been synced. In that case, Trim reports the journal as
-// damaged. Each header also records where the previous segment ended. The previous segment's file may still hold
-// batches beyond that point, which an earlier recovery discarded. Trim discards them again.
+// damaged.
+//
+// A segment's file may also still hold batches that an earlier recovery discarded. Trim discards them again. It finds
+// them through the next segment's first header, which records where the previous segment ended.
 func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]

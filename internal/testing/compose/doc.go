@@ -1,6 +1,6 @@
-// Package compose tests the services in docker-compose.yml. `make test-compose` runs the main test, which starts them
-// in Docker. Like `make start`, that test uses packaging/stack.sh. The other tests need no Docker: they check that the
-// services' configuration files agree with each other.
+// Package compose tests the services in docker-compose.yml. `make test-compose` runs the Docker test, which starts
+// these services. Like `make start`, that test uses packaging/stack.sh. The other tests need no Docker: they check that
+// the services' configuration files agree with each other.
 //
 // The Docker test needs no registry. If the image of Caddy, Prometheus or Jaeger is missing, the test builds a stand-in
 // under the official name, and removes it afterwards. Each stand-in contains a program built by the Makefile, but has

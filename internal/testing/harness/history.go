@@ -252,7 +252,7 @@ func (c *HistoryClient) recordResponse(op *history.Operation, resp Response, err
 		return false // a 4xx such as 429 means that the operation was never started
 	}
 	op.Result = history.Done
-	op.Created = resp.Status == http.StatusCreated // op.Replaced stays false: a new key may also get a 200
+	op.Created = resp.Status == http.StatusCreated // never set op.Replaced: a 200 does not prove that a value existed
 	if op.Kind == history.Get && resp.Status == http.StatusOK {
 		op.Got, err = strconv.ParseUint(string(resp.Body), 10, 64)
 		if err != nil {
@@ -291,7 +291,7 @@ func CheckLinearizable(ops []porcupine.Operation, dir string) error {
 	return fmt.Errorf("%w; see %s", err, file.Name())
 }
 
-// The kinds of operations for clients that are the only writer of their keys. Mix gives their proportions.
+// The kinds of operations that a client sends when no other client writes its keys. Mix gives their proportions.
 const (
 	OpPutSmall = iota // up to SmallMax bytes
 	OpPutLarge        // too large to be stored in the journal

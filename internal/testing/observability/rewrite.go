@@ -106,7 +106,7 @@ func conditions(expr string) ([]string, error) {
 }
 
 // operands splits an expression at the operators 'and', 'or' and 'unless'. A part that contains absent(x) is replaced
-// by x.
+// by x, because absent(x) yields no data while x exists.
 func operands(tree parser.Expr) []parser.Expr {
 	switch node := tree.(type) {
 	case *parser.ParenExpr:

@@ -293,8 +293,8 @@ func (w *world) checkStillChosen(c *checker) {
 	}
 }
 
-// noteChosen notes that a quorum has held r. It checks that r and c.chosen lie on one chain of versions. Of these two
-// records, the one with the lower ballot must be an ancestor of the other, unless a blind write has replaced it.
+// noteChosen notes that a quorum has held r. It checks that r and c.chosen lie on one chain of versions. The record
+// with the lower ballot must either be an ancestor of the other record, or have been replaced by a blind write.
 // noteChosen also fails the run if r belongs to a write whose client was told 'no effect'.
 func (w *world) noteChosen(c *checker, r *register.Record) {
 	older, newer := &c.chosen, r
@@ -315,8 +315,10 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 //
 // A blind write cannot name its real predecessor, so overwritten fills in that link. Among newVersion and its
 // ancestors, it finds the earliest blind write whose version is above the ballot. It then makes oldVersion that write's
-// predecessor in c.parent. The result is false if there is no such blind write. The predecessor that c.parent held
-// until now must stay in the chain, so the result is also false if oldVersion cannot be traced back to it.
+// predecessor in c.parent. The result is false if there is no such blind write.
+//
+// The new link must not cut a version out of the chain. If the blind write already has a predecessor P, the chain
+// becomes P, ..., oldVersion, blind write. So the result is also false if oldVersion cannot be traced back to P.
 func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp
 	for ; !newVersion.IsZero(); newVersion = c.parent[newVersion] {

@@ -9,8 +9,8 @@ import (
 
 // The ring's table says which nodes hold which partition. Its version number is called the epoch. Each partition also
 // has an epoch: that of the table in which its replica set last changed. The simulation publishes new tables, and nodes
-// receive them after a delay. In most runs, a new table raises one partition's epoch but keeps its replicas. A real
-// cluster does the same when it rolls back a partition move. See moves.go for runs in which the replicas change.
+// receive them after a delay. In most runs, a new table imitates a partition move that was rolled back: the partition
+// has a higher epoch, but the same replicas as before. See moves.go for runs in which the replicas change.
 
 // firstTable makes the table with which a run begins.
 func (w *world) firstTable() *ring.Table {

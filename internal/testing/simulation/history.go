@@ -113,7 +113,8 @@ func (w *world) checkHistory() {
 //
 // An unanswered write that was never chosen is left out, so porcupine cannot use it to explain what other clients saw.
 // If the write was chosen, its call and return times are both set to the earliest moment at which it can have taken
-// effect. That moment is the latest start time among the write and the operations that saw an earlier state.
+// effect. The write cannot have taken effect before it began, or before the start of any operation that saw an earlier
+// state.
 func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	earliest := w.earliestEffectTimes(c)
 	for i, op := range w.history {

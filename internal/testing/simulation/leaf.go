@@ -10,10 +10,10 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// This file drives repair.LeafRepair, which repairs suspect leaves. A leaf is a group of keys with one hash in the
-// partition's digest. If that hash does not match the key files, the node marks the leaf as suspect and distrusts its
-// keys. The repair's last step clears the leaf: it removes the mark. A node may stall between the steps, so a later
-// step may act on outdated information.
+// This file drives repair.LeafRepair, which repairs suspect leaves. A leaf is a group of keys. The partition's digest
+// holds one hash for each leaf. If that hash does not match the key files, the node marks the leaf as suspect and
+// distrusts its keys. The repair's last step clears the leaf: it removes the mark. A node may stall between the steps,
+// so a later step may act on outdated information.
 
 const (
 	entriesMax        = 3                // maximum number of entries in one listing
@@ -121,8 +121,8 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 // the copies that are marked as damaged.
 //
 // The node had acknowledged the lost copies, and writes in flight may have counted these acknowledgements. The store
-// delays a leaf's repair until such writes have ended. From then on, a lost copy must not count towards a quorum, even
-// if other nodes later store the same record.
+// delays a leaf's repair until such writes have ended. So once the repair begins, the checkers stop counting these
+// acknowledgements. A record that has no quorum yet must reach one without the lost copy.
 func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -135,8 +135,8 @@ func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	}
 }
 
-// serveListing makes a node list the keys in the requested leaves. If the run has tampered with a file in these leaves,
-// the node does not answer until a scrub (a check of all key files) has covered that file.
+// serveListing makes a node list the keys in the requested leaves. The simulation may have tampered with a file in
+// these leaves. The node then does not answer until a scrub (a check of all key files) has covered that file.
 func (w *world) serveListing(n *node, l inventory.ListRequest, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {

@@ -195,7 +195,7 @@ func (w *world) verifyMoves(n *node) {
 	})
 }
 
-// stepComparison takes a comparison through its steps. If an answer never comes, the comparison ends there.
+// stepComparison takes a comparison through its steps. If an answer is lost, it stops without calling onDone.
 func (w *world) stepComparison(n, other *node, c *repair.Comparison, finished func() bool, onDone func()) {
 	if finished() || other.id == w.mutedNode {
 		return

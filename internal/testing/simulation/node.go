@@ -54,7 +54,7 @@ type node struct {
 	store            *store.Stepped
 	jobs             storeJobs
 	raisingCeiling   bool
-	ceilingWaiters   []raise               // callers that wait for a higher bound on stamps; see type raise
+	ceilingWaiters   []raise               // callers that wait for the ceiling to rise; see type raise
 	awaitingTurn     map[*checker][]func() // requests that wait for a key's turn (its lock)
 	turns            map[*checker]*turn    // by key: the lock and queue of the writes that this node coordinates
 	lineage          *coordinator.Lineage

@@ -35,7 +35,7 @@ type profile struct {
 	// maxAssignments is the maximum number of coordinators that one write is offered to. randomCoordinatorPct is the
 	// chance, in percent, that a random node is picked as coordinator instead of the first live replica.
 	maxAssignments, randomCoordinatorPct int
-	assignmentTimeout                    time.Duration // the longest wait for the report on a forwarded write
+	assignmentTimeout                    time.Duration // the longest wait for a coordinator to answer a forwarded write
 	interruptRate                        int           // rate of proposals during which the coordinator crashes or stalls
 	crashSoonRate                        int           // rate of crashes shortly after a node has promised or stored something
 	faultInterval                        time.Duration // average time between two faults; 0 disables them

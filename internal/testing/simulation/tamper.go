@@ -136,7 +136,8 @@ func (w *world) tamperWhileDown(n *node) {
 	}
 }
 
-// keysInSameLeaf returns the keys in the same leaf as c. If the leaf becomes suspect, the node distrusts all of them.
+// keysInSameLeaf returns the checkers of all keys in the same leaf as c.key. If the leaf becomes suspect, the node
+// distrusts all of these keys.
 func (w *world) keysInSameLeaf(n *node, c *checker) (list []*checker) {
 	for _, other := range w.checkers {
 		if n.store.Leaf(other.key) == n.store.Leaf(c.key) {
@@ -169,8 +170,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// A large value waits in a staged file, which may have been lost. The store notices that loss only when it writes
-	// the key file. Until then, rely on n.maybeSuspect instead of asking the store.
+	// Ask the store only after it has written the key file. Until then, a large value waits in a staged file, and the
+	// store does not notice if that file is lost. So n.maybeSuspect decides instead.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}

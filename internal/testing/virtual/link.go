@@ -14,7 +14,7 @@ import (
 )
 
 // A link lets a running node call another node over the simulated network. It stands in for peer.Peer. A link may
-// deliver a request twice, but never a write that is forwarded to another coordinator (Execute).
+// duplicate a request. It never duplicates an Execute request, which forwards a write to another coordinator.
 type link struct {
 	from *incarnation
 	*netPath
@@ -163,9 +163,10 @@ func (in *incarnation) handleAsk(ctx context.Context, k key.Key, m register.Mess
 }
 
 // stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes
-// and staging ID. From the answer to a Look (a request for the replica's record), it also removes the history and
-// metadata, unless the Look belongs to a survey (repair's comparison of all copies of a key). stripForWire recognizes
-// an answer to a survey by its nonzero Clock.
+// and staging ID. An answer to a Look (a request for the replica's record) also loses its history and metadata.
+//
+// The exception is a Look that repair sends to compare all copies of a key. Its answer has a nonzero Clock, and keeps
+// the history and metadata.
 func stripForWire(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {

@@ -42,7 +42,7 @@ type world struct {
 	machines        []*machine
 	corruptible     *machine // the only node whose files get corrupted
 	paths           []*netPath
-	unknownOutcomes []atomic.Int64 // counts writes with an unknown outcome; indexed by the slot argument of keyAt
+	unknownOutcomes []atomic.Int64 // number of writes with an unknown outcome, for each key slot (see keyAt)
 	logicalClock    atomic.Int64   // the clients' shared logical clock
 	healed          atomic.Bool    // the faults are over
 

@@ -23,9 +23,9 @@ type cpuComparison struct {
 //   - A node writes its per-key files after it has responded, so this work outlasts the load. A side is thus charged
 //     for all its CPU time until its next load starts.
 //
-// That charge includes CPU time that a side would use even without requests. compareCPU subtracts this idle use for the
-// pause between loads, because adding the same amount to every side would pull all ratios towards 1. The parameter idle
-// gives the idle use in milliseconds per second; see idleCost.
+// That charge includes CPU time that a side would use even without requests. This idle use is the same for every side,
+// so it would pull all ratios towards 1. compareCPU therefore subtracts the idle use during each pause between loads.
+// The parameter idle gives the idle use in milliseconds per second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}

@@ -22,7 +22,8 @@ const (
 // benchmark. The first SIGUSR1 starts a node's profile, and the second ends it. recordProfile merges the profiles into
 // one file for profile-guided optimization.
 func (b *bench) recordProfile(ctx context.Context) error {
-	s, stop, err := b.startWatchedCluster(ctx, "profile", "-trace-sample=0.5") // optimize both traced and untraced requests
+	// Trace half of the requests, so that the profile covers both traced and untraced ones.
+	s, stop, err := b.startWatchedCluster(ctx, "profile", "-trace-sample=0.5")
 	if err != nil {
 		return err
 	}

@@ -109,7 +109,7 @@ func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results [][
 	for i, op := range operations() {
 		rounds, duration := readRounds, b.duration/8
 		if op.method == http.MethodPost {
-			rounds, duration = writeRounds, b.duration/2 // longer, so that enough writes share the cost of connecting
+			rounds, duration = writeRounds, b.duration/2 // longer rounds spread the cost of connecting over more writes
 		}
 		c, err := b.compareCPU(ctx, op, optimalConns, sides, idle, rounds, duration)
 		if err != nil {

@@ -42,7 +42,7 @@ import (
 const minNodes = 5 // the smallest cluster in which all scheduled faults are possible
 
 func main() {
-	runtime.LockOSThread() // child processes are killed when this thread ends, for whatever reason
+	runtime.LockOSThread() // Linux kills a child process when the thread that started it ends (Pdeathsig)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code, err := run(ctx, os.Args, os.Stdout)
 	stop()

@@ -57,7 +57,7 @@ func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
 // A faultStats summarizes all steps that injected the same kinds of fault.
 type faultStats struct {
 	count        int
-	safetyOnly   bool          // the cluster may refuse requests during this fault; it only must not give wrong answers
+	safetyOnly   bool          // the cluster may refuse requests during this fault, but must not give wrong answers
 	outageDuring time.Duration // the longest time without success during the fault
 	outageAfter  time.Duration // the longest time without success from the end of the fault to the end of the step
 	recovery     time.Duration // the longest time from the end of the fault until every node reported a healthy cluster

@@ -53,8 +53,8 @@ func nodeAddresses(dataDir, firstAddr string) ([]string, error) {
 
 // moveDataDir moves a cluster's data folder to a new location. It returns an error if the cluster is running.
 //
-// If 'from' is a regular file, moveDataDir does nothing. The Makefile passes data/cluster as 'from', and a file of that
-// name would belong to the standalone node (`make run`), which keeps its data in ./data.
+// If 'from' is a regular file, moveDataDir does nothing. The Makefile passes data/cluster as 'from'. The standalone
+// node (`make run`) keeps its data in ./data, and one of its own files is named "cluster".
 func moveDataDir(from, to string) error {
 	if info, err := os.Stat(from); err != nil || !info.IsDir() {
 		return nil
