@@ -69,7 +69,7 @@ func summarizeCopies(copies []api.Copy) string {
 	}
 	switch {
 	case known <= len(copies)/2:
-		return "A majority of the copies is missing: the key cannot be served, except for eventual reads."
+		return "No majority of the copies is available: the key cannot be served, except for eventual reads."
 	case len(states) > 1:
 		return "The copies differ: a write is under way, or a node missed a write and is being repaired. Reads return the newest version that a majority has."
 	case states[[2]string{"none", ""}] == len(copies):

@@ -272,7 +272,7 @@ func (n *Node) candidateAddresses(m cluster.Member) (list []string) {
 
 func (n *Node) wrongClusterError(m cluster.Member, address string) error {
 	return n.config.Directory.Errorf(
-		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore the directory that this node used in that node's cluster, or use an empty directory if the node is new",
+		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore this node's directory from that other cluster, or use an empty directory if the node is new",
 		n.identity.Cluster, m.Name, address,
 	)
 }

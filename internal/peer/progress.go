@@ -40,7 +40,7 @@ type KnownProgress struct {
 func (k KnownProgress) RollbackReason(p Progress) string {
 	switch {
 	case k.Start > p.Start:
-		return fmt.Sprintf("the directory was last used with start number %d, but start %d was already seen", p.Start, k.Start)
+		return fmt.Sprintf("the directory was last used with start number %d, but start number %d was already seen", p.Start, k.Start)
 	case k.Start == p.Start && k.IncarnationID != p.IncarnationID && k.IncarnationID != "" && p.IncarnationID != "":
 		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", k.Start)
 	case k.LSN > p.LSN:
@@ -110,7 +110,7 @@ func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) 
 	prev := p.progress[ring.NodeID(h.GetNode())]
 	switch {
 	case h.GetStart() < max(prev.Start, knownStart):
-		return fmt.Sprintf("the process has start number %d, but start %d was already seen", h.GetStart(), max(prev.Start, knownStart))
+		return fmt.Sprintf("the process has start number %d, but start number %d was already seen", h.GetStart(), max(prev.Start, knownStart))
 	case h.GetStart() == prev.Start && h.GetLife() != prev.IncarnationID && h.GetLife() != "" && prev.IncarnationID != "":
 		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", prev.Start)
 	case h.GetStart() == prev.Start:

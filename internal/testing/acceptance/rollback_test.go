@@ -223,7 +223,7 @@ func TestDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	other.stop()
 	c := startTestCluster(t, 3)
 	c.Nodes[2].Kill()
-	c.checkRefusesDataDir(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore the directory that this node used in that node's cluster")
+	c.checkRefusesDataDir(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore this node's directory from that other cluster")
 	c.node(2).start()
 }
 
