@@ -14,6 +14,9 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 )
 
+// maxQueuedSpans is the capacity of the export queue. Further spans are dropped.
+const maxQueuedSpans = 8192
+
 // An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which Go's
 // garbage collector need not scan. The counters add up: ended = exported + failed + dropped + pending. This equation
 // may be briefly off during a call to exportQueue.add or exportQueue.send.

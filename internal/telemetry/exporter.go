@@ -20,7 +20,6 @@ import (
 
 // Limits on exporting.
 const (
-	maxQueuedSpans       = 8192             // maximum number of queued spans; further spans are dropped
 	maxBatchSpans        = 1024             // spans per export request, about 250 kB; smaller batches cost more CPU time per span
 	retryTimeout         = 10 * time.Second // how long a failed batch is retried before it is dropped
 	initialRetryInterval = time.Second      // pause before the second try; doubles up to maxRetryInterval
