@@ -11,9 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// A conn (this package's wrapper for a client connection) works both below and above TLS. Below TLS, it times out TCP
-// connections that make no progress (stall.go). Above TLS, it sees the plain text of HTTP/1.1, so that it can replace
-// net/http's error responses. For HTTP/2, a conn works only below TLS, because net/http needs the *tls.Conn itself.
+// The type conn wraps a client connection. With HTTP/1.1 over TLS, it does two jobs. It times out a TCP connection that
+// makes no progress (stall.go). It also decrypts the traffic itself, so that it can replace net/http's error responses.
+// With HTTP/2, a conn does only the first job, because net/http needs the *tls.Conn itself.
 // http2.go enforces the timeouts for each HTTP/2 request.
 
 // A recordConn is the transport below TLS: it reads and writes TLS records on a conn's socket.

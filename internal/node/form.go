@@ -55,7 +55,7 @@ func (n *Node) checkInitialCluster(view *cluster.View) error {
 	given := len(n.config.InitialCluster)
 	switch nonMemberNames := strings.Join(nonMembers, ", "); {
 	case len(nonMembers) > 0 && len(view.Members) == 1 && n.config.Add:
-		return n.config.Directory.Errorf("belongs to a single-node cluster, so it cannot join %s: give an empty directory (-dataPath), and copy the keys with curl", nonMemberNames)
+		return n.config.Directory.Errorf("belongs to a single-node cluster, so it cannot join %s: give an empty directory (-dataPath); to keep the stored keys, copy them from the old cluster to the new one with curl", nonMemberNames)
 	case len(nonMembers) > 0 && len(view.Members) == 1:
 		return n.config.Directory.Errorf(
 			"belongs to a single-node cluster, but -initialCluster names %s, too; nothing was changed. "+

@@ -18,9 +18,10 @@ import (
 // the tombstone. These confirmations are the proof (see Proof). Each confirmation carries its sender's clock, and the
 // proof's time is no earlier than any of these clocks. So the proof's time is also past the survey's start.
 //
-// A replica refuses the result of any survey that started before a certain time, its floor (Acceptor.Floor). A replica
-// purges the tombstone only after its floor has passed the proof's time. So a replica that has purged the tombstone has
-// a floor above the survey's start, and refuses the survey's result. The older state cannot come back.
+// Each replica keeps a time called the floor (Acceptor.Floor). It refuses the result of any survey that started before
+// the floor. A replica purges the tombstone only after its floor has passed the proof's time. So a replica that has
+// purged the tombstone has a floor above the survey's start, and refuses the survey's result. The older state cannot
+// come back.
 type Survey struct {
 	set       ring.Set
 	began     Time
@@ -74,8 +75,10 @@ func (s *Survey) response(node ring.NodeID) *response {
 
 // Verdict reports whether the newest state among the answers is known to be chosen. Won means chosen. Lost means that
 // the state should be proposed again (NewSettle). Open means that too few replicas have answered. Verdict also returns
-// the newest state. That state is the zero Record if the key has no record. A tombstone that all replicas are known to
-// hold counts as no record.
+// the newest state, which is the zero Record if the key has no record.
+//
+// A replica may show a tombstone with Answer.Proven set. That tombstone is about to be purged, so Verdict treats the
+// answer as if it showed no record.
 func (s *Survey) Verdict() (ring.Verdict, Record) {
 	answered, noRecord := s.set.Votes(), s.set.Votes()
 	var newest Record
