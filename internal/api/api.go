@@ -108,7 +108,7 @@ type Limits struct {
 	StallTimeout  time.Duration // how long an upload or download may make no progress at all
 	StopTimeout   time.Duration // grace period for requests in progress when the server stops
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
-	Connections   int           // maximum open connections; further ones wait in the kernel's queue
+	Connections   int           // maximum open connections; further ones wait, or evict an unauthenticated client
 	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
 	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted
 	// separately from InFlight, so that they do not block short requests.

@@ -19,7 +19,7 @@ import (
 const (
 	prefix       = "/estorajed/"
 	agreedPrefix = prefix + "agreed/"
-	settingsKey  = agreedPrefix + "settings"  // JSON of Settings; never changed
+	settingsKey  = agreedPrefix + "settings"  // JSON of Settings; never changed once a ring table exists
 	initialKey   = agreedPrefix + "initial"   // JSON: names of the cluster's initial nodes; never changed
 	numberKey    = agreedPrefix + "number"    // highest node number assigned so far; only grows
 	memberPrefix = agreedPrefix + "members/"  // one key per node name; JSON of Member
@@ -138,9 +138,9 @@ func mustMarshal(v any) string {
 
 // keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read.
 //
-// The condition on settingsKey also guards against writing to another cluster's etcd, which may have taken over a
-// voter's address. Callers therefore always include it. It compares the key's value instead of its revision, because
-// the value contains the cluster id.
+// For settingsKey, the condition compares the value instead of the revision, because the value contains the cluster id.
+// So the transaction also fails if another cluster's etcd has taken over a voter's address. For this reason, callers
+// always include the condition on settingsKey.
 func (snap keySnapshot) keyUnchanged(key string) clientv3.Cmp {
 	kv := snap[key]
 	switch {

@@ -158,8 +158,8 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 // awaitCompaction waits up to compactTimeout for all voters to drop the old revisions, and returns the voters that
 // answer. Defragmentation cannot shrink a file that still holds these revisions.
 //
-// A successful Compact call proves only that one voter is done. All voters hold the same data, so the others will end
-// up with about as many bytes in use. The wait ends once no voter uses more than twice as many bytes as any other.
+// A successful Compact call proves only that one voter is done. All voters hold the same data, so they use about the
+// same number of bytes once all are done. The wait ends once no voter uses more than twice as many bytes as any other.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
 		reachable = nil

@@ -160,9 +160,9 @@ func (s *server) closeLeakedListeners() {
 	}
 }
 
-// onFatal is called when etcd would otherwise exit the process or panic. A second error may occur while a failed etcd
-// is being closed. Unless that error is retryable, etcd's files may not be durable. onFatal then records the error in
-// closeErr, so that the supervisor does not restart etcd.
+// onFatal is called when etcd would otherwise exit the process or panic. It may be called again while the failed etcd
+// is being closed. If that later error is not retryable (a failed sync, for example), etcd's files may not be durable.
+// onFatal then records the error in closeErr, so that the supervisor does not restart etcd.
 func (s *server) onFatal(err error) {
 	s.mu.Lock()
 	if s.state.err != nil && s.state.closeErr == nil && !retryable(err) {

@@ -100,7 +100,7 @@ func (s *supervisor) run() {
 		case s.ctx.Err() != nil:
 			return
 		case errors.Is(f.err, errNotMember), s.joinMembers != "" && began.IsZero():
-			// This node's etcd was removed from the members. Or it failed to join them, and so has never voted.
+			// Either this node's etcd is no longer a member, or it failed while joining and has never voted.
 			s.expelled.Store(true)
 			return
 		case !f.retryable:

@@ -50,8 +50,9 @@
 // # Long values
 //
 // A value that is too long to travel in its record is staged at all replicas at once, while the body is still being
-// read. All replicas read from one sliding window of bounded size. A replica that does not keep up is left behind, as
-// long as a majority remains. Staged values that remain unused after the write are dropped.
+// read. The coordinator buffers only a few chunks of the body, so the replicas must keep pace with each other. A
+// replica that does not keep up is left behind, as long as a majority remains. Staged values that remain unused after
+// the write are dropped.
 package coordinator
 
 import (
@@ -196,7 +197,9 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 // for the key's turn. If this node is the key's only replica, the write has no id yet (o.Assignment.Operation is zero).
 // c.propose then generates the id, once the write has the turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
-	urgent := o.Assignment.SentBefore // the write may be applied already; a refusal would leave its outcome unknown
+	// A write that was sent before may already be applied. It skips the queue, because a refusal would leave its
+	// outcome unknown.
+	urgent := o.Assignment.SentBefore
 	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
 		return register.Report{Err: err}
 	}

@@ -10,7 +10,7 @@ import (
 
 const (
 	phaseTimeout = 1 * time.Second // time limit of one phase; then a new round begins
-	slowPenalty  = 1 * time.Second // after a late answer, a replica is asked last for this long
+	slowPenalty  = 1 * time.Second // how long a replica counts as slow; slow replicas are asked last
 )
 
 // gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.

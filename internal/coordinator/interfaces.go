@@ -66,7 +66,7 @@ type Peer interface {
 }
 
 // Clock generates stamps: unique timestamps that serve as ballots and IDs. The method Stamp returns a stamp later than
-// the time passed to it. Each stamp lies below a bound that is stored on disk. A restarted node continues from that
+// its time argument. Each stamp lies below a bound that is stored on disk. A restarted node continues from that
 // bound, so no stamp repeats.
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)

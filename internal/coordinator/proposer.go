@@ -16,7 +16,7 @@ type proposer struct {
 	k          key.Key
 	op         *register.Operation
 	deadline   time.Time // applies only if other nodes are asked
-	opensValue bool      // for reads: when the local replica returns its record, it also opens the value
+	opensValue bool      // for reads: the local replica also opens the value when it answers a Look
 	askAll     bool      // ask all replicas at once, because the newest state may exist on just one of them
 
 	set    ring.Set // replica set of the current round

@@ -101,8 +101,8 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 // this node's answer to the Look, the message that asks each replica for its record. This shortcut is safe because:
 //
 //   - As in any answer to a Look, the record is durable, and was read after the round began.
-//   - The replica's floor (the time up to which it may have purged tombstones) was read after the record. So the
-//     floor covers any tombstone that was purged before the record was read.
+//   - The answer also holds this node's floor: the time up to which it may have purged tombstones. The floor is read
+//     after the record. So if the record is missing because of a purge, the purged tombstone is at or below the floor.
 //   - The bytes belong to the same record that counts towards the quorum.
 //
 // If a majority shows the same ballot as the local copy, read returns the local bytes. If the local copy differs or is

@@ -311,8 +311,8 @@ func (d *delegation) giveUp(ctx context.Context) {
 	d.state.GiveUp(cause)
 }
 
-// close cancels the coordinators that are still at work. Those that have sent an accept continue until the write is
-// decided.
+// close cancels the coordinators that are still at work. A coordinator that has already sent an accept ignores the
+// cancellation and finishes its attempt.
 func (d *delegation) close() {
 	if d.cancelAssignments != nil {
 		d.cancelAssignments()

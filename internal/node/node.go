@@ -3,9 +3,9 @@
 // It is the only package that knows all the parts. build.go creates them from the bottom up: store, replica,
 // coordinator, api. Package observe instruments each layer.
 //
-// The caller locks the data directory (package datadir), so no other process writes there. The node first binds its
-// ports, so that a busy port is reported at once. Then it checks that the directory does not belong to another node.
-// At shutdown, the parts stop from the top down, starting with the API (run.go).
+// The caller of Open locks the data directory (package datadir), so no other process writes there. The node first binds
+// its ports, so that a busy port is reported at once. Then it checks that the directory does not belong to another
+// node. At shutdown, the parts stop from the top down, starting with the API (run.go).
 //
 // On its first start a node does not know its cluster's settings, including the seed for hashing keys. The store cannot
 // open yet, because it needs that seed to find a key's partition. The API opens anyway, so that it can report what the

@@ -196,11 +196,11 @@ func (n *Node) fetchTable(epoch uint64) error {
 		}
 		table, err := ring.Decode(b)
 		// Skip a table made by 'estorajed rescue', which rebuilds etcd from one node's stored view. This node must
-		// refuse the rescue if the rescuing node had an older table than this node. Package cluster makes that check,
-		// so a rescued table must come from etcd, not from a peer.
+		// refuse the rescue if the rescuing node had an older table than this node. Package cluster checks this when it
+		// reads from etcd. Taking the table from a peer would bypass the check.
 		//
-		// A rescue is recognized by its jump in the epoch: it adds RescueGap. Seen from this node, the jump is smaller
-		// if the rescuing node was behind, so the threshold is RescueGap/2.
+		// A rescue adds RescueGap to the rescuing node's epoch. That epoch may have been lower than this node's. So any
+		// table that is RescueGap/2 or more epochs ahead of this node counts as made by a rescue.
 		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap/2 {
 			continue
 		}

@@ -251,7 +251,7 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 // the route. labels[1] is the index of the method, and is rewritten in place:
 //   - A request for a key keeps its method.
 //   - On endpoints such as /_health, GET and HEAD become GET. All other methods become _OTHER.
-//   - On unused reserved paths and in malformed requests, every method becomes _OTHER.
+//   - On reserved paths that have no endpoint, and in malformed requests, every method becomes _OTHER.
 func foldRequest(labels []int) {
 	switch {
 	case labels[0] == RouteKey:

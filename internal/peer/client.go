@@ -45,8 +45,9 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 // AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, possibly before
 // returning. done must not block, because other answers wait for it.
 //
-// ctx only supplies the trace; cancelling it has no effect. Calling cancel fails an unanswered request with
-// context.Canceled. The deadline fails it with context.DeadlineExceeded, up to one HeartbeatInterval late.
+// ctx only supplies the trace; cancelling ctx has no effect. An unanswered request fails with context.Canceled if the
+// returned cancel function is called. At the deadline, it fails with context.DeadlineExceeded, up to one
+// HeartbeatInterval late.
 func (p *Peer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) (cancel func()) {
 	phase, st := m.Phase, p.link.Load()
 	if st.session == nil {

@@ -12,7 +12,7 @@ const (
 	silenceCheckInterval = 50 * time.Millisecond  // interval between checks for silence
 
 	downAfterMax          = 3 * time.Second // upper bound to which load can extend DownAfter
-	schedulerWaitsPerBeat = 10              // assumed number of Go scheduler delays in one heartbeat's round trip
+	schedulerWaitsPerBeat = 10              // times that a heartbeat is assumed to wait for the Go scheduler
 )
 
 // Connections.

@@ -253,7 +253,7 @@ func (s *session) downError(unsent bool) error {
 	return &DownError{Node: s.peer.node, Since: s.endState.since, Cause: s.endState.cause, Unsent: unsent}
 }
 
-// ended reports whether the session takes no more calls.
+// ended reports whether the session takes no more calls. After retire, this is true even before s.done is closed.
 func (s *session) ended() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

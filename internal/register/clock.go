@@ -19,7 +19,7 @@ const counterBits = 16
 // time. So hybrid time runs at just under half speed until the wall clock catches up.
 const counterTick = 32 * time.Nanosecond
 
-// maxElapsed is the longest gap between two readings of the wall clock that advances the counter in full. A longer gap
+// maxElapsed limits how far one reading of the wall clock advances the counter. A longer gap between two readings
 // counts as maxElapsed, because it may be a clock correction.
 const maxElapsed = time.Second
 
@@ -79,7 +79,8 @@ func (c *Clock) Time(wall time.Time) Time {
 // accepted. A later time is rejected with *SkewError if it exceeds the wall clock by more than MaxAhead. The caller
 // must then ignore the message that carried the time.
 func (c *Clock) Merge(remote Time, wall time.Time) error {
-	// Advance the clock first. Otherwise the time that has already elapsed would later be added on top of remote.
+	// Advance the clock first. Otherwise the next call of c.Time would take the time that elapsed before this merge,
+	// and add it on top of remote.
 	if remote <= c.Time(wall) {
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}

@@ -19,7 +19,7 @@ type Report struct {
 	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
 	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time.
-	// Otherwise the next Assignment.MaxBallot, which is derived from that clock, could lie in the coordinator's past.
+	// It derives the next Assignment.MaxBallot from its own clock, so a slow clock would set that limit too low.
 	Clock Time
 }
 

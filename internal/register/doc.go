@@ -178,7 +178,7 @@
 //   - If R's ballot is above the mend's, R sees the mend's record.
 //
 // A mend needs a full round, not just a read of the other replicas. The damaged replica may have acknowledged an accept
-// that is still on its way to the others.
+// that is still on its way to the others. A read would miss that record, yet the record could still be chosen.
 //
 // A mend's outcome may replace only the damaged copy that the mend began with. Otherwise a deleted value could return:
 //
@@ -203,7 +203,8 @@
 //   - Any quorum that included the lost copy also included another replica that sent a list. If that quorum's record
 //     still existed, the key would be on that list. The node waits before it requests the lists, so that accepts sent
 //     before the loss have arrived or been abandoned.
-//   - Whatever these replicas have purged lies below their floors, and the node raises its own floor to theirs first.
+//   - Whatever the replicas that sent lists have purged lies below their floors. The node raises its own floor to
+//     theirs before it treats the key as 'no record'.
 //
 // # Blind writes
 //
@@ -220,7 +221,7 @@
 //
 // This is still Paxos. Call the blind write's record the blind record. The replicas that promised its ballot accept
 // nothing more from rounds at lower ballots. A round at a higher ballot shares a replica with every majority that could
-// accept the blind record. There are three cases:
+// accept the blind record. The higher round therefore cannot overlook a chosen blind record. There are three cases:
 //
 //   - The shared replica shows the blind record.
 //   - The shared replica promised the higher ballot before the blind record arrived. Then it refuses the blind record.

@@ -44,10 +44,11 @@ func (q *Request) Gathered(res MendResult) {
 }
 
 // install replaces a damaged copy, in two steps. First it notes the mend in Acceptor.mends, unlocks the key and asks
-// the caller to run the round. The round's ballot is thus generated after the damage was found, so it exceeds the lost
-// record's ballot. Second, install stores the round's outcome, but only if nothing else was stored meanwhile.
-// A record stored meanwhile may be newer than the outcome. Such a record must not be replaced, even if it is now
-// damaged too.
+// the caller to run the round. This node generates the round's ballot only then, and its clock is never behind a ballot
+// that it has stored. So the round's ballot exceeds the lost record's ballot.
+//
+// Second, install stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile
+// may be newer than the outcome. So the outcome must not replace that record, even if the copy is damaged again.
 func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged

@@ -36,7 +36,8 @@ type Message struct {
 	// is damaged, so that the key can be overwritten.
 	Unconditional bool
 	// If NoWait is set, the request does not block. It ends without an answer if it would have to wait for the key's
-	// lock, or for a new ceiling to reach the disk (see RaiseCeiling). NoWait is never sent to another node.
+	// lock, or for the disk write that raises the ceiling (the upper bound of the replica's ballots). NoWait is never
+	// sent to another node.
 	NoWait bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only

@@ -52,7 +52,7 @@ type Operation struct {
 	lineage  Lineage  // used by writes only; may be nil
 
 	lookNext    bool // the next round sends Look instead of Prepare; set only for reads
-	failedLooks int  // Look rounds in which the replicas disagreed, since the read last tried to settle
+	failedLooks int  // Look rounds in which the replicas disagreed; reset when the read tries to settle
 
 	result result // set once the operation is decided
 }
@@ -306,7 +306,7 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 	}
 	o.rounds.cause = cause
 	if _, notWritten := errors.AsType[*NotWrittenError](cause); notWritten && o.stage == accepting && o.hasSingleReplica() && o.proposal.count == 1 {
-		o.attempts.sent = false // the key's single replica will never write this proposal, and there was no earlier one
+		o.attempts.sent = false // this is the first proposal, and the key's single replica will never write it
 	}
 	o.exclude(from)
 }

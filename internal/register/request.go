@@ -66,7 +66,8 @@ func (q *Request) next() Step {
 		return q.evaluate(q.acceptor.keys[q.Key])
 	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):
 		// This Look belongs to a Survey, and Evidence is the Survey's start time. The replica's clock must not fall
-		// below that time, even after a restart. A ceiling above Evidence ensures this.
+		// below that time, even after a restart. The clock restarts at the ceiling, so the ceiling must lie above
+		// Evidence.
 		return RaiseCeiling
 	case q.Message.Phase == Look:
 		return q.await(LoadRecord)
@@ -303,9 +304,9 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// replyWithRecord answers with the record. It also reports the floor, which the coordinator takes as an upper bound of
-// any purged version. So the floor must be read after the record. A floor read earlier might not cover a purge between
-// the two reads.
+// replyWithRecord answers with the record. It also reports the floor. The coordinator assumes that no version purged
+// here lies above that floor. So the floor must be read after the record. A floor read earlier might not cover a purge
+// between the two reads.
 func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.acceptor.floor
 	q.answer.Proven = q.acceptor.isProven(q.Key, &q.answer.Record, q.Message.Epoch)

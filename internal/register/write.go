@@ -101,8 +101,8 @@ func (o *Operation) finishUndecidable(reason error) {
 //   - The search cannot tell whether an attempt was applied. The write ends with an unknown outcome.
 //   - No attempt was applied or ever will be. Only then is notApplied true, and the caller evaluates the change.
 //
-// The returned version is normally zero. But if the last attempt built on the state that is still the newest, its
-// version is returned. The caller then reuses that version.
+// The returned version is normally zero. But if the newest state is the one that the last attempt built on, the caller
+// repeats that attempt. The returned version is then the attempt's version.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -171,7 +171,7 @@ func (o *Operation) minVersion() Stamp {
 
 // finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. In two
 // cases, finishUnchanged first settles the newest state:
-//   - The state is not known to be chosen. The result depends on that state, so it must not be reported yet.
+//   - The state is not known to be chosen. A result must not be reported until the state behind it is chosen.
 //   - An earlier attempt of this write may have reached a replica. Settling uses a higher ballot, which prevents that
 //     attempt from ever being chosen. If there is no record to settle, the outcome is unknown.
 func (o *Operation) finishUnchanged(newest *Record, err error) {

@@ -158,8 +158,8 @@ func (c *CopyRepair) Asked() {
 
 // compare compares the copy with the chosen state. If that state is "no record", the copy gets no update.
 //
-// "No record" may also mean that the key's tombstone is being purged. The copy may then still hold that tombstone.
-// Repair need not remove it: the purging node resends its Purge message to any replica that missed it.
+// The copy may still hold a tombstone that the other replicas have purged. Repair need not remove that tombstone: the
+// purging node resends its Purge message to any replica that missed it.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {

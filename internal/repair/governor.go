@@ -3,8 +3,8 @@ package repair
 import "time"
 
 const (
-	// speedMax is the upper limit of governor.speed. At this speed, a busy node may copy as many bytes per second as an
-	// idle node.
+	// speedMax is the upper limit of governor.speed. At this speed, a node that is busy with client requests may copy
+	// as many bytes per second as an idle node.
 	speedMax  = 8
 	speedStep = 1 // added to governor.speed when client latency is normal and repair was throttled
 	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is a p99

@@ -11,10 +11,10 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A LeafRepair repairs a suspect leaf. A leaf is one hash in a partition's digest, and is suspect if it does not match
-// this node's files. The LeafRepair repairs every key that this node or another replica lists for the leaf. Then it
-// marks the leaf as healthy (ClearLeaf). A leaf with many keys is processed in pieces, so that a node can list all keys
-// of a piece in one answer.
+// A LeafRepair repairs a suspect leaf. A leaf is a group of keys, with one hash in the partition's digest. The leaf is
+// suspect if that hash does not match this node's files. The LeafRepair repairs every key that this node or another
+// replica lists for the leaf. Then it marks the leaf as healthy (ClearLeaf). A leaf with many keys is processed in
+// pieces, so that a node can list all keys of a piece in one answer.
 //
 // A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and reports the result
 // through the method listed for that LeafStep.
@@ -125,8 +125,8 @@ func (l *LeafRepair) Repaired(failed int) {
 
 // Floor returns the highest floor of the nodes that listed their keys. A node refuses ballots at or below its floor,
 // and may have purged tombstones up to that time. Once a tombstone is purged, only the floor stops a delayed write from
-// bringing a deleted value back. This node may have lost such a tombstone with its files. So it must raise its own
-// floor to the returned time before it marks the leaf as healthy.
+// bringing a deleted value back. This node may have lost a tombstone that the other nodes have since purged. So this
+// node must raise its own floor to the returned time before it marks the leaf as healthy.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

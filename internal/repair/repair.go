@@ -21,10 +21,10 @@
 // copied. Instead, repair asks this node's coordinator to settle the key. Settling runs a Paxos round to choose a
 // state.
 //
-// The package has two more duties. Each node repairs its own damaged copies (leaf.go, damaged.go). The first node of each
-// replica set also purges tombstones: it checks that every replica holds a tombstone, and then tells each replica to
-// remove it (purge.go). An undelivered purge is retried. Losing or abandoning the retries is safe: a later repair round
-// notices that the copies differ, and settles the key again.
+// The package has two more duties. Each node repairs its own damaged copies (leaf.go, damaged.go). The first node of
+// each replica set also purges tombstones (purge.go). That node checks that all replicas hold the same tombstone, and
+// then tells them to remove it. An undelivered purge is retried. Losing or abandoning the retries is safe: a later
+// repair round notices that the copies differ, and settles the key again.
 //
 // Client requests take priority over repair. Repair has rate limits for keys and bytes, which are lower while the node
 // is busy. Repairs in turn take priority over purges (ratelimit.go).

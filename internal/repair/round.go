@@ -10,7 +10,7 @@ import (
 
 const (
 	digestBatchSize = 256 // partitions, or groups of leaves, in one request for digests
-	keyBatchSize    = 64  // keys that a round collects before it examines them
+	keyBatchSize    = 64  // keys that a Comparison collects before it examines them
 )
 
 // A Comparison compares this node's copies with another node's. It first compares the partitions' digests. A digest is
@@ -178,7 +178,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // stop splitting: such a small part of a leaf should always fit in one answer
+			c.result.Failed++ // not expected: even the smallest piece of a leaf is too large for one answer
 			return
 		}
 		halves := l.Halves()

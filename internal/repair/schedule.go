@@ -9,7 +9,7 @@ import (
 const (
 	roundInterval         = 1 * time.Minute  // interval between rounds while the copies agree
 	roundDelayAfterRepair = 3 * time.Second  // delay after a round that repaired something
-	roundBackoffMin       = 5 * time.Second  // delay after a round that repaired nothing; doubles up to roundInterval
+	roundBackoffMin       = 5 * time.Second  // delay after a round that fails to repair; doubles up to roundInterval
 	firstRoundJitter      = 1 * time.Second  // longest delay before the first round with a peer, while catching up
 	firstRoundDelay       = 15 * time.Second // delay before the first round with a peer, if this node has caught up
 	postponeDelay         = 1 * time.Second  // delay before a postponed round is considered again

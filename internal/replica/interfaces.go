@@ -48,8 +48,8 @@ type Store interface {
 	// Clear discards the damaged copy of k. Once Clear has returned, there is no record of k. If the copy is not
 	// damaged, Clear does nothing and returns an error. Its other errors are the same as Put's.
 	Clear(ctx context.Context, k key.Key) error
-	// Ceiling returns a time that is kept on disk. All ballots that this node has promised or generated lie below that
-	// time. RaiseCeiling increases that time, and returns once the new value is durable.
+	// Ceiling returns a time that is kept on disk. Every ballot that this node has promised or generated has a time
+	// below this ceiling. RaiseCeiling raises the ceiling, and returns once the new value is durable.
 	Ceiling() register.Time
 	RaiseCeiling(ctx context.Context, t register.Time) error
 }

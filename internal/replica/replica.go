@@ -105,8 +105,9 @@ func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (regis
 }
 
 // Open answers a Look message (a read that promises nothing), as Ask does. If the record in the answer is Present, Open
-// also returns its value as body. The caller closes body. As with Ask, the record is durable. Answer.Floor is read
-// after the record, so the floor covers any tombstone that was purged before the record was read.
+// also returns its value as body. The caller closes body. As with Ask, the record is durable. Open reads the record
+// first and the floor second. So if Open finds no record because a tombstone was purged, that tombstone is at or below
+// Answer.Floor.
 func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error) {
 	a, err = r.ask(ctx, k, m, &body)
 	return a, body, err
@@ -116,7 +117,7 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 // goroutine of its own. The result is true only if the record is in memory. If withValue is set, the value must be in
 // memory too. For a Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
 func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
-	if m.Phase > register.Prepare || m.Evidence != 0 { // the ceiling may first have to be raised above m.Evidence
+	if m.Phase > register.Prepare || m.Evidence != 0 { // a Look with Evidence may have to wait for a higher ceiling
 		return false
 	}
 	if _, inMemory := r.store.Peek(k, withValue); !inMemory || m.Phase == register.Look {

@@ -149,11 +149,11 @@ func (pl *placement) roundedUp(n int) int {
 	return 0
 }
 
-// fill gives each empty place to the neediest node. It prefers the zone, and then the node, that is furthest below its
-// target (its rounded share). Such a zone or node needs places in many different partitions. So it must be served
-// early, while enough partitions still have empty places (Gale and Ryser). A hash breaks ties, so that a node has
-// partitions in common with many other nodes rather than always the same few. That way, if the node fails, many nodes
-// take over its load and rebuild its replicas.
+// fill gives each empty place to the neediest node. It picks the neediest zone (see compareNeed), and in that zone the
+// node furthest below its target (its rounded share). A needy zone or node requires places in many different
+// partitions. So it must be served early, while enough partitions still have empty places (Gale and Ryser). A hash
+// breaks ties, so that a node has partitions in common with many other nodes rather than always the same few. That way,
+// if the node fails, many nodes take over its load and rebuild its replicas.
 func (pl *placement) fill() {
 	target := pl.targets()
 	shortfall := make([]int, len(pl.zoneNodes)) // by zone: replicas still needed

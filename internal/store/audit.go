@@ -23,10 +23,10 @@ import (
 //   - Otherwise, if entries for the key become durable during the audit, the first entry's Prior is the initial state.
 //   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
 //
-// A write updates both the digest and the files, so it does not change the difference between them. A difference that
-// the audit finds can therefore be corrected later, despite further writes. Until that correction, the leaf is marked
-// as suspect: its hash does not match its files. The difference changes only when the leaf is corrected or its
-// partition is discarded.
+// A write updates both the digest and the files, so it does not change the difference between them. The difference
+// changes only when the leaf is corrected or its partition is discarded. A difference that the audit finds can
+// therefore be corrected later, despite further writes. Until that correction, the leaf is marked as suspect: its hash
+// does not match its files.
 type audit struct {
 	s      *Store
 	part   int
@@ -224,9 +224,9 @@ func (a *audit) readKey(path string) (key.Key, error) {
 	return t.Key, nil
 }
 
-// readConsistent reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If
-// that write has not reached the file yet, readConsistent returns the zero Record and no error, so that the audit skips
-// the file. The audit takes that key's initial state from memory or from a journal entry instead.
+// readConsistent reads a key's file. A concurrent write can make the file look damaged. If that write has finished,
+// readConsistent reads the file again. If the write is still pending, readConsistent returns the zero Record and no
+// error. The audit then skips the file, and takes the key's initial state from memory or from a journal entry.
 func (s *Store) readConsistent(k key.Key, read func() (register.Record, error)) (register.Record, error) {
 	for {
 		before, _ := s.view(k)

@@ -113,8 +113,8 @@ func (s *Store) recordDamage(ctx context.Context, k key.Key, write func(context.
 }
 
 // confirmDamage verifies a copy again just before the copy is marked. It returns errNothingToRecord if the damage is
-// gone or a write is pending. seq is the sequence number of the key's stripe (its hash bucket), read before the
-// verification. If that number changes afterwards, a concurrent write may have replaced the copy.
+// gone or a write is pending. Keys are grouped by hash into stripes. seq is the sequence number that the key's stripe
+// had before the verification. If that number changes, a concurrent write may have replaced the copy.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

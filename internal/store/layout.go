@@ -119,9 +119,10 @@ func isStagingPath(path string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a staged value once a record refers to it. The file is already a complete key file, and
-// only needs to be renamed. An uploaded value gets a fresh id. A value copied from the key's existing file gets the new
-// record's ballot as its id. Either way, no id is used twice, so the delayed removal of an old staged file cannot
-// delete a newer one.
+// only needs to be renamed.
+//
+// No id is used twice, so the delayed removal of an old staged file cannot delete a newer one. An uploaded value gets a
+// fresh id. A value that reuseBytes copies from the key's existing file gets the new record's ballot as its id.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the

@@ -72,7 +72,7 @@ type item struct {
 	journal.Entry
 	hash             uint64
 	segment          uint64 // ID of the journal segment that holds the item; set once the item is durable
-	mayHaveOtherFile bool   // an old file may need removal: a tombstone if this is a value, or vice versa
+	mayHaveOtherFile bool   // the key may still have a file of the other kind (value or tombstone) to remove
 	// recovered is true if this item, or one that it replaces, was replayed from the journal. In that case, a crash may
 	// have left the key's files in any state.
 	recovered bool

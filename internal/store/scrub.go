@@ -201,7 +201,7 @@ func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s, a := sc.s, sc.slice
 	s.mu.Lock()
 	diffs, valid := a.differences()
-	var changed []int // suspect leaves in which a rewritten key has lost its latest write; see newRecheckItem
+	var changed []int // suspect leaves that have stale keys; see newRecheckItem
 	for leafID := range s.m.state.trust.suspects {
 		if valid && leafID.Partition == a.part && a.wanted(leafID.Leaf) && len(a.staleHashes(leafID.Leaf)) > 0 {
 			changed = append(changed, leafID.Leaf)
@@ -262,7 +262,8 @@ func (a *audit) newSuspectItem(ctx context.Context, leaf int) *item {
 }
 
 // newRecheckItem returns the item that marks the stale keys of a suspect leaf as untrusted. A key in a suspect leaf
-// becomes trusted when it is rewritten. It is stale if its file then loses the latest write (see audit.staleHashes).
+// becomes trusted when it is rewritten. A trusted key is stale if its file lacks the key's latest write (see
+// audit.staleHashes).
 func (a *audit) newRecheckItem(ctx context.Context, leaf int) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Recheck, Part: a.part, Leaf: leaf}, ctx: ctx}
 	it.check = func() error {

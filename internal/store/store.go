@@ -178,8 +178,8 @@ func notify(c chan struct{}) {
 //
 // The LSN rises because entries are only appended, and each new segment has a higher number than all earlier ones.
 // Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart does not
-// lower it either, even if the journal's segments hold no entries. The LSN is then the start of the oldest segment,
-// which lies after every entry that a checkpoint has dropped.
+// lower the LSN either. If a restart finds no entries in the journal, the LSN is the start of the oldest segment. That
+// position lies after every entry that a checkpoint has dropped.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.

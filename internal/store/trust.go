@@ -132,8 +132,9 @@ func (d *trustState) addSuspect(leafID inventory.LeafID, inMemory trustedShares,
 	}
 }
 
-// recheck applies a Recheck entry. The entry names a suspect leaf, and lists the hashes of repaired keys whose files no
-// longer hold their latest write. These keys become untrusted again, unless their records are in memory.
+// recheck applies a Recheck entry. The entry names a suspect leaf and lists keys by hash. These keys were rewritten
+// after the leaf became suspect, but their files have since lost the latest write. They become untrusted again, except
+// for the keys in inMemory (see addSuspect).
 func (d *trustState) recheck(leafID inventory.LeafID, hashes []uint64, inMemory trustedShares, segment uint64) {
 	susp := d.suspects[leafID]
 	if susp == nil {
@@ -153,9 +154,9 @@ func (d *trustState) revokeTrust(susp *suspectLeaf, hash uint64) {
 	d.trustedKeys += len(susp.trusted)
 }
 
-// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. Until now,
-// copies with an unreadable ballot had unknown shares. The leaf's hash has just been recomputed without these copies,
-// so their shares are now known to be 0.
+// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A copy's
+// share was unknown if its ballot was unreadable. The leaf's hash has just been recomputed without such copies, so
+// their shares are now known to be 0.
 func (d *trustState) clearSuspect(leafID inventory.LeafID) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)
@@ -181,7 +182,7 @@ func (d *trustState) discard(part int) {
 }
 
 // startRepairDelay starts the waiting period before repair (see suspectRepairDelay) for all suspect leaves that were
-// restored at startup.
+// loaded from disk at startup.
 func (d *trustState) startRepairDelay(now time.Time) {
 	for _, susp := range d.suspects {
 		susp.since = now

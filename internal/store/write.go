@@ -290,8 +290,8 @@ func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Sta
 }
 
 // unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. It handles both the
-// value file and the tombstone file. The value file may still exist, because writeback may not have handled the
-// tombstone yet.
+// value file and the tombstone file. The value file may still exist, because the tombstone may so far be only in the
+// journal.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
 	remove := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }

@@ -244,7 +244,8 @@ func (m *machine) requeueSweep(job sweepJob) { m.sweeps = append(m.sweeps, job) 
 // sweepBatchSize is the number of files that a sweep removes before it yields to writeback.
 const sweepBatchSize = 256
 
-// sweep carries out a sweepJob, or a part of it. Files that the store did not create stay, and so does their folder.
+// sweep carries out a sweepJob, or a part of it. If a folder has files that the store did not create, sweep keeps those
+// files and the folder.
 func (s *Store) sweep(job sweepJob) (more bool, err error) {
 	if job.file != "" {
 		return false, s.removeFile(job.file)

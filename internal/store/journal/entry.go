@@ -20,10 +20,10 @@ const (
 	Staged      Kind = 2 // a record whose value is in a synced file in the staging folder
 	Discard     Kind = 3 // discards the partition's records; later records carry the new generation number Gen
 	Ceiling     Kind = 4 // raises the ceiling: this node promises and accepts only ballots below Entry.Ceiling
-	Purge       Kind = 5 // removes the key's record, which is a tombstone that is safe to drop, or a damaged copy
+	Purge       Kind = 5 // removes the key's record: either a damaged copy, or a tombstone that is safe to drop
 	MarkDamaged Kind = 6 // the key's copy, described by Prior, is damaged
-	// Recheck follows a Suspect entry (below), and marks some keys of the suspect leaf as untrusted again. Rewriting
-	// had made these keys trusted, but their files have since lost the latest write.
+	// Recheck makes some keys of a suspect leaf (see Suspect) untrusted again. These keys became trusted when they were
+	// rewritten, but their files have since lost the latest write.
 	Recheck Kind = 9
 	// Suspect records that a leaf does not match its key files. A leaf is one hash in a partition's digest, and covers
 	// a group of keys. Each of these keys is untrusted until it is rewritten.

@@ -33,7 +33,7 @@ type checker struct {
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
 	newestReturned register.Stamp                    // the newest version returned to any client
-	knownVersions  []register.Stamp                  // the versions of all values that clients have seen; If-Match picks from these
+	knownVersions  []register.Stamp                  // versions of all values that clients have seen; used in If-Match
 	values         []string                          // contents by value number; number 0 means no value
 	versions       map[int32]register.Stamp          // by value number: the version that clients saw with the value
 	damaged        uint16                            // bitmask of the nodes whose copy was damaged
@@ -314,8 +314,8 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 // overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot.
 //
 // A blind write cannot name its real predecessor, so overwritten fills in that link. Among newVersion and its
-// ancestors, it finds the earliest blind write whose version is above the ballot. It then makes oldVersion that write's
-// predecessor in c.parent. The result is false if there is no such blind write.
+// ancestors, it finds the earliest blind write whose version is above the ballot. It then records in c.parent that this
+// write follows oldVersion. The result is false if there is no such blind write.
 //
 // The new link must not cut a version out of the chain. If the blind write already has a predecessor P, the chain
 // becomes P, ..., oldVersion, blind write. So the result is also false if oldVersion cannot be traced back to P.

@@ -120,11 +120,11 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 // forgetLostCopies tells the invariant checkers that a node has lost its untrusted copies in a suspect leaf. It skips
 // the copies that are marked as damaged.
 //
-// The node had acknowledged the lost copies, and writes in flight may have counted these acknowledgements. The store
-// delays a leaf's repair until such writes have ended. So once the repair begins, the checkers stop counting these
-// acknowledgements. A record that has no quorum yet must reach one without the lost copy.
+// A write in flight may still count a lost copy toward its quorum, because the node had acknowledged that copy. The
+// store delays a leaf's repair until such writes have ended. So once the repair begins, the checkers can stop counting
+// the lost copies. A record that has no quorum yet must reach one without the lost copy.
 func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
-	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
+	damaged := make(map[key.Key]bool)
 	for k := range n.store.Damaged {
 		damaged[k] = true
 	}

@@ -58,9 +58,9 @@ type profile struct {
 	// tamperRate is the chance that a key's file vanishes or reverts soon after a write. It is also the chance that a
 	// crashed node's files are tampered with.
 	tamperRate         int
-	leaves             int // a partition's keys are spread over this many digest leaves; if 0, one leaf per key
+	leaves             int // number of leaves (groups of keys) in a partition; if 0, one leaf per key
 	damageRate         int // chance, every 30 ms, that a copy is damaged
-	majorityDamageRate int // chance that a copy is damaged even if its key then has no majority of intact copies
+	majorityDamageRate int // chance to allow damage that would leave a key without a majority of intact copies
 	diskErrorRate      int // rate of failing disk calls
 	// A crashed node usually stays down for up to shortDowntime, and otherwise for up to maxDowntime.
 	shortDowntime, maxDowntime time.Duration

@@ -170,8 +170,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// Ask the store only after it has written the key file. Until then, a large value waits in a staged file, and the
-	// store does not notice if that file is lost. So n.maybeSuspect decides instead.
+	// Call n.store.Head only after the store has written the key file. Until then, a large value waits in a staged
+	// file, and Head would not notice the loss of that file. So until then, rely on n.maybeSuspect alone.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}

@@ -187,7 +187,7 @@ func (w *world) describe() string {
 }
 
 // schedulePeriodicWork schedules on every node the periodic work that Replica.Run does in the product. Each node keeps
-// its ceiling ahead of its clock. It also raises its floor, the time up to which it refuses all ballots.
+// its ceiling ahead of its clock. It also raises its floor: it refuses any ballot with a time at or below the floor.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
 		w.scheduleOn(n, 0, func() { w.periodicWork(n) })

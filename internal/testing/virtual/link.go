@@ -14,7 +14,7 @@ import (
 )
 
 // A link lets a running node call another node over the simulated network. It stands in for peer.Peer. A link may
-// duplicate a request. It never duplicates an Execute request, which forwards a write to another coordinator.
+// duplicate some requests, but never an Execute request, which forwards a write to another coordinator.
 type link struct {
 	from *incarnation
 	*netPath
@@ -35,7 +35,7 @@ func (l link) KeepsLineage() bool { return true }
 
 // exchange runs handler at the other node and waits for the answer. The result 'sent' reports whether the request left
 // this node. If it did, handler may have started even when err is not nil. If mayDuplicate is true, the request may
-// arrive twice. discard may be nil. It receives each answer that is lost or comes too late.
+// arrive twice. If discard is not nil, exchange calls it with each answer that is lost or comes too late.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.waitWhileFrozen(ctx)
 	s := l.currentSession()
@@ -165,8 +165,8 @@ func (in *incarnation) handleAsk(ctx context.Context, k key.Key, m register.Mess
 // stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes
 // and staging ID. An answer to a Look (a request for the replica's record) also loses its history and metadata.
 //
-// The exception is a Look that repair sends to compare all copies of a key. Its answer has a nonzero Clock, and keeps
-// the history and metadata.
+// The history and metadata stay if repair sent the Look to compare all copies of a key. Only the answer to such a Look
+// has a nonzero Clock.
 func stripForWire(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {

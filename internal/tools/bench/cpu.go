@@ -24,7 +24,7 @@ type cpuComparison struct {
 //     for all its CPU time until its next load starts.
 //
 // That charge includes CPU time that a side would use even without requests. This idle use is the same for every side,
-// so it would pull all ratios towards 1. compareCPU therefore subtracts the idle use during each pause between loads.
+// so it would pull all ratios towards 1. For each pause between loads, compareCPU therefore subtracts the idle use.
 // The parameter idle gives the idle use in milliseconds per second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
