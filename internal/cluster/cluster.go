@@ -158,7 +158,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if c.StoredView != nil {
 		cl.setView(*c.StoredView)
 		if name := voterWithoutTLS(c.StoredView.Members); name != "" && c.Network.Strict() {
-			return nil, refuse("%s votes in etcd and had no certificates when %s last read the cluster state, so the voters do not use TLS yet: start with -tls=optional until all voters have certificates; remove any node that will not come back", name, c.Name)
+			return nil, refuse("the voters do not use TLS yet: voter %s had no certificates when %s last read the cluster state; start with -tls=optional until all voters have certificates; remove any node that will not come back", name, c.Name)
 		}
 	}
 	hasEtcdFiles := hasFiles(c.Dir)

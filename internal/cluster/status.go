@@ -68,7 +68,7 @@ func (s Status) Problem() string {
 	case len(s.Voters) > 0 && !s.HasLeader:
 		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start the unhealthy voters, or repair the network", len(healthy), len(s.Voters), strings.Join(unhealthy, ", ")))
 	case s.Full:
-		parts = append(parts, "etcd's file reached its quota: the node that runs etcd's leader makes room, and logs the reason if that fails")
+		parts = append(parts, "etcd's database reached its quota: the node that runs etcd's leader frees space, and logs any failure")
 	case !s.Connected && s.LastError != nil:
 		parts = append(parts, fmt.Sprintf("etcd cannot be watched for changes (%v): check the voters and the network", s.LastError))
 	}

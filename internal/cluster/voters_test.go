@@ -88,7 +88,7 @@ func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
 			t.Errorf("%s: votersUseTLS = %v, want %v", tc.name, got, !tc.refused)
 		}
 		_, err := Start(t.Context(), Config{Name: "a", Dir: t.TempDir(), Network: strict, StoredView: &View{Members: tc.members}})
-		if refusal, ok := errors.AsType[*RefusalError](err); ok != tc.refused || ok && !strings.Contains(refusal.Reason, "b votes in etcd") {
+		if refusal, ok := errors.AsType[*RefusalError](err); ok != tc.refused || ok && !strings.Contains(refusal.Reason, "voter b had no certificates") {
 			t.Errorf("%s: Start returned %v; want a refusal that names b: %v", tc.name, err, tc.refused)
 		}
 	}
