@@ -56,8 +56,8 @@ func parseRatio(text string, warn warnFunc) float64 {
 	return ratio
 }
 
-// shouldSample decides whether t is sampled. fromCaller is true if t.Sampled comes from a remote caller, unless that
-// caller's request for sampling exceeds maxClientSampleRate.
+// shouldSample decides whether t is sampled. fromCaller says that t.Sampled holds a remote caller's decision. It is
+// false for a new trace, and while callers ask for more than maxClientSampleRate sampled traces per second.
 func (s sampler) shouldSample(t Trace, fromCaller bool) bool {
 	if fromCaller && s.parentBased {
 		return t.Sampled

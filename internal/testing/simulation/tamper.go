@@ -170,8 +170,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// Call n.store.Head only after the store has written the key file. Until then, a large value waits in a staged
-	// file, and Head would not notice the loss of that file. So until then, rely on n.maybeSuspect alone.
+	// Until the key file is written, n.store.Head answers from memory, and so cannot notice damage on the disk. In that
+	// case, rely on n.maybeSuspect alone.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}
@@ -214,7 +214,7 @@ func (w *world) scrub(n *node) {
 	w.runTask(n, n.store.Scrub(func(part int) {
 		startBallots = make(map[*checker]register.Stamp)
 		for _, c := range w.checkers {
-			// Skip records whose key file is not written yet: their staged bytes may still turn out to be lost.
+			// A scrub reads only key files, so it cannot verify a record whose key file is not written yet.
 			if n.unscrubbed[c] && c.part == part && n.store.IsWrittenBack(c.key) {
 				startBallots[c] = n.durable[c]
 			}

@@ -111,7 +111,7 @@ func (m *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
 		err := in.build(restart)
 		disk.CrashAfter(-1)
 		if err == nil && disk.Crashed() {
-			err = disktest.ErrCrashed // the disk crashed, but the store ignored that call's error
+			err = disktest.ErrCrashed // the disk crashed during a call whose error the store ignores
 		}
 		if err == nil {
 			in.serve()
