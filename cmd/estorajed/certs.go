@@ -47,8 +47,8 @@ func (cmd *certsCommand) run(c Config, stdout, stderr io.Writer) int {
 		return failUsage(stderr, err)
 	}
 	folder := defaultCertsFolder
-	// Only the command line can change the output folder. In the environment or the configuration file, "certs" names
-	// the folder from which a node loads its own certificates.
+	// Only -certs on the command line changes the output folder. The same setting in the environment or the
+	// configuration file is ignored here, because it names the folder from which a node loads its own certificates.
 	if s := c.setting("certs"); s.rank == rankFlag && c.Certificates != "" {
 		folder = c.Certificates
 	}

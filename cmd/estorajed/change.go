@@ -17,8 +17,8 @@ import (
 )
 
 // A changeCommand is a command that changes the cluster, such as 'estorajed drain', or previews such a change. It is
-// sent to the admin port of a node on this machine. The user selects the node by repeating the flags that the node was
-// started with.
+// sent to the admin port of a node on this machine. The user selects this receiving node by repeating the flags that it
+// was started with.
 type changeCommand struct{ path string }
 
 // changeArgs lists the arguments of each command.
@@ -117,9 +117,9 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 // intendedCluster asks the node's API for the id of its cluster. The id is sent with the command, because the admin
 // port may belong to another cluster's node on this machine. Such a node sees that the id differs, and refuses.
 //
-// Failing to get the id is an error if the user selected a node (see selectsNode). If the user selected none,
-// intendedCluster returns "" instead, and the command goes to whichever node holds the admin port. A plain
-// 'estorajed drain NODE' thus works even if the API is not at its default address.
+// Failing to get the id is an error if the user selected a receiving node with flags (see selectsNode). If the user
+// selected none, intendedCluster returns "" instead, and the command goes to whichever node holds the admin port. A
+// plain 'estorajed drain NODE' thus works even if the API is not at its default address.
 func (c Config) intendedCluster(ctx context.Context) (string, error) {
 	apiClient, err := c.client()
 	if err != nil {

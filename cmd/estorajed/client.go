@@ -123,7 +123,7 @@ func (c Config) targetAddress() (string, error) {
 // targetConfig returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is
 // not, the node's name defaults to this machine's host name.
 func (c Config) targetConfig() (Config, error) {
-	if c.Name == "" && len(c.InitialCluster) > 0 { // the name selects the entry in -initialCluster that may set c.Host
+	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's address may come from its entry in -initialCluster
 		host, _ := os.Hostname()
 		return c.WithName("", host)
 	}

@@ -38,8 +38,8 @@ const (
 const (
 	minValueSize = 1 << 10 // in bytes; a smaller number most likely means that the user forgot the unit
 	// Values are limited to 1 GiB for two reasons. First, a reader keeps a 4-byte checksum in memory for every 64 KiB
-	// of the value. For a 1 GiB value, that is 64 KiB per reader. Second, an interrupted upload must start over,
-	// and 1 GiB takes about ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
+	// of the value. The 16,384 checksums of a 1 GiB value take 64 KiB per reader. Second, an interrupted upload must
+	// start over, and 1 GiB takes about ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
 	maxValueSize  = 1 << 30
 	maxVoters     = 7 // as etcd recommends
 	day           = 24 * time.Hour

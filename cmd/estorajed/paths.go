@@ -31,7 +31,7 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 
 // withDataPath returns c with ~, ~user and $NAME expanded in the path of the data directory. The daemon must expand
 // them itself: configuration files and systemd units do not pass through a shell, and shells leave the ~ in
-// -dataPath=~/x alone. The path is not expanded if a directory with that literal name already holds a node's data.
+// -dataPath=~/x alone. There is one exception: if the unexpanded path already holds a node's data, it is used as typed.
 func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)
 	setting := c.setting("dataPath")

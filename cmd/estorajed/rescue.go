@@ -23,8 +23,8 @@ type rescueCommand struct {
 	confirmed bool     // the user has confirmed with -yes
 }
 
-// parseRescue separates the arguments of 'estorajed rescue' from the flags. For any other command it returns args
-// unchanged and a nil command.
+// parseRescue takes the node names and -yes out of an 'estorajed rescue' command line, and returns the remaining flags.
+// For any other command it returns args unchanged and a nil command.
 func parseRescue(args []string) ([]string, *rescueCommand, error) {
 	if len(args) == 0 || args[0] != "rescue" {
 		return args, nil, nil

@@ -29,7 +29,8 @@ func startGCTuner() {
 	afterGC = func(*[16]byte) {
 		metrics.Read(sample)
 		debug.SetGCPercent(gcPercent(sample[0].Value.Uint64()))
-		// The new object is unreachable, so its finalizer runs this function again after the next collection.
+		// Allocate a dummy object that nothing refers to. The next collection finds it and runs its finalizer, which is
+		// afterGC again.
 		runtime.SetFinalizer(new([16]byte), afterGC)
 	}
 	afterGC(nil)

@@ -15,8 +15,8 @@ import (
 const reportInterval = time.Second
 
 // handoverExtension is the extra time to request from systemd while a stopping node hands over its partitions. It is
-// long enough for one partition to move and for the node to shut down afterwards. reportToSystemd adds the drain
-// delay (-drain-delay), during which the node reports itself not ready but keeps serving.
+// long enough for one partition to move and for the node to shut down afterwards. reportToSystemd requests this time
+// plus the drain delay (-drain-delay). During that delay, the node reports itself not ready but keeps serving.
 const handoverExtension = 3 * time.Minute
 
 // reportToSystemd tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing.

@@ -72,7 +72,7 @@ type Config struct {
 	PlainText bool // also accept plain HTTP on the TLS port
 
 	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
-	OpenMetrics bool             // /metrics needs no token
+	OpenMetrics bool             // leave /metrics open to clients without a token
 
 	// Traceparent appends the request's W3C traceparent to b, if the request has a trace. The server puts the
 	// traceparent into the response headers. Error bodies get only the trace id.
@@ -108,7 +108,7 @@ type Limits struct {
 	StallTimeout  time.Duration // how long an upload or download may make no progress at all
 	StopTimeout   time.Duration // grace period for requests in progress when the server stops
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
-	Connections   int           // maximum open connections; further ones wait, or evict an unauthenticated client
+	Connections   int           // maximum open connections; a further one replaces an unauthenticated one, or waits
 	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
 	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted
 	// separately from InFlight, so that they do not block short requests.

@@ -133,7 +133,7 @@ func connState(c net.Conn, state http.ConnState) {
 // other methods.
 func (c *conn) Read(p []byte) (int, error) {
 	// After a body's last byte, net/http starts a one-byte read to detect a disconnect. That read must not time out
-	// like a stalled upload. It can start while c.readingBody is still set, so it is recognised by its length.
+	// like a stalled upload. c.readingBody may still be set at that point, so len(p) tells the two kinds of read apart.
 	if c.readingBody.Load() && len(p) > 1 {
 		return c.readBody(p)
 	}

@@ -15,8 +15,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// These routes are reported to Events.Started and Events.Finished. RouteReserved covers requests for a reserved path
-// (/metrics or /_...) that no endpoint handles. RouteMalformed covers requests that could not be parsed.
+// Each request's route, one of these constants, is passed to Events.Started and Events.Finished. RouteReserved covers
+// requests for a reserved path (/metrics or /_...) that no endpoint handles. RouteMalformed covers requests that could
+// not be parsed.
 const (
 	RouteKey            = "/{key}"
 	RouteMetrics        = "/metrics"

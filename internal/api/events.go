@@ -18,7 +18,7 @@ type Events struct {
 	Finished func(ctx context.Context, s Summary)
 	// Rejected is called when the server rejects a request. The reason is one of the Reason constants.
 	Rejected func(ctx context.Context, reason string)
-	// Failed is called when the server aborts a request, or sends a 5xx that does not reveal the full cause. Failed
+	// Failed is called when the server aborts a request, or sends a 5xx whose body may omit part of the cause. Failed
 	// also reports net/http's own log messages; for those, ctx is a background context.
 	Failed func(ctx context.Context, err error)
 	// TLSHandshakeFailed is called when a TLS handshake fails, for example because the client has no trusted
@@ -32,7 +32,7 @@ type Events struct {
 type Summary struct {
 	Route    string // one of the Route constants
 	Method   string // a method that HTTP defines, or MethodOther
-	Status   int    // the status sent; for an aborted response, see StatusClientGone
+	Status   int    // the status sent; if the response was aborted, a status that says why, such as StatusClientGone
 	BytesIn  int64  // bytes read from the request's body
 	BytesOut int64  // bytes written to the response's body
 	Elapsed  time.Duration

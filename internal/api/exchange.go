@@ -34,7 +34,7 @@ type exchange struct {
 	body            body      // the request's body
 	status          int       // 0 until the response has started
 	bytesWritten    int64     // bytes of the response's body so far
-	extraHeaders    []byte    // raw header lines that conn inserts into the response
+	extraHeaders    []byte    // raw header lines that bypass http.Header for speed; see headers.go
 	extraHeadersBuf [256]byte // initial storage for extraHeaders
 }
 

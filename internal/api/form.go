@@ -156,8 +156,8 @@ func (f *form) rootCause(err error) error {
 // A closingChecker detects a form that is cut off in a part's headers, which package multipart would accept as
 // complete. It turns io.EOF into io.ErrUnexpectedEOF unless the input ends with the closing boundary.
 //
-// Most forms end with a line break after the closing boundary, so they also get io.ErrUnexpectedEOF. That does no harm:
-// package multipart stops parsing at the line break and never sees the error.
+// Most valid forms have a line break after the closing boundary, so Read returns io.ErrUnexpectedEOF for them too.
+// These forms are still accepted: package multipart stops parsing at the line break, and never sees the error.
 type closingChecker struct {
 	io.Reader
 	closing []byte

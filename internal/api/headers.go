@@ -67,8 +67,8 @@ func (x *exchange) addHopHeaders() {
 // diagnostic ones. The map would have to grow twice per response, which costs as much as recording all metrics for the
 // request.
 
-// addExtraHeader adds a diagnostic header to the response. If the request has no connection of its own (HTTP/2, and
-// some tests), the header goes into http.Header instead.
+// addExtraHeader adds a diagnostic header to the response. The header goes into http.Header instead if x.conn is nil.
+// That is the case in some tests, and for HTTP/2, where requests share a connection.
 func (x *exchange) addExtraHeader(name, value string) {
 	if x.conn == nil {
 		x.Header()[name] = []string{value}

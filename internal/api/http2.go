@@ -7,8 +7,8 @@ import (
 )
 
 // HTTP/2 carries many requests over one connection. One request can stall while the connection as a whole still makes
-// progress. Each read and write of an HTTP/2 request is therefore timed separately. A request counts as stalled once it
-// has made no progress for the duration stalledAfter. It is cut off once it has made none for Limits.StallTimeout.
+// progress. Each read and write of an HTTP/2 request is therefore timed separately. Two limits apply to the time
+// without progress. At stalledAfter, the request counts as stalled. At Limits.StallTimeout, the request is cut off.
 
 // maxHTTP2WriteBytes is the maximum size of one write to an HTTP/2 response. The stall timeout restarts with each
 // write.
@@ -44,8 +44,9 @@ func (x *exchange) withStallTimeout(setDeadline func(time.Time) error, fn func()
 	return n, err
 }
 
-// waitStalled is called when a read or write has stopped making progress. It holds a slot in Server.stalled until the
-// done channel is closed. It returns an error if no slot is free, or if the stall timeout expires.
+// waitStalled is called when a read or write has stopped making progress. It takes a slot in Server.stalled, which
+// limits the number of stalled clients, and waits until the done channel is closed. It returns an error if no slot is
+// free, or if the stall timeout expires.
 func (x *exchange) waitStalled(done <-chan struct{}) *stallError {
 	select {
 	case x.server.stalled <- struct{}{}:

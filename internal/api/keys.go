@@ -63,8 +63,8 @@ func notAllowed(method, target, allow string) error {
 }
 
 // wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and
-// it affects only reads. Reads ignore all other parameters. Writes reject them, because a client that writes /a?1 and
-// /a?2 probably means two keys. Both writes would go to the key "a".
+// it affects only reads. Reads ignore all other parameters. Writes reject them. Otherwise, writes to /a?1 and /a?2
+// would both go to the key "a", although the client probably means two keys.
 func wantsEventual(u *url.URL, isWrite bool) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && isWrite {

@@ -10,9 +10,8 @@ import (
 // A modTime is the time at which a value was written, truncated to whole seconds for Last-Modified.
 //
 // The time comes from the value's version, so all nodes agree on it. A later version of a key never has an earlier
-// time, even if clocks are wrong. A client that sends back the current Last-Modified date therefore has the current
-// version. The exception is two versions written within the same second: they share a date, and the client may have the
-// earlier version. modTime.unique is false in that case.
+// time, even if clocks are wrong. So a date normally identifies one version. But two versions written within the same
+// second share a date, and a client that sends this date may have either version. modTime.unique is false in that case.
 type modTime struct {
 	second time.Time
 	unique bool // no earlier version of the key was written in the same second

@@ -56,7 +56,7 @@ var (
 	zeroLength        = []string{"0"}
 	acceptRangesBytes = []string{"bytes"}
 	nosniff           = []string{"nosniff"}
-	// Without this header, caches would use Last-Modified to guess how long the response stays fresh.
+	// Without Cache-Control: no-cache, caches would use Last-Modified to guess how long the response stays fresh.
 	noCache = []string{"no-cache"}
 )
 
@@ -90,7 +90,7 @@ func (x *exchange) sendValue(record *register.Record, value io.ReadSeeker) error
 	return x.stream(status, value, part.length)
 }
 
-// addDigest sets Repr-Digest to the digest of the whole value, if the client asked for it. The header lets a client
+// addDigest sets Repr-Digest to the digest of the whole value, if the client asked for it. With HEAD, a client can thus
 // check a value without downloading it. Computing the digest costs an extra read of the value.
 func (x *exchange) addDigest(value io.ReadSeeker, length int64) error {
 	algorithm := preferredAlgorithm(x.request.Header)

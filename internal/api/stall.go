@@ -13,8 +13,8 @@ import (
 // Clients may be slow, and may pause. Examples are a paused media player, a client on a slow link, and a database dump
 // that waits for a lock. The server limits only two things: a connection's time without any progress, and the number of
 // stalled clients. A client counts as stalled once it has made no progress for stalledAfter. It then holds a slot in
-// the Server.stalled semaphore until its request ends. It gives up its slot in Server.requests, the limit on concurrent
-// requests, so that it blocks no other client.
+// the Server.stalled semaphore until its request ends. In exchange, the client gives up its slot in Server.requests,
+// the limit on concurrent requests. So a stalled client blocks no other client.
 
 // A stallError says that a client was cut off because its connection made no progress.
 type stallError struct {

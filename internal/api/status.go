@@ -70,7 +70,8 @@ func responseFor(err error) errorResponse {
 		}
 		return errorResponse{status: StatusClientGone, text: err.Error()}
 	}
-	// A disk error inside a QuorumError may come from another node, so it must not be blamed on this node's disk.
+	// The responses to ErrStateUnknown and ErrFailed blame this node's disk. Skip those two cases if the error is a
+	// QuorumError, because its cause may come from another node.
 	_, noQuorum := errors.AsType[*register.QuorumError](err)
 	switch {
 	case errors.Is(err, register.ErrPrecondition):
@@ -182,7 +183,7 @@ func responseForStall(e *stallError) errorResponse {
 	}
 }
 
-// shutdownResponse is reported for a request that was aborted because the node was shutting down.
+// shutdownResponse is the response to a request that was aborted because the node was shutting down.
 var shutdownResponse = errorResponse{
 	status: http.StatusServiceUnavailable, reason: ReasonDraining, report: true,
 	text: "the node stopped before the client had finished sending or receiving",

@@ -12,9 +12,9 @@ import (
 )
 
 // The type conn wraps a client connection. With HTTP/1.1 over TLS, it does two jobs. It times out a TCP connection that
-// makes no progress (stall.go). It also decrypts the traffic itself, so that it can replace net/http's error responses.
-// With HTTP/2, a conn does only the first job, because net/http needs the *tls.Conn itself.
-// http2.go enforces the timeouts for each HTTP/2 request.
+// makes no progress (stall.go). It also replaces net/http's error responses. To see those responses in plain text, the
+// conn sits between net/http and the *tls.Conn. With HTTP/2, net/http needs the *tls.Conn itself, so the conn sits
+// below TLS and only enforces the timeout. http2.go enforces the timeouts for each HTTP/2 request.
 
 // A recordConn is the transport below TLS: it reads and writes TLS records on a conn's socket.
 type recordConn struct{ *conn }

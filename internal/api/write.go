@@ -104,10 +104,10 @@ func (x *exchange) checkLength() error {
 	}
 }
 
-// precheckCondition reads the key to check conditions before the write, for two reasons. First, Keys.Write compares
-// only versions, so the date in If-Unmodified-Since must be checked here. Second, failing early saves the client a long
-// upload. The read is skipped if neither reason applies. If the early check fails, the client gets 412. If it passes or
-// is skipped, precheckCondition returns the condition that the write itself must check.
+// precheckCondition returns the condition that Keys.Write must check. In two cases, it first checks c against the key's
+// current record, so that the client may get 412 early:
+//   - The request has If-Unmodified-Since. Keys.Write compares only versions, so the date must be checked here.
+//   - The body may be long, or the client awaits 100 Continue. Failing early saves the client the upload.
 func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	size := x.request.ContentLength
 	short := size == 0 || 0 < size && size <= register.InlineMax && x.request.Header.Get("Expect") == ""

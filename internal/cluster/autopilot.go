@@ -49,7 +49,7 @@ type electorate struct {
 	etcd           []*pb.Member
 	nodes          []Member // sorted by node number
 	maxVoters      int      // maximum number of voters
-	twoNodeCluster bool     // the cluster began with two nodes, so it may have two voters, although two is even
+	twoNodeCluster bool     // the cluster began with two nodes and may keep two voters; others need an odd number
 	leaving        func(Member) bool
 	ready          func(Member) bool     // the node is up and eligible to become a voter
 	recentlyReady  func(Member) bool     // the node is eligible, and was last seen alive at most voterGoneAfter ago

@@ -129,7 +129,8 @@ func (b *bootstrap) close() {
 
 // checkAnswer checks another voter's answer against this node's configuration. waitReason is empty if both voters may
 // start in the same cluster. Otherwise it describes the mismatch, as the rest of a log line that begins "waiting for".
-// checkAnswer returns a *RefusalError if this node's etcd has already run with another data directory.
+// checkAnswer returns a *RefusalError if the answer shows that this node's etcd has run before. That run must have used
+// another data directory.
 func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (waitReason string, err error) {
 	if n := a.intro; n != nil {
 		switch {
@@ -161,8 +162,8 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (wai
 }
 
 // meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile,
-// this node's bootstrap server answers their requests. A majority of answers is not enough. This node may have run
-// before and lost its etcd files, and perhaps only one voter remembers that run (see checkAnswer).
+// this node's bootstrap server answers their requests. This node must not start etcd if it has run before and lost its
+// etcd files (see checkAnswer). Perhaps only one voter remembers that run, so a majority of answers is not enough.
 func (c *Cluster) meetVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	pending := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })

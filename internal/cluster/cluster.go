@@ -132,7 +132,7 @@ type Cluster struct {
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
 	monitor    *voterMonitor
 	// predecessorFirstSeen and predecessorLastSeen record when the predecessor was first and last seen alive. The
-	// predecessor is the node of the same name that this node is to replace. Only Form uses these fields.
+	// predecessor is the node that this node is to replace; both have the same name. Only Form uses these fields.
 	predecessorFirstSeen, predecessorLastSeen time.Time
 
 	mu         sync.Mutex

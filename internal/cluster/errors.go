@@ -49,9 +49,9 @@ func ExplainUnreachable(err error) string {
 // retryable reports whether the node should try to restart etcd after this error. A restart requires that the cause can
 // go away, and that etcd's files are intact. The answer depends on the operation that failed (see [failedOp]):
 //
-//   - An operation that changes no data, such as a read, is retryable after any temporary error.
+//   - An operation that cannot damage files, such as a read, is retryable after any temporary error.
 //   - A write is retryable only if the disk was full. A full disk rejects the new data but damages no earlier writes.
-//     Those writes are synced before etcd restarts.
+//     The supervisor syncs etcd's files before the restart, which makes the earlier writes durable.
 //   - A sync is never retryable, because the kernel may have dropped the data that it could not write.
 //   - An unknown operation is never retryable, because it may have been a sync of etcd's write-ahead log.
 func retryable(err error) bool {

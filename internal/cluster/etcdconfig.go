@@ -31,7 +31,8 @@ const (
 const clusterToken = "estorajed"
 
 // etcdConfig returns the settings of this node's etcd. For a new cluster, initialVoters lists the voters: the nodes
-// that run etcd. If this node joins a running etcd cluster, existingMembers lists them instead; see candidate.Initial.
+// that run etcd. If this node joins a running etcd cluster, existingMembers lists the voters instead, in the format of
+// candidate.Initial.
 func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p ports) *embed.Config {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.Dir

@@ -206,9 +206,10 @@ func ReadDatabase(name string) error {
 	return db.Close()
 }
 
-// walkDatabase reads all keys, and so visits every page in use. It returns an error if it finds damage. bbolt also
-// scans the pages when it loads its freelist, but bbolt's scan reports damage by a panic in another goroutine. This
-// process might exit with status 0 before that panic, and so miss the damage.
+// walkDatabase reads all keys, and so visits every page in use. It returns an error if it finds damage.
+//
+// bbolt also scans the pages when it loads its freelist, but that scan is not enough. It reports damage by a panic in
+// another goroutine. The process that runs ReadDatabase might exit with status 0 before the panic happens.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {

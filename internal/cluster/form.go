@@ -119,14 +119,14 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 	}
 	self, kv, err := snap.member(c.config.Name)
 	if kv == nil && err == nil {
-		err = errWaiting // another node registered at the same time, so this one must try again
+		err = errWaiting // this node's registration conflicted with another node's, and must be retried
 	}
 	return view, self, err
 }
 
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
 // node's flags. The proposal also sets the counter of node numbers (numberKey), normally to 0. If this node has a
-// number from an earlier standalone run, the counter starts there, so that other nodes get higher numbers.
+// number from an earlier standalone run, the counter starts at that number, so that other nodes get higher ones.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
 	if s, err := snap.settings(); err == nil && s.validate() != nil && snap[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, snap)

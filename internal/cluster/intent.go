@@ -30,8 +30,8 @@ const (
 type NodeIntent struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start, if set, makes the drain end when the node restarts. The field holds the node's count of starts
-	// (Member.Start) at the time of the request. If Start is 0, the drain persists across restarts.
+	// Start is the node's count of starts (Member.Start) at the time when the drain was requested. The next restart
+	// raises that count, which ends the drain. If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag

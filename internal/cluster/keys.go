@@ -139,8 +139,8 @@ func mustMarshal(v any) string {
 // keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read.
 //
 // For settingsKey, the condition compares the value instead of the revision, because the value contains the cluster id.
-// So the transaction also fails if another cluster's etcd has taken over a voter's address. For this reason, callers
-// always include the condition on settingsKey.
+// Another cluster's etcd may have taken over a voter's address. A transaction sent there finds a different id, and
+// fails. For this reason, callers always include the condition on settingsKey.
 func (snap keySnapshot) keyUnchanged(key string) clientv3.Cmp {
 	kv := snap[key]
 	switch {

@@ -159,7 +159,8 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 // answer. Defragmentation cannot shrink a file that still holds these revisions.
 //
 // A successful Compact call proves only that one voter is done. All voters hold the same data, so they use about the
-// same number of bytes once all are done. The wait ends once no voter uses more than twice as many bytes as any other.
+// same number of bytes once all are done. So the wait ends when the largest database uses at most twice as many bytes
+// as the smallest.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
 		reachable = nil

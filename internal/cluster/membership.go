@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Before a node leaves, it hands its partitions to other nodes. When the ring table no longer includes the node, the
-// node is unregistered and then stops.
+// This file handles nodes that leave the cluster or are replaced. A leaving node first hands its partitions to other
+// nodes. When the ring table no longer includes the node, the node is unregistered and then stops.
 //
 // If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
 // NodeID, so nobody mistakes its copies for the lost ones. The ring table still contains the old NodeID, which is no
@@ -56,7 +56,7 @@ func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client,
 	if _, loss := view.dropCopies(predecessor.Node); !loss.None() {
 		return refuse("%s cannot be replaced yet: %s; restore its data directory or, if the directory is gone, accept the loss first: estorajed forget %s", predecessor.Name, loss, predecessor.Name)
 	}
-	delete(intent.Nodes, predecessor.Name) // do not inherit the predecessor's drain, removal or weight
+	delete(intent.Nodes, predecessor.Name) // do not inherit the operator's requests: drain, remove or weight
 	if err := c.checkLeaseExpired(ctx, etcd, predecessor.Name); err != nil {
 		return err
 	}
@@ -77,8 +77,8 @@ func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, 
 		return err
 	}
 	now := time.Now()
-	// Restart the wait of 2*leaseTTL if the previous check was too long ago. An etcd election may have happened since
-	// then, and an election renews all leases, even those of dead nodes.
+	// A long gap since the previous check may mean that etcd held an election. An election renews all leases, even
+	// those of dead nodes, so finding the lease proves nothing. In that case, restart the wait of 2*leaseTTL.
 	if now.Sub(c.predecessorLastSeen) > leaseTTL/2 {
 		c.predecessorFirstSeen = now
 	}
@@ -109,8 +109,8 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 	return loss
 }
 
-// Forget unregisters a node whose data directory is gone for good, even if keys are lost with it. It returns the
-// resulting data loss. If confirmed is false, Forget only computes the loss, and changes nothing.
+// Forget unregisters a node whose data directory is gone for good. It does so even if keys are lost, and returns that
+// loss. If confirmed is false, Forget only computes the loss, and changes nothing.
 func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring.Loss, error) {
 	etcd, err := c.etcdClient()
 	if err != nil {

@@ -62,8 +62,8 @@ func newVoterMonitor(n *security.Network) *voterMonitor {
 	return &voterMonitor{network: n, conns: map[string]*grpc.ClientConn{}}
 }
 
-// dialOptions returns the options for every connection to etcd. With TLS, the dialer does the handshake, and gRPC
-// treats the connection as plain text. So etcd's client URLs always use the scheme http.
+// dialOptions returns the options for every connection to etcd. If TLS is on, n.Dial encrypts the connection, and gRPC
+// is unaware of the encryption. So etcd's client URLs use the scheme http even with TLS.
 func dialOptions(n *security.Network) []grpc.DialOption {
 	if n != nil {
 		return append(dialOptions(nil), grpc.WithContextDialer(n.Dial))

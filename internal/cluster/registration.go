@@ -92,8 +92,8 @@ func wrongDirectoryError(name string) error {
 	return refuse("%s is registered with a different data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, LostDirectoryHint)
 }
 
-// LostDirectoryHint is appended to error messages. It says what to do if a node's current data directory cannot be
-// restored.
+// LostDirectoryHint is appended to error messages. It says what to do if the newest copy of a node's data directory is
+// lost.
 const LostDirectoryHint = "if that directory is lost, start the node with -add and an empty directory: the node then rejoins under its old name"
 
 // confirmRegistration checks that the cluster settings in etcd match this node's stored settings. It also checks that

@@ -53,8 +53,8 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 }
 
 // Quorate reports whether the surviving voters still form a majority. If they do, a rescue must be refused, because the
-// old and the new etcd could run side by side. Quorate returns false if this node (selfName) is the only surviving
-// voter, because the rescue then replaces all that is left of the old etcd.
+// old and the new etcd could run side by side. There is one exception: Quorate returns false if this node (selfName) is
+// the cluster's only voter. The rescue replaces this node's etcd, so no old etcd is left to run.
 func (v *View) Quorate(lost []string, selfName string) bool {
 	survivors, others, total := 0, 0, 0
 	for _, voter := range v.voters() {

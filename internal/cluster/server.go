@@ -45,7 +45,7 @@ type serverState struct {
 	proxy    *tlsProxy   // nil without TLS
 	stopping bool        // stop was called
 	err      error       // why etcd failed
-	closeErr error       // a further error from closing the failed etcd; its files may then not be durable
+	closeErr error       // error from closing the failed etcd; if set, etcd's files may not be durable
 }
 
 // closing reports whether etcd is being stopped, or has failed.

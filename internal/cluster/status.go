@@ -83,8 +83,8 @@ type state struct {
 	view              View
 	intent            Intent
 	candidate         candidate
-	revision          int64 // highest revision among the etcd keys, at the last Config.OnViewChange
-	keys              int   // number of etcd keys, at the last Config.OnViewChange
+	revision          int64 // highest revision among the etcd keys when Config.OnViewChange was last called
+	keys              int   // number of etcd keys when Config.OnViewChange was last called
 	connected         bool
 	watchRestarts     uint64
 	lastError         error

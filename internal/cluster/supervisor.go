@@ -34,8 +34,8 @@ const (
 //     the database, they may still write to it. So before each start, the supervisor checks that nobody holds these
 //     locks.
 //   - The files must be those that etcd's last run left. For the first run, they must be those that the node found at
-//     startup. An operator who replaces the files must restart the node. The node then asks its peers whether its data
-//     directory is an outdated copy.
+//     startup. An operator who replaces the files must restart the node. The new files may be an outdated copy, and the
+//     node checks that with its peers at startup.
 //   - Some failures are never retried: damaged files, a panic, an interrupted first start, and removal from etcd's
 //     members.
 type supervisor struct {

@@ -47,8 +47,8 @@ func openTLSProxy(c Config, e *embed.Config) (*tlsProxy, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Each start uses new socket names. A failed etcd may still be shutting down, and would delete the new sockets if
-	// they had the old names.
+	// Each start uses new socket names. The etcd server of an earlier, failed start may still be shutting down. It
+	// would delete the new sockets if they had the old names.
 	base := "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())) + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
 	proxy := &tlsProxy{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
 	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: proxy.peer}}, []url.URL{{Scheme: "unix", Host: proxy.client}}

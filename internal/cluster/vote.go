@@ -14,7 +14,7 @@ import (
 )
 
 // errNotMember means that this node's etcd stopped by itself. The likely cause is its removal from the etcd cluster.
-// If stopVoting finds that this node is still a member, it reports the error as a permanent failure.
+// stopVoting checks that guess. If the node was not removed, stopVoting reports errNotMember as a permanent failure.
 var errNotMember = errors.New("etcd ended by itself: this node is no longer an etcd member")
 
 // localEtcd returns the supervisor of this node's etcd, or nil if the node is not a voter. Only voters run etcd.

@@ -27,8 +27,8 @@
 // the replica that receives a write coordinates that write itself. But contention may begin at any moment, and retries
 // at several replicas would compete. So only the preferred replica retries. Any other replica tries just one round (the
 // optimistic round). If that round fails, the preferred replica takes the write over. The failed round may still have
-// applied the write, and many other writes may have followed since. The preferred replica therefore looks for the write
-// among the key's recent states (Lineage).
+// applied the write, and many other writes may have followed since. To avoid applying the write twice, the preferred
+// replica looks for it among the key's recent states (Lineage).
 //
 // # Takeover
 //
@@ -197,8 +197,8 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 // for the key's turn. If this node is the key's only replica, the write has no id yet (o.Assignment.Operation is zero).
 // c.propose then generates the id, once the write has the turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
-	// A write that was sent before may already be applied. It skips the queue, because a refusal would leave its
-	// outcome unknown.
+	// If an earlier coordinator has sent an accept, the write may already be applied. Such a write goes to the front of
+	// the key's queue: if it timed out there, its outcome would stay unknown.
 	urgent := o.Assignment.SentBefore
 	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
 		return register.Report{Err: err}

@@ -18,7 +18,7 @@ type fanout struct {
 	timer     *time.Timer        // times the current phase; see proposer.gather
 	allOK     bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted bool               // a replica has refused the ballot of this phase
-	hedges    []register.Message // messages held back in case the replicas that were asked first do not suffice
+	hedges    []register.Message // unsent messages; sent only if the replicas asked first do not suffice
 	exchanges []exchange         // the latest message to each replica, and what came of it
 	cancels   []func()           // one for each Look or Prepare that was sent; proposer.close calls them
 	localCopy openRecord         // this node's record and value, from its latest answer to a read (Look)

@@ -16,8 +16,8 @@ const (
 // gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.
 //
 // A phase may ask just a majority at first, and hold back the other messages (the hedges). The phase has one timer.
-// While there are hedges, the timer says when to send them. After that, it says when the phase times out. In both cases
-// it fires no later than the operation's deadline.
+// While there are hedges, the timer says when to send them. Once they are sent, the timer says when the phase times
+// out. The timer never fires later than the operation's deadline.
 func (p *proposer) gather(ctx context.Context, out []register.Message, now time.Time) error {
 	f := p.ensureFanout()
 	round, phase := out[0].Round, out[0].Phase
@@ -53,7 +53,9 @@ func (p *proposer) gather(ctx context.Context, out []register.Message, now time.
 		}
 	}
 	if p.op.Idle() && phase == register.Look && f.allOK {
-		p.sendHedges(ctx) // the replicas showed different records; more answers may avoid another round
+		// No replica failed, yet the round is undecided, so the replicas showed different records. More answers may
+		// avoid another round.
+		p.sendHedges(ctx)
 	}
 	f.hedges = f.hedges[:0]
 	return nil

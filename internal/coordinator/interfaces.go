@@ -47,9 +47,10 @@ type Peer interface {
 	// AskAsync is like Ask, but returns at once and passes the result to done. It calls done exactly once, and done
 	// must not block. The request fails if the deadline passes or the caller calls cancel. Cancelling ctx has no effect.
 	AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) (cancel func())
-	// Execute delegates a write to the peer and returns the peer's report. If the write could not be sent, Execute
-	// returns a report of its own, with register.ErrUnreachable and Sent == false: the write was certainly not started.
-	// An error from Execute itself means that no report came, so the write may have been started.
+	// Execute delegates a write to the peer and returns the peer's report. If the write could not be sent, it was
+	// certainly not started. Execute then returns a nil error, and a report with Err matching register.ErrUnreachable
+	// and Sent == false. A non-nil error means that the peer's report did not arrive, so the write may have been
+	// started.
 	Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error)
 	// Get asks the peer to coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body,
 	// and must not cancel ctx until then.

@@ -14,8 +14,8 @@ const lineageMax = 28 << 10
 //
 // A coordinator that takes over a write must find out whether an earlier attempt was applied. Dozens of writes may have
 // followed that attempt, and a record's history lists only the last eight. The lineage is in memory only, and covers
-// only what this coordinator has seen. The coordinator searches for the attempt from the newest state backwards. If it
-// hits a gap, the write's outcome is unknown.
+// only what this coordinator has seen. To find the attempt, the coordinator walks back from the key's newest state. If
+// it reaches a state whose predecessor is not remembered, the write's outcome is unknown.
 //
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {
@@ -26,9 +26,8 @@ type Lineage struct {
 	young, old map[register.HistoryEntry]register.HistoryEntry
 }
 
-// Note remembers the history of a chosen record, if its key is hot. A key is hot if that history lists at least four
-// (HistoryDepth/2) recent writes. A write is recent if it was made at most DefaultTimeout before the time of the
-// record's ballot.
+// Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least four
+// (HistoryDepth/2) times within DefaultTimeout. That period ends at the time of the record's ballot.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

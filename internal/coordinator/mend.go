@@ -14,9 +14,9 @@ var (
 	errNoCopy   = errors.New("this node holds no copy of the key any more")
 )
 
-// Mend replaces this node's damaged copy of k with the result of a Paxos round among a majority of the other replicas.
-// An undamaged copy is left as it is. Mend fails if there is no other copy. Other errors: *register.QuorumError,
-// register.ErrOverload, context and store errors.
+// Mend replaces this node's damaged copy of k. It gets the new contents from a Paxos round, which needs a majority of
+// the other replicas. An undamaged copy is left as it is. Mend fails if there is no other copy. Other errors:
+// *register.QuorumError, register.ErrOverload, context and store errors.
 func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 	switch _, set := c.locate(k); {
 	case !set.Holds(c.node):

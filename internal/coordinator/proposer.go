@@ -23,9 +23,9 @@ type proposer struct {
 	fanout *fanout  // made when other nodes are first asked
 }
 
-// run drives the operation until it is decided. Once an accept with the operation's own record has been sent, run
-// always returns nil. Before that, an error means that ctx ended, that no ballot could be generated, or that the ring
-// table is outdated. All other failures are recorded in p.op.
+// run drives the operation until it is decided. Once a write has sent its new record in an accept, run always returns
+// nil. Before that, an error means that ctx ended, that no ballot could be generated, or that the ring table is
+// outdated. All other failures are recorded in p.op.
 func (p *proposer) run(ctx context.Context) error {
 	for !p.op.Decided() {
 		if err := p.beginRound(ctx); err != nil {
@@ -58,8 +58,7 @@ func (p *proposer) runRound(ctx context.Context) error {
 var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another node must coordinate")
 
 // beginRound starts a round if one is due. It pauses before every round except the first. If this node's ring table is
-// outdated, the previous round may have failed for that reason. beginRound then returns errOutdated instead of
-// retrying.
+// outdated, a retry would probably fail too, so beginRound returns errOutdated instead.
 func (p *proposer) beginRound(ctx context.Context) error {
 	if !p.op.Idle() {
 		return nil
@@ -166,8 +165,8 @@ func (p *proposer) deliver(ctx context.Context, resp *reply) {
 	p.op.Deliver(m.To, m.Round, resp.answer)
 }
 
-// cancelled returns ctx.Done(), or nil once an accept with the operation's own record has been sent. From that point
-// on, the operation ignores cancellation and waits for its outcome.
+// cancelled returns ctx.Done(), or nil once a write has sent its new record in an accept. From that point on, the
+// operation ignores cancellation and waits for its outcome.
 func (p *proposer) cancelled(ctx context.Context) <-chan struct{} {
 	if p.op.Sent() {
 		return nil

@@ -37,8 +37,9 @@ func (c *Coordinator) newQuorumError(k key.Key, set ring.Set, cause error, excha
 }
 
 // fillQuorumError fills in a quorum error's partition, and lists the replicas that failed to answer. An operation gives
-// up as soon as a quorum is impossible, without waiting for the remaining replicas. So a live replica that has not
-// answered yet counts as having answered, unless the message to it has timed out.
+// up as soon as a quorum is impossible, without waiting for the remaining replicas. Those replicas may be healthy, and
+// the error must not blame them. So a live replica that has not answered yet counts as having answered, unless the
+// message to it has timed out.
 func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *register.QuorumError, exchanges []exchange) {
 	quorumErr.Partition, _ = c.locate(k)
 	quorumErr.RetryAfter = retryAfter
@@ -64,7 +65,7 @@ func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *regist
 	}
 }
 
-// overwriteAdvice is added to the error if damaged copies prevent a quorum.
+// overwriteAdvice is added to a quorum error if there would have been a quorum had no copy been damaged.
 const overwriteAdvice = "a PUT, POST or DELETE without a condition makes the key usable again"
 
 // noAnswerReason returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered,

@@ -102,7 +102,7 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 //
 //   - As in any answer to a Look, the record is durable, and was read after the round began.
 //   - The answer also holds this node's floor: the time up to which it may have purged tombstones. The floor is read
-//     after the record. So if the record is missing because of a purge, the purged tombstone is at or below the floor.
+//     after the record. So if a purge has removed the record, the floor is at or above the tombstone's time.
 //   - The bytes belong to the same record that counts towards the quorum.
 //
 // If a majority shows the same ballot as the local copy, read returns the local bytes. If the local copy differs or is

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// writeTimeReserve is the time that a delegated write keeps for its Paxos rounds. The write stops waiting behind other
-// writes of its key when only this much time is left.
+// writeTimeReserve is the time that a delegated write sets aside for its Paxos rounds. The write stops waiting behind
+// other writes of its key when only this much time is left.
 const writeTimeReserve = 250 * time.Millisecond
 
 // Execute coordinates a write that another node delegated by Peer.Execute. The sender (the entry node) sets the highest

@@ -55,7 +55,7 @@ func (b *resumingBody) Read(p []byte) (int, error) {
 			err = io.ErrUnexpectedEOF
 		}
 		if n > 0 || err == nil || err == io.EOF {
-			return n, nil // if bytes came with an error, the next Read deals with the error
+			return n, nil // if bytes came with an error, drop the error; a broken stream fails again on the next Read
 		}
 		if !b.resume() {
 			return 0, err

@@ -19,7 +19,7 @@ import (
 // Limits for streaming one body to several replicas.
 const (
 	chunkSize            = 64 << 10        // bytes read at once
-	windowChunks         = 4               // chunks by which the slowest replica may lag
+	windowChunks         = 4               // window size: chunks by which the slowest replica may lag
 	minorityStallTimeout = 2 * time.Second // how long a minority of the replicas may lag by a full window
 	// majorityStallTimeout is how long to wait for a replica that is needed for a majority. It applies while that
 	// replica lags by a full window, and again while it syncs the complete body to disk.
@@ -36,7 +36,7 @@ type spread struct {
 	window   [windowChunks]*[chunkSize]byte // each chunk is allocated when it is first needed
 	progress chan struct{}                  // signals that a replica has read a chunk or is done; capacity 1
 
-	mu      sync.Mutex        // guards the fields below, the chunks written so far, and the fields of readers
+	mu      sync.Mutex        // guards the fields below, window's filled chunks and each bodyReader's fields
 	lengths [windowChunks]int // bytes in each chunk of the window
 	written int               // number of chunks put into the window so far
 	endErr  error             // io.EOF once the body is complete, or the error that cut it short
@@ -159,7 +159,7 @@ func (s *spread) awaitWindow(ctx context.Context) error {
 		select {
 		case <-s.progress:
 			if timeout == majorityStallTimeout {
-				s.dropLagging() // enough replicas may have caught up to do without the others
+				s.dropLagging() // if a majority has caught up, drop the replicas that still lag
 			}
 		case <-stall.C:
 			if !s.dropLagging() {

@@ -16,9 +16,9 @@ import (
 // A long value is staged: it is uploaded to the replicas first, and the write then refers to it by ID.
 
 // maxStageUseTime is the longest time from reading a body's last byte to the last use of the staged value. First, a
-// majority of the replicas finishes staging, which takes up to majorityStallTimeout + stragglerGrace. Three steps
-// follow, each of which takes up to DefaultTimeout: trying coordinators one after another, waiting for the last of
-// them, and delivering an accept.
+// majority of the replicas finishes staging, which takes up to majorityStallTimeout + stragglerGrace. Then this node
+// offers the write to one coordinator after another, for up to DefaultTimeout. The last coordinator may work for
+// another DefaultTimeout. Its accept message may take a third DefaultTimeout to arrive.
 const maxStageUseTime = majorityStallTimeout + stragglerGrace + 3*DefaultTimeout
 
 // Compile-time check: replicas keep a staged value for at least twice maxStageUseTime, to allow for slow machines.

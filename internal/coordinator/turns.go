@@ -23,7 +23,8 @@ type turns struct {
 }
 
 // acquire waits for k's turn, but no longer than maxWait. If the error is nil, the caller has the turn and must call
-// t.release. An urgent write goes to the front of the queue. Errors: register.ErrOverload; context errors.
+// t.release. If urgent is set, the caller goes to the front of the queue (see Coordinator.coordinate). Errors:
+// register.ErrOverload; context errors.
 func (t *turns) acquire(ctx context.Context, k key.Key, maxWait time.Duration, urgent bool) (waited bool, err error) {
 	granted, err := t.enqueue(k, urgent)
 	if granted == nil {

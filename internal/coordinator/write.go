@@ -131,8 +131,8 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 }
 
 // tryOptimisticRound tries to decide the write in a single round at this node. Success saves forwarding the write to
-// its usual coordinator, the first live replica in preference order. The round runs only if this node holds a copy and
-// nobody else seems to be writing the key.
+// its usual coordinator, the first live node in the key's replica set. The round runs only if this node holds a copy
+// and nobody else seems to be writing the key.
 //
 // If the round fails, the usual coordinator takes over and must find out whether the round applied the write. For that
 // it needs the key's recent states (see Lineage), which an older release does not keep. So the round is skipped if
@@ -158,9 +158,9 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	}
 }
 
-// nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the first live replica
-// in preference order. After that, this node is preferred if it holds a copy, because a local report cannot be lost.
-// Then come the other live replicas. This node comes last if it has no copy.
+// nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the first live node in
+// the replica set. Next comes this node if it holds a copy, because a local report cannot be lost. Then come the other
+// live replicas. This node comes last if it has no copy.
 func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
 	if len(d.assignees) >= coordinatorsMax || d.failures.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
 		return 0, false

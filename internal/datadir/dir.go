@@ -1,8 +1,9 @@
 // Package datadir opens a node's data directory, and keeps the node's own small files there.
 //
 // The identity file records which node and cluster own the directory (identity.go). A second file holds the last known
-// cluster state. A third records how up to date each peer's data was (smallfile.go). With that file, the node can
-// detect a peer that restarts from an old backup. The store and etcd have their own files in the same directory.
+// cluster state. A third records how far each peer's data had advanced when this node last heard from the peer
+// (smallfile.go). With that file, the node can detect a peer that restarts from an old backup. The store and etcd have
+// their own files in the same directory.
 package datadir
 
 import (

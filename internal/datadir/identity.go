@@ -33,7 +33,7 @@ type Identity struct {
 	Cluster       string      `json:"cluster"`   // the cluster's random ID; provisional while Node == 0
 	Name          string      `json:"name"`
 	Node          ring.NodeID `json:"node"`     // 0 until the cluster has assigned a number
-	Start         uint64      `json:"start"`    // incarnation number: how many times the node was started
+	Start         uint64      `json:"start"`    // incarnation number: each start begins a new incarnation
 	IncarnationID string      `json:"life"`     // the latest incarnation's random ID: 32 hexadecimal digits
 	Served        Served      `json:"served"`   // the last incarnation that took part in the cluster
 	Initialized   bool        `json:"laid_out"` // the store has created its files, so a missing file means data loss

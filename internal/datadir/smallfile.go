@@ -15,7 +15,7 @@ import (
 // The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
 // written first, then its copy. The node acts on new contents only after both writes are durable. So both files contain
 // every change that the node has acted on. There is one exception: if NAME.copy cannot be updated, the node removes it
-// and goes on with NAME alone. Restoring from a stale copy would roll the file back.
+// and goes on with NAME alone. If the stale copy were kept, a later restore from it would roll NAME back.
 //
 // Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older releases
 // of estorajed can still read the file. A file without a checksum was written by an older release or by hand. It is
@@ -26,10 +26,10 @@ const (
 	newSuffix  = ".new" // a write fills NAME.new and swaps it with NAME, leaving the old contents in NAME.new
 )
 
-// The small files other than the identity file.
+// Names of the small files. One more small file holds the node's identity; see identity.go.
 const (
 	ViewFile         = "cluster" // holds a cluster.View
-	PeerProgressFile = "heard"   // records how up to date the other nodes' data was; optional
+	PeerProgressFile = "heard"   // holds each other node's last known peer.Progress; optional
 )
 
 // Load reads ViewFile or PeerProgressFile. If the file is missing, Load leaves *dst unchanged. A missing ViewFile is an

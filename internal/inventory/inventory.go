@@ -22,8 +22,8 @@ type Entry struct {
 }
 
 // A LeafID identifies a leaf. A partition's digest is a list of leaves, each a hash over a subset of the partition's
-// keys. A leaf is suspect if it does not match the files of those keys, although each file is intact. A file must then
-// be missing or outdated. The hash does not reveal which file.
+// keys. A leaf is suspect if the files of those keys are intact, but yield a different hash. A file must then be
+// missing or outdated. The hash does not reveal which file.
 type LeafID struct {
 	Partition, Leaf int
 }
@@ -51,7 +51,7 @@ const Fanout = 16
 
 // Digests is the answer to a DigestRequest.
 type Digests struct {
-	Epoch  uint64   // the request's Epoch if the responder accepts it; otherwise the responder's table epoch
+	Epoch  uint64   // the request's Epoch if the responder accepts it; otherwise the epoch of its ring table
 	Values []uint64 // the digests, in the order of DigestRequest.Indexes
 	Owed   int      // number of keys whose writes the requester missed; the responder will send them
 	// CatchingUpFor is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if
@@ -86,7 +86,7 @@ type ListRequest struct {
 
 // Entries is the answer to a ListRequest.
 type Entries struct {
-	Epoch    uint64 // the request's Epoch if the responder accepts it; otherwise the responder's table epoch
+	Epoch    uint64 // the request's Epoch if the responder accepts it; otherwise the epoch of its ring table
 	List     []Entry
 	TooLarge bool // the entries do not fit in one answer: ask for fewer
 

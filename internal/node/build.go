@@ -31,7 +31,7 @@ type parts struct {
 	peers           *peer.Peers
 	repair          *repair.Repairer
 	rebalancer      *rebalance.Rebalancer
-	progressAtStart peer.Progress // the data directory's state at startup; lets peers detect a rollback
+	progressAtStart peer.Progress // lets peers detect that the data directory is an older copy
 	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 

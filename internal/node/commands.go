@@ -59,9 +59,9 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 	return c.drainNode(ctx, node, 0)
 }
 
-// drainNode asks for all partitions to be moved off a node. A node's incarnation is the count of its starts. If
-// incarnation is the node's current one, the drain ends when the node restarts. If incarnation is 0, the drain lasts
-// until 'estorajed undrain'.
+// drainNode asks for all partitions to be moved off a node. A node's incarnation is the count of its starts. Pass the
+// node's current incarnation for a drain that ends when the node restarts. Pass 0 for a drain that lasts until
+// 'estorajed undrain'.
 func (n *Node) drainNode(ctx context.Context, node string, incarnation uint64) (string, error) {
 	err := n.updateIntent(ctx, "drain "+node, func(intent *cluster.Intent, members []cluster.Member) error {
 		return requestDrain(intent, members, node, incarnation, n.view.Load().Settings.Replicas)

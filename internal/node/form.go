@@ -32,7 +32,8 @@ func (n *Node) loadStoredView() (*cluster.View, error) {
 
 // checkInitialCluster checks -initialCluster against the cluster that the directory belongs to. The flag never changes
 // the membership of an existing cluster. A mismatch is usually only a warning. If it were an error, no node could
-// restart after an edit to -initialCluster. Naming a node that was never a member is an error in only two cases:
+// restart after an edit to -initialCluster. The mismatch is an error only if the flag names a node that was never a
+// member, and one of these conditions holds:
 //
 //   - This node is its cluster's only member. It would keep running alone, although the operator expects a larger
 //     cluster.
@@ -108,7 +109,7 @@ func (n *Node) self() cluster.Member {
 	}
 }
 
-// form waits until this node is a member of a cluster with a ring table, and then builds all parts.
+// form waits until this node is a member of a cluster with a ring table, and then builds the node's components.
 func (n *Node) form(ctx context.Context) error {
 	n.logger.Info("forming the cluster", "name", n.identity.Name, "nodes", max(1, len(n.config.InitialCluster)))
 	formed := make(chan struct{})

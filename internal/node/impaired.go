@@ -30,8 +30,8 @@ func (c *impairedCache) counts(table *ring.Table, unreachable []ring.NodeID) (de
 }
 
 // impaired counts the partitions with replicas that this node cannot reach. Such a partition is degraded if a majority
-// of its replicas is still reachable, and unavailable otherwise. It returns zeros while this node is still starting and
-// connecting to its peers.
+// of its replicas is still reachable, and unavailable otherwise. Both counts are 0 while this node is still starting
+// and connecting to its peers.
 func (n *Node) impaired() (degraded, unavailable int) {
 	select {
 	case <-n.peersReady:

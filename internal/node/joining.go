@@ -26,8 +26,9 @@ const (
 // epoch returns the epoch of the key's partition: the version of the ring table that last changed its replicas. It
 // returns 0 while this node refuses requests for that partition.
 //
-// The store remembers the epoch at which it last discarded the partition (Generation). If that epoch is higher than the
-// table's, it is returned instead. This happens if the node crashed between the discard and saving the new ring table.
+// The store remembers the epoch at which it last discarded the partition (Generation). The result is the higher of
+// Generation and the partition's epoch in the table. Generation is higher if the node crashed between the discard and
+// saving the new ring table.
 func (n *Node) epoch(k key.Key) uint64 {
 	_, part := n.locate(k)
 	if joining := n.tables.joining.Load(); joining != nil && slices.Contains(*joining, part) {

@@ -10,13 +10,13 @@
 // On its first start a node does not know its cluster's settings, including the seed for hashing keys. The store cannot
 // open yet, because it needs that seed to find a key's partition. The API opens anyway, so that it can report what the
 // node is waiting for (readiness.go). Everything else is built once the cluster has formed (form.go). The node then
-// stores the agreed settings, members and ring table in its data directory. Later starts use this stored view, so they
-// need no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk before the node
-// uses it. So a restart never takes the node back to an older ring table.
+// stores the agreed settings, members and ring table in its data directory. After a restart, the node uses this stored
+// view, so it needs no etcd quorum. Once etcd is available, the node learns of any changes. Each change goes to disk
+// before the node uses it. So a restart never takes the node back to an older ring table.
 //
-// The data directory could have been replaced by an older copy. To detect this, the node asks its peers what progress
-// it last reported to them (rollback.go). An older copy shows less progress than the peers remember. The node and its
-// etcd take part in the cluster only after that check.
+// The data directory could have been replaced by an older copy. To detect this, nodes report their progress, such as
+// their journal position, to each other. A starting node checks that its directory shows at least the progress that its
+// peers remember (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
 // commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node
@@ -109,7 +109,7 @@ type Node struct {
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
-	peersReady      chan struct{}                // closed once all peers are connected, or that wait has timed out
+	peersReady      chan struct{}                // closed once all peers are connected, or awaitPeers has timed out
 	startupWaitDone chan struct{}                // once closed, requests fail instead of waiting for peersReady
 	endStartupWait  func()                       // closes n.startupWaitDone; idempotent
 	refusal         atomic.Pointer[string]       // why requests are refused; set while the data may be outdated or lost

@@ -11,10 +11,10 @@ import (
 
 // The readiness type delays or refuses key requests until the node can serve them. The API opens before the node knows
 // its cluster, so that clients can see what the node is waiting for. Requests for keys are refused until the cluster is
-// known. A restarted node knows its cluster at once, but needs a moment to connect to its peers. A load balancer may
-// not have noticed the restart, and may still send requests here. So during that moment, requests wait instead of
-// failing. Requests also wait while the node checks with its peers that its own data directory is not outdated
-// (rollback.go). If that check takes longer than startupWaitTimeout, requests stop waiting and are refused.
+// known. After a restart, the node reads its cluster's settings from disk, but needs a moment to connect to its peers.
+// A load balancer may not have noticed the restart, and may still send requests here. So during that moment, requests
+// wait instead of failing. Requests also wait while the node checks with its peers that its own data directory is not
+// outdated (rollback.go). If that check takes longer than startupWaitTimeout, requests stop waiting and are refused.
 type readiness struct{ *Node }
 
 func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {

@@ -102,7 +102,7 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 const (
 	drainPollInterval = 200 * time.Millisecond
 	drainIdleTimeout  = time.Minute      // if no move is in progress, give up the drain after this long
-	drainMoveTimeout  = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
+	drainMoveTimeout  = 15 * time.Minute // if moves are in progress, wait this long for the next one to complete
 )
 
 // handOffPartitions drains this node: it asks for its partitions to be moved to other nodes. It waits until the moves

@@ -199,8 +199,8 @@ func (n *Node) fetchTable(epoch uint64) error {
 		// refuse the rescue if the rescuing node had an older table than this node. Package cluster checks this when it
 		// reads from etcd. Taking the table from a peer would bypass the check.
 		//
-		// A rescue adds RescueGap to the rescuing node's epoch. That epoch may have been lower than this node's. So any
-		// table that is RescueGap/2 or more epochs ahead of this node counts as made by a rescue.
+		// A rescue adds RescueGap to the rescuing node's epoch. If that node was behind this one, its new table is less
+		// than RescueGap ahead of this node's. To catch such a table too, the check uses RescueGap/2.
 		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap/2 {
 			continue
 		}

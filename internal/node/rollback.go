@@ -27,13 +27,14 @@ import (
 // without one anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
-// has answered, the node waits only for nodes whose port is open. Those nodes may be starting too, for example after a
-// power cut. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
-// are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see
-// Node.onRollbackReported).
+// has answered, the node keeps waiting for a silent peer only if that peer's port accepts connections. Such a peer may
+// be starting too, for example after a power cut.
 //
-// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). But a node
-// that coordinates a write stores its own copy without answering any peer, so it sends no report. The node may
+// The check at startup misses one case: the node was rolled back, and all peers that know its later progress are down.
+// Those peers refuse the node as soon as they reconnect, and the node then stops (see Node.onRollbackReported).
+//
+// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). But as the
+// coordinator of a write, the node stores its own copy without answering any peer, so it sends no report. The node may
 // acknowledge that write to the client, and die before the next report. A rollback that loses only these unreported
 // writes goes undetected.
 
@@ -148,7 +149,7 @@ type viewResult struct {
 func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
-		return // etcd may have no quorum until this node's etcd runs
+		return // an error is expected here: etcd may have no quorum until this node's etcd runs
 	}
 	same := func(a, b cluster.Member) bool {
 		return a.Node == b.Node && a.Host == b.Host && a.PeerPort == b.PeerPort

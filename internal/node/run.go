@@ -35,8 +35,8 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// start starts the API first, because the API reports what the node is waiting for. Then it starts the other parts from
-// the bottom up. It returns early if ctx ends.
+// start starts the API first, because the API reports what the node is waiting for. Then it starts the other parts,
+// each after the parts that it uses. It returns early if ctx ends.
 func (n *Node) start(ctx context.Context, t *tasks) error {
 	taskCtx := context.WithoutCancel(ctx) // for tasks that run until Node.stop ends them
 	t.api = t.launch(taskCtx, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates)
@@ -69,7 +69,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	n.awaitPeers(ctx)
 	n.awaitForeignClaim(ctx)
 	if n.haltCtx.Err() != nil {
-		return nil // do not close n.peersReady: client requests that wait for it must be refused, not served
+		return nil // the node must not serve; closing n.peersReady would let waiting client requests through
 	}
 	close(n.peersReady)
 	if ctx.Err() != nil {

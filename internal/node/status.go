@@ -28,8 +28,8 @@ type Status struct {
 	Epoch       uint64     `json:"epoch"`
 	Partitions  int        `json:"partitions"`
 	Replicas    int        `json:"replicas"`               // number of copies of the least replicated partition
-	Degraded    int        `json:"degraded_partitions"`    // a replica is unreachable, but a majority is reachable
-	Unavailable int        `json:"unavailable_partitions"` // no majority of the replicas is reachable
+	Degraded    int        `json:"degraded_partitions"`    // partitions with only a minority of replicas unreachable
+	Unavailable int        `json:"unavailable_partitions"` // partitions without a reachable majority of replicas
 	Waiting     string     `json:"waiting,omitempty"`
 	Members     []Member   `json:"members"`
 	Moves       []string   `json:"moves"` // one line per moving partition: reason, age, and what it waits for
@@ -96,7 +96,7 @@ type Member struct {
 	Leaving     bool    `json:"leaves,omitempty"`  // the node is being removed from the cluster
 	Zone        string  `json:"zone,omitempty"`
 	Version     string  `json:"version"`
-	Start       uint64  `json:"start"`           // number of starts with the current data directory
+	Start       uint64  `json:"start"`           // how often the node has started on its current data directory
 	Epoch       uint64  `json:"epoch,omitempty"` // epoch of the node's ring table
 
 	Partitions int      `json:"partitions"`                    // partitions that the node holds

@@ -17,8 +17,8 @@ import (
 )
 
 // StoreEvents returns callbacks that count the store's events and log those that may need an operator's attention.
-// Several events come from the scrub, the store's background check of all files. In these events, a leaf is a
-// group of keys within a partition.
+// Several events come from the scrub, the store's background check of all files. The scrub reports missing or outdated
+// files by leaf, which is a group of keys within a partition.
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics
 	hits, misses := m.CacheHits.At(), m.CacheMisses.At()
@@ -149,7 +149,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			m.Takeovers.At(takeoverIndex(cause)).Inc()
 			node := to
 			if to == self {
-				node = 0 // setCoordinator takes 0 for this node
+				node = 0 // to setCoordinator, 0 means this node
 			}
 			setCoordinator(ctx, node)
 			if span := telemetry.SpanOf(ctx); span.Recording() {

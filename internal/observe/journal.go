@@ -31,9 +31,9 @@ func (o *Observer) syncedCallback() func(store.Synced) {
 }
 
 // traceCommit creates the spans for a journal batch that has already finished. The batch gets the span
-// `journal commit`, which links to each sampled write. Each sampled write gets the child span `journal sync`, which
-// links back to `journal commit`. traceCommit returns the trace of `journal commit`, or the zero Trace if no write is
-// sampled.
+// `journal commit`, which links to each sampled write. Under the span of each sampled write, traceCommit adds the span
+// `journal sync`, which links back to `journal commit`. traceCommit returns the trace of `journal commit`, or the zero
+// Trace if no write is sampled.
 func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {

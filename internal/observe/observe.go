@@ -10,7 +10,7 @@
 // The trace of a write has these spans:
 //
 //	PUT /{key}              the request, until the last byte of the response
-//	  coordinate put        the operation; events for quorums, conflicts, retries
+//	  coordinate put        the operation; span events mark its quorums, conflicts and retries
 //	    store stage         receiving the body, if that was slow
 //	    store head          looking up the key's record, if that was slow
 //	    store put           until the write was durable

@@ -151,8 +151,9 @@ type peerCall struct {
 	start    stopwatch
 }
 
-// begin starts timing a request, and starts its span if the trace is sampled. It also saves the trace for
-// recordDuration. Looking the trace up later would be slower, because ctx may have left the CPU's cache by then.
+// begin starts timing a request, and starts its span if the trace is sampled. It also saves the trace, which
+// recordDuration attaches to the histogram as an exemplar. Looking the trace up later would be slower, because ctx may
+// have left the CPU's cache by then.
 func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, peerCall) {
 	call := peerCall{trace: traceOf(ctx), duration: p.o.metrics.PeerDuration.At(kind)}
 	if call.trace.Sampled {

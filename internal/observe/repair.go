@@ -16,8 +16,8 @@ import (
 )
 
 // RepairEvents returns callbacks that count repairs and log events that may need an operator's attention. Each key
-// repair gets its own trace, with the root span `repair key`; the tracer decides whether to sample it. A hint is a note
-// that a peer missed a write. A leaf is a group of keys within a partition.
+// repair gets its own trace, with the root span `repair key`; the tracer decides whether to sample it. In the
+// callbacks, a hint is a note that a peer missed a write, and a leaf is a group of keys within a partition.
 func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
 	stored, dropped, listed, repairedBytes := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
@@ -81,7 +81,7 @@ func (o *Observer) RepairEvents() repair.Events {
 }
 
 // blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. Repair keeps
-// retrying such keys, which would flood the log. The limit applies to each repair.Obstacle separately.
+// retrying such keys, which would flood the log. Each reason for a blocked repair (repair.Obstacle) has its own limit.
 const blockedLogInterval = time.Minute
 
 // blockedLogger returns a function that logs a key whose repair is blocked. The log line includes advice for the

@@ -99,7 +99,7 @@ func requestOf(ctx context.Context) *requestContext {
 	return r
 }
 
-// traceOf is like telemetry.TraceOf, but faster for the context of an unsampled request.
+// traceOf is like telemetry.TraceOf, but faster if ctx is a requestContext. An unsampled request has such a context.
 func traceOf(ctx context.Context) telemetry.Trace {
 	if r, ok := ctx.(*requestContext); ok {
 		return r.Trace()

@@ -51,8 +51,8 @@ type Events struct {
 	// Refused is called when a connection or stream is refused, or a message cannot be decoded. The sender argument is
 	// a node ID or a network address, and text describes the problem.
 	Refused func(reason, sender, text string)
-	// Up is called when a session (an established link) with a node starts. It receives the node's incarnation number,
-	// which grows with each restart, and how long the node was down.
+	// Up is called when a session (an established link) with a node starts. The start argument is the node's
+	// incarnation number, which grows with each restart. The downtime argument says how long the node was down.
 	Up func(node ring.NodeID, start uint64, downtime time.Duration)
 	// Down is called when the session with the node ends.
 	Down func(node ring.NodeID, reason string, cause error)

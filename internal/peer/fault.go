@@ -21,7 +21,7 @@ import (
 // It matches register.ErrUnreachable on both client and server.
 var errOtherIncarnation error = &notStartedError{errors.New("the target node has been restarted")}
 
-// sentinels maps wire codes to the errors that are compared with ==.
+// sentinels lists the sentinel errors that survive encoding, each with its wire code.
 var sentinels = [...]struct {
 	code wire.Fault_Code
 	err  error

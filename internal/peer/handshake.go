@@ -109,8 +109,8 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 	return nil
 }
 
-// admit checks another node's Hello, whichever node opened the connection. It also records how up to date the sender's
-// data directory is, so that an older copy of that directory can be refused later.
+// admit checks another node's Hello. Both ends of a connection run this check. admit also records how up to date the
+// sender's data directory is, so that an older copy of that directory can be refused later.
 func (p *Peers) admit(h *wire.Hello) error {
 	if err := p.checkSender(h); err != nil {
 		return err

@@ -114,8 +114,8 @@ func (p *Peers) state() *wire.State {
 	return &wire.State{Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn()}
 }
 
-// Pulse answers another node's heartbeats until that node closes the stream. When this node stops, it says so on the
-// request stream (Talk). The other node then closes both streams.
+// Pulse answers another node's heartbeats until that node closes the stream. Pulse need not watch for this node's
+// shutdown: Talk announces the shutdown on the request stream, and the other node then closes both streams.
 func (s *server) Pulse(stream grpc.BidiStreamingServer[wire.Beat, wire.Beat]) error {
 	for {
 		beat, err := stream.Recv()

@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Package repair uses the requests in this file to compare the copies of keys that two nodes hold. Digests returns
+// The requests in this file let package repair compare the copies of keys that two nodes hold. Digests returns
 // hashes that summarize a node's copies, and List returns one entry per key. Each request carries the sender's ring
 // epoch. The peer rejects the request if its own ring is older, or if a requested partition's replica set has changed
 // since that epoch. A rejection carries the peer's epoch, and neither digests nor entries.

@@ -12,7 +12,7 @@ const (
 	silenceCheckInterval = 50 * time.Millisecond  // interval between checks for silence
 
 	downAfterMax          = 3 * time.Second // upper bound to which load can extend DownAfter
-	schedulerWaitsPerBeat = 10              // times that a heartbeat is assumed to wait for the Go scheduler
+	schedulerWaitsPerBeat = 10              // load extends DownAfter by this multiple of the Go scheduler's delay
 )
 
 // Connections.
@@ -41,7 +41,7 @@ const (
 	answerBytesMax    = 8 << 20
 	batchEnvelopesMax = 512 // envelopes in one batch
 	batchBytesMax     = 512 << 10
-	envelopeMax       = 2 << 20         // bytes in one envelope; must fit a ring table, or a short value and its record
+	envelopeMax       = 2 << 20         // bytes in one envelope; room for a ring table, or a short value and its record
 	frameMax          = 4 << 20         // bytes of one message on the wire; larger ones are refused
 	requestTimeoutMax = 5 * time.Minute // upper bound for the timeout in an incoming request
 	handshakeMax      = 4 << 10         // bytes of an encoded handshake message

@@ -134,9 +134,9 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 	return a, err
 }
 
-// encodeOrder encodes a write that is forwarded to a coordinator. wantStart is the coordinator's incarnation number,
-// as known to the sender. A coordinator that has restarted since then has a higher number, and refuses the write. The
-// put or delete itself is encoded as a record without a ballot.
+// encodeOrder encodes a write that is forwarded to a coordinator. wantStart is the coordinator's incarnation number
+// (its count of starts), as known to the sender. A coordinator that has restarted since then has a higher number, and
+// refuses the write. The put or delete itself is encoded as a record without a ballot.
 func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{
 		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Assignment.MaxBallot.Time), LastNode: uint32(o.Assignment.MaxBallot.Node), Taker: o.Assignment.SentBefore,

@@ -157,8 +157,8 @@ func (op *inboundOperation) do() (*wire.Envelope, error) {
 }
 
 // buildReadAnswer builds the answer to a read: a record and its value. For a long value, the answer only tells the
-// other node to fetch the value on a separate stream. A short value must be fetched that way too if the queued answers
-// exceed answerBytesMax.
+// other node to fetch the value on a separate stream. A short value must be fetched that way too if the outbox already
+// holds more than answerBytesMax bytes.
 func (op *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
 	if err != nil {
 		return nil, err

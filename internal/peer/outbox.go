@@ -59,7 +59,7 @@ func (o *outbox) push(it *outboxItem) error {
 }
 
 // forcePush is like push, but ignores the queue's limits. The caller must itself keep the queue from growing without
-// bound. An envelope that is too long is replaced with an answer that carries errTooLong.
+// bound. forcePush is used for answers. If an answer is too long, errTooLong is sent in its place.
 func (o *outbox) forcePush(it *outboxItem) {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {
 		it.envelope = &wire.Envelope{Id: it.envelope.GetId(), Kind: it.envelope.GetKind(), Fault: encodeFault(errTooLong)}

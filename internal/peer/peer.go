@@ -102,7 +102,7 @@ type Config struct {
 	// Address returns a member's peer address. It is called for every incoming and outgoing connection.
 	Address func(node ring.NodeID) (hostPort string, known bool)
 	Dial    func(ctx context.Context, address string) (net.Conn, error) // defaults to TCP
-	// HasLeft reports whether node has just left the cluster and may still send requests. May be nil.
+	// HasLeft reports whether node has just left the cluster. Its requests are then still accepted. May be nil.
 	HasLeft func(node ring.NodeID) bool
 	// Expelled reports whether node was removed from the cluster for good. May be nil.
 	Expelled func(node ring.NodeID) bool
@@ -111,8 +111,8 @@ type Config struct {
 	Local        Local
 	LSN          func() uint64 // current log sequence number of the store; may be nil
 	// OnPeerState is called with the state that another node reports. The callback should advance this node's clock to
-	// State.Clock. This node computes the deadline of a forwarded write from its own clock. If that clock lagged far
-	// behind the other node's clock, the write would arrive already expired. May be nil.
+	// State.Clock. Otherwise a write that this node forwards to the other node could arrive already expired, because
+	// this node computes the write's deadline from its own clock. May be nil.
 	OnPeerState func(State)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.

@@ -52,8 +52,7 @@ func (k KnownProgress) RollbackReason(p Progress) string {
 }
 
 // merge combines two progress reports about the same node. The later incarnation wins, unless it ran from an old copy
-// of the directory. The directory was an old copy if the later incarnation started below the LSN that the earlier one
-// had reached.
+// of the directory. An old copy shows in the journal: the later incarnation's StartLSN is below the earlier one's LSN.
 func (k KnownProgress) merge(other KnownProgress) KnownProgress {
 	earlier, later := k, other
 	if other.Start < k.Start {

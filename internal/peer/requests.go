@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A requestStream serves the stream on which another node sends its requests in batches. Long values use other streams.
+// A requestStream serves the stream on which another node sends its requests in batches.
+// Values that are too long for a batch travel on separate streams.
 type requestStream struct {
 	*server
 	hello      *wire.Hello

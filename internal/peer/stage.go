@@ -88,8 +88,8 @@ func (u *upload) send(piece []byte, last bool) error {
 	return u.err
 }
 
-// keepAlive sends empty pieces at regular intervals, in case reading the body blocks. The user who supplies the body
-// may pause for minutes, but the peer aborts an upload that is silent for too long.
+// keepAlive sends empty pieces at regular intervals, in case reading the body blocks. The HTTP client that sends the
+// body may pause for minutes, but the peer aborts an upload that is silent for too long.
 func (u *upload) keepAlive(done <-chan struct{}) {
 	ticker := time.NewTicker(u.session.peer.peers.stallTimeout / 3)
 	defer ticker.Stop()

@@ -5,10 +5,10 @@
 // placement. The published table holds the whole state of a move, so any node can continue the move.
 //
 // Every node runs a Rebalancer, and knows from its own view what is left to do. Normally only the live node with the
-// lowest number acts; it is called the deciding node. It asks the others for the progress of their moves, and publishes
-// the next table. If work remains but the table does not change for a while, the live node with the next higher number
-// starts deciding too. It is safe for several nodes to decide at once, because publishing is a compare-and-swap on the
-// previous table.
+// lowest node number (ring.NodeID) acts; it is called the deciding node. It asks the others for the progress of their
+// moves, and publishes the next table. If work remains but the table does not change for a while, the live node with
+// the next higher number starts deciding too. It is safe for several nodes to decide at once, because publishing is a
+// compare-and-swap on the previous table.
 package rebalance
 
 import (
@@ -315,7 +315,7 @@ func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time)
 			nextHolders[node] = true
 		}
 	}
-	// These maps list only members. A node that is no longer a member counts as lost.
+	// These maps list only members. The copies of a node that is no longer a member count as permanently lost.
 	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
 	r.mu.Lock()
 	for _, m := range v.Members {

@@ -38,8 +38,8 @@ const MaxAhead = 24 * time.Hour
 
 // A Clock is the hybrid logical clock of one node. Each stamp that it generates is unique in the cluster, and lies
 // above all stamps that the clock has generated or received before. The node may send out only stamps that lie below
-// the ceiling, an upper bound that the node keeps on disk (Acceptor.Covers). After a restart the clock begins at that
-// ceiling. So no stamp is generated twice, even if the wall clock was set back.
+// the ceiling, an upper bound that the node keeps on disk (see Acceptor.Ceiling). After a restart the clock begins at
+// that ceiling. So no stamp is generated twice, even if the wall clock was set back.
 //
 // If the wall clock was ahead and is set back, hybrid time may stay ahead for hours. Hybrid time then advances slowly
 // until the wall clock has caught up. Hybrid time must not stand still, because a tombstone is purged only after hybrid

@@ -39,5 +39,5 @@ type Change struct {
 // An Outcome is the result of a finished write, as reported to the client.
 type Outcome struct {
 	Version  Stamp // version that the write stored; a write that changed nothing reports the version it found
-	Replaced bool  // false only if the key is known to have had no value before
+	Replaced bool  // the key had a value before the write; also true if that is unknown
 }

@@ -9,8 +9,9 @@ import (
 // A Report is a coordinator's final statement about a write. It goes to the entry node, which received the write from
 // the client.
 type Report struct {
-	// Outcome is the result for the client. A failed optimistic round (see Delegation) also sets Outcome. The entry
-	// node saves that Outcome, and gives it to the client only if a later round completes the failed round's proposal.
+	// Outcome is the result for the client. After a failed optimistic round (see Delegation), Outcome is the result
+	// that success would have had. A later round may still complete the failed round's proposal. Only then does the
+	// client get that Outcome.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
@@ -19,7 +20,8 @@ type Report struct {
 	Undeterminable bool  // Err is an *UnknownError, and asking another coordinator would not help
 	Err            error // the error of Operation.Outcome, or why the write was not started
 	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time.
-	// It derives the next Assignment.MaxBallot from its own clock, so a slow clock would set that limit too low.
+	// The next Assignment.MaxBallot comes from the entry node's clock. If that clock lagged, the next coordinator's
+	// ballots could all lie above MaxBallot.
 	Clock Time
 }
 
@@ -131,8 +133,8 @@ func (d *Delegation) HandleReport(number int, r Report) {
 }
 
 // markInFlight records that Accept messages from the current coordinator may still be in flight. That coordinator's
-// clock may be ahead of the entry node's, so its ballots may already have reached their limit (Delegation.lastBallot).
-// The next coordinator must therefore start above that limit.
+// clock may be ahead of the entry node's. So the coordinator may already have used any ballot up to its limit,
+// Delegation.lastBallot. The next coordinator must therefore start above that limit.
 func (d *Delegation) markInFlight() {
 	d.sent = true
 	d.minClock = max(d.minClock, d.lastBallot.Time)

@@ -15,15 +15,15 @@
 //
 // # Terms
 //
-//   - A Stamp is a time and a node number. Every time in this package comes from a hybrid logical clock. Such a clock
-//     follows the wall clock, never runs backwards, and jumps ahead to each time that its node receives. Stamps serve
-//     as ballots, as versions and as the IDs of writes. Safety does not depend on accurate clocks. To draw a stamp is
-//     to generate a new one.
+//   - A Stamp is a time and a node number. All times in this package come from a hybrid logical clock. Such a clock
+//     follows the wall clock and never runs backwards. If its node receives a later time in a message, the clock jumps
+//     ahead to that time. Stamps serve as ballots, as versions and as the IDs of writes. Safety does not depend on
+//     accurate clocks. To draw a stamp is to generate a new one.
 //   - A record's version is the ballot at which the record was first proposed. Clients see the version as the ETag. A
 //     record that is proposed again gets a higher ballot but keeps its version. A write that starts over, for example
 //     because the key has changed, proposes a new record with a new version.
-//   - A record's operation is the unique ID of its write. The node where the write entered the cluster (the entry
-//     node) draws this ID before any ballot for that write.
+//   - A record's operation (Record.Operation) is the unique ID of its write. The node where the write entered the
+//     cluster (the entry node) draws this ID before any ballot for that write.
 //   - A record's history lists the key's last eight states before that record, each by its version and its operation. A
 //     later state always has a higher version.
 //   - An epoch is a number that identifies a partition's replica set (ring.Set). It rises when that set changes. Every
@@ -93,21 +93,21 @@
 // to refuse. An acceptor also forgets old promises as time passes, or when it holds too many. Before it forgets such a
 // promise, it raises its floor above that promise (see [Acceptor]).
 //
-// Reads return chosen records. If a majority shows the same ballot, that record is chosen. By the previous invariant,
-// it reflects everything that was chosen at a lower ballot. If the answers differ, the read settles the newest record
-// itself. A write whose condition fails acts as a read: it reports the failure only once the state is known to be
-// chosen. The condition is always checked against the newest state that the quorum showed, never against an older
+// Reads return chosen records. If a majority shows the same ballot, that record is chosen. It reflects everything that
+// was chosen at a lower ballot, because chosen records persist. If the answers differ, the read settles the newest
+// record itself. A write whose condition fails acts as a read: it reports the failure only once the state is known to
+// be chosen. The condition is always checked against the newest state that the quorum showed, never against an older
 // state that is already known to be chosen.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is the
-// stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. This
-// stamp is drawn before any of the write's ballots, so it is lower than any version that the write can get. So a
-// history that reaches back to a version below the stamp covers every state that the write could have produced. If the
-// stamp is missing from the newest record and from such a history, the write was not applied. An earlier coordinator
-// cannot apply it later either, because a majority has promised a ballot above that coordinator's limit (see
-// [Delegation]). A coordinator may extend a history with earlier chosen records that it remembers (see [Lineage]). This
-// is safe, because the predecessor of a chosen state never changes.
+// stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. The ID
+// is drawn before any of the write's ballots, so it is lower than any version that the write can get. Suppose that a
+// history reaches back to a version below the ID. That history then covers every state that the write could have
+// produced. If the ID is missing from the newest record and from such a history, the write was not applied. An earlier
+// coordinator cannot apply it later either, because a majority has promised a ballot above that coordinator's limit
+// (see [Delegation]). A coordinator may extend a history with earlier chosen records that it remembers (see [Lineage]).
+// This is safe, because the predecessor of a chosen state never changes.
 //
 // Learn messages are safe. If a record is known to be chosen, a replica may store it even after promising a higher
 // ballot. This cannot mislead a round at a higher ballot: some replica in that round's majority shows this record or a
@@ -128,9 +128,9 @@
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
 //   - By a late accept, at ballot b. If b is at or below P, i refuses it, because its floor has passed P. If b is above
-//     P, take any replica j that promised b. A replica's clock is never behind a ballot that it has promised. This is
-//     because the clock advances to each time that the replica receives (Kulkarni and others, 'Logical Physical
-//     Clocks', 2014), and restarts at the ceiling. When j answered for the proof, its clock was at or below P, and thus
+//     P, take any replica j that promised b. A replica's clock is never behind a ballot that it has promised. Receiving
+//     a ballot advances the clock to that ballot's time (Kulkarni and others, 'Logical Physical Clocks', 2014). After a
+//     restart, the clock resumes from the ceiling. When j answered for the proof, its clock was at or below P, and thus
 //     below b. So j promised b only after that answer. With its promise j showed T, or a successor of T, or no record
 //     if j had purged T. The round at b therefore neither found V nor built on V.
 //   - By a learn message. A learn message is based on evidence: the replicas' answers to a survey that started at time
@@ -169,13 +169,13 @@
 // A replica does not answer from a damaged copy. The lost record may have been acknowledged, and may be newer than any
 // that the other replicas show. Instead of answering, the replica runs a round among the other replicas and stores the
 // outcome (NewMend). With n replicas, the round needs a majority of the n-1 others, that is, ceil(n/2) replicas.
-// Consider any other round R, even one whose majority included the damaged copy. The two majorities together count more
-// than n replicas, so they share one. The shared replica is not the damaged one, which the mend does not ask. There are
-// two cases:
+// Consider any other round R, even one whose majority included the damaged copy. R's majority has more than n/2
+// replicas. The two sizes add up to more than n, so the two majorities share a replica. The shared replica is not the
+// damaged one, which the mend does not ask. There are two cases:
 //
-//   - If R's ballot is below the mend's, the shared replica either shows R's record to the mend or refuses R's
-//     remaining messages.
-//   - If R's ballot is above the mend's, R sees the mend's record.
+//   - R's ballot is below the mend's. If the shared replica has already accepted R's record, it shows that record to
+//     the mend. Otherwise its promise to the mend makes it refuse R's record.
+//   - R's ballot is above the mend's. Then R sees the mend's record.
 //
 // A mend needs a full round, not just a read of the other replicas. The damaged replica may have acknowledged an accept
 // that is still on its way to the others. A read would miss that record, yet the record could still be chosen.
@@ -203,8 +203,8 @@
 //   - Any quorum that included the lost copy also included another replica that sent a list. If that quorum's record
 //     still existed, the key would be on that list. The node waits before it requests the lists, so that accepts sent
 //     before the loss have arrived or been abandoned.
-//   - Whatever the replicas that sent lists have purged lies below their floors. The node raises its own floor to
-//     theirs before it treats the key as 'no record'.
+//   - A replica that sent a list may have purged the key, but only at a ballot below its floor. The node raises its own
+//     floor to the highest of these floors before it treats the key as 'no record'.
 //
 // # Blind writes
 //
@@ -239,14 +239,15 @@
 //     on their way to the intact replicas. That write is then ordered right before the blind one.
 //   - Other writes are applied at most once. Suppose that all attempts of a write W used ballots at or below the bound.
 //     W may have been applied and then replaced by the blind write, or may never have been applied. The coordinator of
-//     W cannot tell which, because the history reaches back only to the bound. So it reports an unknown outcome. If an
-//     attempt of W used a ballot above the bound, the blind write did not replace that attempt.
+//     W cannot tell which, because the history reaches back only to the bound. So it reports an unknown outcome. An
+//     attempt at a ballot above the bound causes no such doubt, because it cannot be among the lost records.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
-//     collects new bounds. If the retry finds an earlier attempt whose ballot lies above all the new bounds, it
-//     completes that attempt. If the new bounds all lie below the ballot of the first attempt, no attempt is among the
-//     lost records, so the coordinator may try again. In all other cases the outcome is unknown. For example, the retry
-//     may find an attempt at or below a new bound. It cannot complete that attempt, because a lost record may be newer.
+//     asks for the bounds again, since a replica may have stored an attempt and then lost it. If the retry finds an
+//     earlier attempt whose ballot lies above all the new bounds, it completes that attempt. If even the first
+//     attempt's ballot lies above all the new bounds, no attempt was lost. The coordinator may then write blindly
+//     again. In all other cases the outcome is unknown. For example, the retry may find an attempt at or below a new
+//     bound. It cannot complete that attempt, because a lost record may be newer.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
 //     bound is at least the tombstone's ballot. A round that uses that replica's promise builds on a record, or
 //     settles it, only if the record's ballot lies above the bound. So the round cannot revive a record older than the

@@ -6,7 +6,8 @@ import (
 
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
 // the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum,
-// even a quorum that included this node. While the key's partition moves to other nodes, this overlap holds for both
+// even a quorum that included this node. With three replicas, for example, the mend needs both others, and every quorum
+// contains one of them. While the key's partition moves to other nodes, the overlap with every quorum holds for both
 // the current and the next replica set.
 //
 // Consider a proposal with a lower ballot than the mend. Its quorum shares a replica with the mend's majority. If the
@@ -44,11 +45,11 @@ func (q *Request) Gathered(res MendResult) {
 }
 
 // install replaces a damaged copy, in two steps. First it notes the mend in Acceptor.mends, unlocks the key and asks
-// the caller to run the round. This node generates the round's ballot only then, and its clock is never behind a ballot
-// that it has stored. So the round's ballot exceeds the lost record's ballot.
+// the caller to run the round. The caller then takes a new ballot from this node's clock, which is never behind any
+// ballot that the node has stored. So the round's ballot exceeds the lost record's ballot.
 //
 // Second, install stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile
-// may be newer than the outcome. So the outcome must not replace that record, even if the copy is damaged again.
+// may be newer than the outcome. Even if that record has been damaged in turn, the outcome must not replace it.
 func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged
@@ -64,7 +65,7 @@ func (q *Request) install(ks keyState) Step {
 	case q.acceptor.mends[q.Key] != q.mendSeq:
 		q.unlock(ks)
 		return q.refuse(ks.accepted)
-	case q.Message.Record == nil: // adopt the other replicas' highest floor, which covers all that they have purged
+	case q.Message.Record == nil: // adopt the other replicas' highest floor, which covers every tombstone they purged
 		q.acceptor.RaiseFloor(q.Message.Evidence)
 		return q.await(ClearRecord)
 	}

@@ -7,10 +7,15 @@ import (
 // Phase is what a message asks a replica to do.
 type Phase uint8
 
-// The phases. Look asks for the accepted state; the replica promises nothing. Prepare and Accept are the two phases of
-// a Paxos round. Learn delivers a record that is known to be chosen. Purge says that every replica holds the key's
-// tombstone. Unlink removes a tombstone named by an earlier Purge. Mend replaces a damaged copy. A node sends Unlink
-// and Mend only to itself.
+// The phases:
+//   - Look asks for the accepted state; the replica promises nothing.
+//   - Prepare and Accept are the two phases of a Paxos round.
+//   - Learn delivers a record that is known to be chosen.
+//   - Purge announces that every replica holds the key's tombstone, so the tombstone may be removed later.
+//   - Unlink removes a tombstone named by an earlier Purge.
+//   - Mend replaces a damaged copy.
+//
+// A node sends Unlink and Mend only to itself.
 const (
 	Look Phase = iota + 1
 	Prepare
@@ -35,13 +40,13 @@ type Message struct {
 	// Unconditional is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy
 	// is damaged, so that the key can be overwritten.
 	Unconditional bool
-	// If NoWait is set, the request does not block. It ends without an answer if it would have to wait for the key's
-	// lock, or for the disk write that raises the ceiling (the upper bound of the replica's ballots). NoWait is never
+	// If NoWait is set, the request does not block. It ends without an answer if the key is locked, or if the replica
+	// must first raise its ceiling on disk. The ceiling is the upper bound of the replica's ballots. NoWait is never
 	// sent to another node.
 	NoWait bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
-	// Evidence is a hybrid time. Its meaning depends on the phase:
+	// Evidence is a time of the hybrid logical clock (see type Time). Its meaning depends on the phase:
 	//   - Learn, or a Look sent by a Survey: Evidence is the Survey's start time. (A Survey compares the key's copies.)
 	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
 	//   - Mend: Evidence is set only if the mend's round found no record. It is the highest floor that the other
@@ -104,9 +109,9 @@ type Answer struct {
 	Bound Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
-	// Record is set in Shown and Promised. It may be incomplete if it comes from another node. In the answer to a
-	// read's Look, rely only on Ballot, Version and Kind. Answers to a Prepare or to a Survey's Look also include
-	// History and Metadata.
+	// Record is set in Shown and Promised. A replica on another node may send only some of the record's fields. Ballot,
+	// Version and Kind are always present. History and Metadata are guaranteed only in answers to a Prepare or to a
+	// Survey's Look.
 	Record Record
 	Proven bool // Record is a tombstone that every replica is known to hold; set in Shown and Promised
 	// Clock is the replica's hybrid time after it read the record. It is set only in answers to a Survey's Look.

@@ -13,7 +13,7 @@ import (
 const (
 	roundsMax           = 64                   // rounds before the operation gives up
 	staleTableRoundsMax = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
-	looksMax            = 2                    // retries of a read whose replicas disagree, before it runs Paxos
+	looksMax            = 2                    // times a read retries if replicas disagree; then it runs Paxos
 	initialPause        = 2 * time.Millisecond // longest pause after the first round; doubles with each round
 	pauseDoublingsMax   = 5                    // maximum number of times that the pause doubles
 )
@@ -64,7 +64,7 @@ type task struct {
 	value         Value
 	assignment    Assignment
 	damagedNode   ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
-	waitForRecord bool        // if a quorum shows no record, wait for the other replicas too; set by NewSettle
+	waitForRecord bool        // wait beyond a quorum until some replica shows a record; set by NewSettle
 }
 
 // rounds describes the current round, and what the operation has learned from earlier rounds.
@@ -122,7 +122,7 @@ const (
 type result struct {
 	outcome Outcome
 	record  *Record
-	floor   Time // highest Answer.Floor in the quorum, if a mend found no record
+	floor   Time // set by a mend that found no record; see NewMend
 	err     error
 	changed bool // whether the write was applied; if not, record holds the key's existing state
 	// undeterminable means that the outcome is unknown, and that no further attempt could determine it.
@@ -220,7 +220,7 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 	case o.lookNext:
 		o.beginPhase(looking, Message{Phase: Look})
 	case !o.task.assignment.MaxBallot.IsZero() && o.task.assignment.MaxBallot.Less(ballot):
-		o.rounds.cause = errBallotLimit // the entry node may have given the write to another coordinator
+		o.rounds.cause = errBallotLimit // ballots above MaxBallot are reserved for a coordinator that takes over
 		o.giveUp()
 	default:
 		o.rounds.ballot = ballot
@@ -342,7 +342,7 @@ func (o *Operation) Timeout() {
 	switch {
 	case o.stage == decided || o.stage == idle:
 	case o.stage == preparing && !o.rounds.refused && o.tally.promises.Verdict() == ring.Won:
-		// A quorum has promised, if damaged copies are counted too. Stop waiting for a quorum of undamaged copies.
+		// Damaged and undamaged copies together form a quorum of promises. Stop waiting for more undamaged ones.
 		o.rounds.quorums++
 		o.decide()
 	default:

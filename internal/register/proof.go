@@ -6,14 +6,14 @@ import (
 )
 
 // MaxProven is how many proven tombstones an acceptor remembers. A tombstone is proven once every replica is known to
-// hold it. Repair announces that fact in a Purge message, called a proof. At the limit, the acceptor refuses proofs for
-// further keys, and repair sends those proofs again later.
+// hold it. Repair announces that fact in a Purge message, called a proof. An acceptor that holds MaxProven proofs
+// refuses those for further keys, and repair sends them again later.
 const MaxProven = 1 << 16
 
 // A tombstoneProof records that every replica of the key durably held a tombstone. The acceptor must keep the
-// tombstone as long as a late message could bring back the deleted value. The acceptor refuses all ballots and Learn
-// messages that are older than its floor, a time that only rises. So the tombstone is due for removal once the floor
-// has passed provenAt, the time of the proof.
+// tombstone as long as a late message could bring back the deleted value. Such a message has a time at or before
+// provenAt, the time of the proof. The acceptor refuses all ballots and Learn messages that are older than its floor, a
+// time that only rises. So the tombstone is due for removal once the floor has passed provenAt.
 type tombstoneProof struct {
 	ballot    Stamp
 	epoch     uint64 // the proof holds in this epoch only; other epochs may have other replicas

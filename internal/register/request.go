@@ -22,7 +22,8 @@ const (
 // A Request tracks one message while an acceptor processes it. Requests for the same key run one at a time: while one
 // request reads the key's record or makes an accept durable, the others wait. So promises and acknowledgements are
 // always based on the newest durable state. Only a Look, which just reads the record, does not wait for the others.
-// A crash loses only in-memory state: the Request and the Acceptor.
+//
+// Requests and the Acceptor exist only in memory. A crash loses them, but not the stored records or the ceiling.
 type Request struct {
 	Key     string
 	Message Message
@@ -32,7 +33,7 @@ type Request struct {
 	pending   Step // the step whose result the caller has yet to report, or Done
 	loaded    bool // answer.Record is what the disk holds
 	stored    bool
-	mendSeq   uint64 // this Mend's number in Acceptor.mends; 0 until Step has returned GatherRecord
+	mendSeq   uint64 // for a Mend (repair of a damaged copy): its number in Acceptor.mends; 0 before GatherRecord
 	gathered  bool   // the caller has passed the repair round's result to Request.Gathered
 	done      bool
 	answer    Answer
@@ -65,9 +66,9 @@ func (q *Request) next() Step {
 	case q.loaded:
 		return q.evaluate(q.acceptor.keys[q.Key])
 	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):
-		// This Look belongs to a Survey, and Evidence is the Survey's start time. The replica's clock must not fall
-		// below that time, even after a restart. The clock restarts at the ceiling, so the ceiling must lie above
-		// Evidence.
+		// This Look belongs to a Survey (a comparison of all copies), and Evidence is the Survey's start time. From now
+		// on, the replica's clock must never fall below Evidence (Survey explains why). After a restart, the clock
+		// begins at the ceiling, so the ceiling must lie above Evidence.
 		return RaiseCeiling
 	case q.Message.Phase == Look:
 		return q.await(LoadRecord)
@@ -160,7 +161,7 @@ func (q *Request) minBallot(ks keyState) Stamp {
 // Message.Evidence, so the ceiling must lie above that time.
 func (q *Request) belowCeiling() bool {
 	switch q.Message.Phase {
-	case Prepare, Accept, Learn: // a restart turns the ceiling into the floor, which must exceed all stored ballots
+	case Prepare, Accept, Learn: // after a restart, the floor begins at the ceiling, above all stored ballots
 		return q.acceptor.Covers(q.Message.ballot().Time)
 	case Mend:
 		return q.acceptor.Covers(q.Message.Evidence)

@@ -13,14 +13,15 @@ import (
 // The result of an old survey must not bring back a deleted value. To prevent this, each request carries the survey's
 // start time, and the replica advances its clock to that time before it reads its copy.
 //
-// Suppose that a replica shows a value, and that the key is then deleted. When the replica stores the tombstone, its
-// clock is already past the survey's start. Before the tombstone is purged, every replica must confirm that it holds
-// the tombstone. These confirmations are the proof (see Proof). Each confirmation carries its sender's clock, and the
-// proof's time is no earlier than any of these clocks. So the proof's time is also past the survey's start.
+// Suppose that a replica answers the survey with a value, and that the key is then deleted. The survey has advanced
+// that replica's clock. So the clock is past the survey's start when the replica stores the tombstone. Before the
+// tombstone is purged, every replica must confirm that it holds the tombstone. These confirmations are the proof (see
+// Proof). Each confirmation carries its sender's clock, and the proof's time is no earlier than any of these clocks. So
+// the proof's time is also past the survey's start.
 //
 // Each replica keeps a time called the floor (Acceptor.Floor). It refuses the result of any survey that started before
 // the floor. A replica purges the tombstone only after its floor has passed the proof's time. So a replica that has
-// purged the tombstone has a floor above the survey's start, and refuses the survey's result. The older state cannot
+// purged the tombstone has a floor above the survey's start, and refuses the survey's result. The deleted value cannot
 // come back.
 type Survey struct {
 	set       ring.Set

@@ -57,9 +57,9 @@ var errTooManyDamaged = errors.New("cannot tell whether the write was applied: t
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. lostBound is an upper
 // bound of the ballots that those copies had accepted.
 //
-// Suppose that an earlier attempt of this write was sent, and that its version may be at or below lostBound (see
-// minVersion). The damaged copies may then have held that attempt, and writing again could apply the change twice. So
-// in this case the write ends with an unknown outcome instead.
+// This write may have been proposed before. If minVersion is at or below lostBound, the damaged copies may have held
+// that earlier attempt. Writing again could then apply the change twice, so the write ends with an unknown outcome
+// instead.
 func (o *Operation) overwrite(lostBound Stamp) {
 	if o.anySent() && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
@@ -97,12 +97,12 @@ func (o *Operation) finishUndecidable(reason error) {
 // resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by
 // any coordinator. This is necessary because an interrupted attempt may have reached a minority of the replicas, and
 // another round may complete that attempt. There are three results:
-//   - An attempt is found. The write succeeds, at once or after settling the newest state.
+//   - An attempt is the newest state, or in its history. The write succeeds, at once or after settling that state.
 //   - The search cannot tell whether an attempt was applied. The write ends with an unknown outcome.
 //   - No attempt was applied or ever will be. Only then is notApplied true, and the caller evaluates the change.
 //
-// The returned version is normally zero. But if the newest state is the one that the last attempt built on, the caller
-// repeats that attempt. The returned version is then the attempt's version.
+// The returned version is zero, unless the key is unchanged since the last attempt was made. In that case it is the
+// last attempt's version, and the caller proposes that version again.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
 func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
@@ -241,8 +241,8 @@ func (a *attempts) add(version Stamp, replaces bool) {
 
 // success returns the result to report if the attempt with the given version was applied. That attempt need not be the
 // latest, because another round may have completed an earlier attempt. If another coordinator made the attempt, this
-// coordinator does not know whether the key had a value. Replaced is then true, so that the client is not told that the
-// key is new.
+// coordinator does not know whether the key had a value. It then sets Replaced, to avoid wrongly reporting the key as
+// new.
 func (o *Operation) success(version Stamp) result {
 	res := result{outcome: Outcome{Version: version, Replaced: true}, changed: true}
 	for _, a := range o.attempts.list {

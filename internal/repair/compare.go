@@ -230,8 +230,8 @@ func (r *Repairer) peerEntries(ctx context.Context, node ring.NodeID, l inventor
 	return e, err
 }
 
-// pull checks and repairs this node's copies of the keys. A copy may lag behind, or may hold a newer state that Paxos
-// never chose. The results are in the order of the keys.
+// pull checks and repairs this node's copies of the keys. A copy needs repair if it lags behind, or if it holds a newer
+// state that Paxos never chose. The results are in the order of the keys.
 func (r *Repairer) pull(ctx context.Context, keys []key.Key) (results []Result, firstErr error) {
 	results, errs := make([]Result, len(keys)), make([]error, len(keys))
 	var g errgroup.Group

@@ -30,9 +30,10 @@ var (
 // has chosen a state, that state is sent to the lagging replica. If not, the key is settled: a new Paxos round chooses
 // a state.
 //
-// A survey expires within seconds, because replicas refuse updates that are based on an old survey. The first survey
-// finds the value's size, and the repair waits until the rate limit grants that many bytes. If that survey expires
-// during the wait, a second one follows. The bytes are granted by then, so the state is sent immediately.
+// A survey expires within seconds, because replicas refuse updates that are based on an old survey. Yet after the
+// survey, the repair may have to wait longer than that for the rate limit to grant the value's bytes. If the survey
+// expires during the wait, the repair keeps the granted bytes and surveys again. It can then send the state without
+// waiting.
 type CopyRepair struct {
 	node    ring.NodeID // node whose copy is being repaired
 	askLast ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
@@ -101,9 +102,9 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 	return SendUpdate
 }
 
-// Begin starts a survey of the given replica set. The stamp is sent with the update, so that the receiver can tell how
-// old the survey is. Step measures the survey's age from the argument "now". The caller must take "now" before
-// generating the stamp, so that Step never underestimates the age.
+// Begin starts a survey of the given replica set. The stamp marks the survey's start. It is later sent to the lagging
+// replica, which can then tell how old the survey is. Step measures the survey's age from the argument "now". The
+// caller must take "now" before generating the stamp, so that Step never underestimates the age.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -158,8 +159,8 @@ func (c *CopyRepair) Asked() {
 
 // compare compares the copy with the chosen state. If that state is "no record", the copy gets no update.
 //
-// The copy may still hold a tombstone that the other replicas have purged. Repair need not remove that tombstone: the
-// purging node resends its Purge message to any replica that missed it.
+// If the chosen state is "no record", the copy may still hold a tombstone that the other replicas have purged. Repair
+// need not remove that tombstone: the purging node resends its Purge message to any replica that missed it.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {

@@ -18,7 +18,7 @@ const (
 	CauseHint    Cause = "hint"    // a replica missed a write
 	CauseRound   Cause = "round"   // digests differed
 	CauseDamage  Cause = "damage"  // this node's copy was damaged
-	CauseSuspect Cause = "suspect" // the key's leaf (a hash over many keys) is suspect: it does not match the files
+	CauseSuspect Cause = "suspect" // the key's leaf (a hash over many keys) does not match the files of those keys
 )
 
 // Result is the outcome of the work on one key.
@@ -108,7 +108,7 @@ type Round struct {
 type Status struct {
 	CatchingUp bool             // this node has not caught up yet after a restart or disconnection
 	Blocked    map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by obstacle
-	Speed      float64          // factor by which repair's rate limits on a busy node are raised; at least 1
+	Speed      float64          // multiplies the rate limits for repair while the node is busy; at least 1
 	Peers      []PeerStatus
 }
 

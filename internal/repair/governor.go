@@ -3,10 +3,10 @@ package repair
 import "time"
 
 const (
-	// speedMax is the upper limit of governor.speed. At this speed, a node that is busy with client requests may copy
-	// as many bytes per second as an idle node.
+	// governor.speed multiplies the repair rate of a node that is busy with client requests. At its upper limit,
+	// speedMax, a busy node may copy as many bytes per second as an idle node.
 	speedMax  = 8
-	speedStep = 1 // added to governor.speed when client latency is normal and repair was throttled
+	speedStep = 1 // added to governor.speed when client latency is normal and the rate limits have delayed repair
 	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is a p99
 	// below twice the baseline. maxSlowdown is less than 2 because the governor reacts with a delay.
 	maxSlowdown    = 1.5
@@ -26,8 +26,8 @@ type p99s [2]time.Duration
 // rises too far, the governor halves the rate.
 //
 // All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort
-// their measurements. Without a measurement, the governor falls back to its base limits, keysPerSecondBusy and
-// bytesPerSecondBusy. These limits are so low that few clients notice the repair.
+// their measurements. If the p99 or its baseline is unknown, the rate falls back to the base limits, keysPerSecondBusy
+// and bytesPerSecondBusy. These limits are so low that few clients notice the repair.
 type governor struct {
 	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
 	speed      float64                              // multiplier for a busy node's base limits; 0 is treated as 1

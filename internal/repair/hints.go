@@ -78,8 +78,9 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //   - The replica refused the update, the attempt timed out, or the key was overwritten meanwhile: the hint stays, for
 //     up to hintTriesMax attempts.
 //   - Anything else: the hint is dropped, and a repair round will find the key. If the replay failed for lack of a
-//     quorum, the caller must still pause. Such a replay has run a Paxos round, and each replica that missed the
-//     round got a new hint. Without a pause, the new hints would be replayed at once and fail again.
+//     quorum, the caller must still pause. Such a replay tried to settle the key with Paxos. That counts as a write, so
+//     each replica that missed it got a new hint. Without a pause, the new hints would be replayed at once and fail
+//     again.
 func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:

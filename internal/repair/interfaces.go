@@ -24,12 +24,13 @@ type Store interface {
 	// Damaged yields the keys whose copies are known to be damaged.
 	Damaged(yield func(k key.Key) bool)
 	// Suspects returns the suspect leaves that are due for repair from other nodes. A leaf is suspect if its hash does
-	// not match this node's files.
+	// not match this node's files. It becomes due after a delay, which lets writes in flight finish.
 	Suspects() []inventory.LeafID
 	// IsSuspect reports whether a leaf is suspect, even if Suspects does not return it yet.
 	IsSuspect(s inventory.LeafID) bool
 	// ClearSuspect marks a leaf as healthy again. The caller must have repaired every key that the other nodes listed
-	// for the leaf. listedAt must be a time before the caller first asked another node to list the leaf.
+	// for the leaf. listedAt must be a time before the caller first asked another node to list the leaf. ClearSuspect
+	// fails if the leaf was not yet due at that time.
 	ClearSuspect(ctx context.Context, s inventory.LeafID, listedAt time.Time) error
 }
 

@@ -40,8 +40,8 @@ func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	return u
 }
 
-// AddListing adds a node's listing. It rejects a listing from another epoch (another version of the replica set). A
-// node that disagrees about the epoch sends an empty listing, even if it has keys.
+// AddListing adds a node's listing. It rejects a listing from another epoch (another version of the replica set). Such
+// a listing is always empty, so counting it would hide the sender's keys.
 func (u *KeyUnion) AddListing(from ring.NodeID, e inventory.Entries) error {
 	if e.Epoch != u.epoch {
 		return errStaleEpoch

@@ -123,10 +123,11 @@ func (l *LeafRepair) Repaired(failed int) {
 	l.pushPieces()
 }
 
-// Floor returns the highest floor of the nodes that listed their keys. A node refuses ballots at or below its floor,
-// and may have purged tombstones up to that time. Once a tombstone is purged, only the floor stops a delayed write from
-// bringing a deleted value back. This node may have lost a tombstone that the other nodes have since purged. So this
-// node must raise its own floor to the returned time before it marks the leaf as healthy.
+// Floor returns the highest floor of the nodes that listed their keys. A floor is a time. A node refuses ballots at or
+// below its floor, and may have purged tombstones up to that time. Once a tombstone is purged, only the floor stops a
+// delayed write from bringing a deleted value back. Suppose that this node lost a tombstone, and the other nodes have
+// since purged it. Repair cannot restore that tombstone. So this node must raise its own floor to the returned time
+// before it marks the leaf as healthy.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

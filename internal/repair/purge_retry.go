@@ -35,7 +35,7 @@ type purgeTarget struct {
 func (r *PurgeRetry) target() purgeTarget { return purgeTarget{r.Key, r.Message.To} }
 
 // PurgeRetries holds at most purgeMax undelivered purges, and allows maxPurgeRetries attempts for each. Dropping a
-// purge is safe: a later repair round notices that one replica still holds the tombstone, and repairs the key. The type
+// purge is safe: the replica keeps its tombstone, and a later repair round finds and resolves that difference. The type
 // reads no clock, and is not safe for concurrent use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 

@@ -72,7 +72,8 @@ func (rl *rateLimiter) refund(keys, bytes float64) {
 
 // acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
 // first; then nothing is reserved. Callers with bytes > 0 wait in a queue, and only the caller at the front takes
-// tokens. So a large request further back cannot put the bucket in debt and delay the callers ahead of it.
+// tokens. So each caller's wait is computed at the rate that applies when its turn comes. That rate may be much higher
+// than when the caller arrived.
 func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {

@@ -21,13 +21,13 @@
 // copied. Instead, repair asks this node's coordinator to settle the key. Settling runs a Paxos round to choose a
 // state.
 //
-// The package has two more duties. Each node repairs its own damaged copies (leaf.go, damaged.go). The first node of
-// each replica set also purges tombstones (purge.go). That node checks that all replicas hold the same tombstone, and
+// The package has two more duties. One is to repair this node's damaged copies (leaf.go, damaged.go). The other is to
+// purge tombstones (purge.go). The first node of each replica set checks that all replicas hold the same tombstone, and
 // then tells them to remove it. An undelivered purge is retried. Losing or abandoning the retries is safe: a later
 // repair round notices that the copies differ, and settles the key again.
 //
 // Client requests take priority over repair. Repair has rate limits for keys and bytes, which are lower while the node
-// is busy. Repairs in turn take priority over purges (ratelimit.go).
+// is busy. Purges have the lowest priority of all (ratelimit.go).
 //
 // The decision logic is in these types: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries
 // and rateLimiter. They start no goroutine and read no clock, so package simulation can run them too. The rest of the
@@ -52,7 +52,7 @@ import (
 const (
 	keyConcurrency  = 16      // keys processed concurrently in each hint replay, round or purge pass
 	listConcurrency = 2       // concurrent listings served to other nodes
-	slicesMax       = 1 << 16 // pieces into which the listing of one leaf may be split
+	slicesMax       = 1 << 16 // a leaf with too many keys for one listing is split into at most this many pieces
 
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair

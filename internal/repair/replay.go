@@ -84,8 +84,8 @@ func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 	}
 }
 
-// replayKey brings one key up to date. It returns true if the replay must pause until replayLoop's next poll, usually
-// because the update failed and the hint was requeued.
+// replayKey brings the given node's copy of k up to date. It returns true if the replay must pause until replayLoop's
+// next poll, usually because the update failed and the hint was requeued.
 func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (pause bool) {
 	var transferred int64
 	err := r.runKeyRepair(ctx, k, CauseHint, func(ctx context.Context) (Result, int64, error) {

@@ -13,8 +13,9 @@ const (
 	keyBatchSize    = 64  // keys that a Comparison collects before it examines them
 )
 
-// A Comparison compares this node's copies with another node's. It first compares the partitions' digests. A digest is
-// a list of hashes, called leaves, and each leaf covers a subset of the keys. Where a leaf differs, both nodes list its
+// A Comparison compares this node's copies with another node's. A partition's keys are divided into leaves, and its
+// leaves form groups. Each partition, group and leaf has a digest, which is a hash of its copies. The Comparison
+// compares the digests of partitions, then of groups, then of leaves. Where a leaf differs, both nodes list its
 // entries, one per key.
 //
 // A Comparison reads no clock and sends nothing. The caller asks Step what to do next, does that, and reports the
@@ -92,8 +93,8 @@ func (c *Comparison) DigestRequest() inventory.DigestRequest {
 // nextBatch returns the next batch to compare: at most the first digestBatchSize elements.
 func nextBatch(indexes []int) []int { return indexes[:min(len(indexes), digestBatchSize)] }
 
-// Compare compares both nodes' answers to DigestRequest. The last argument is the other node's floor: that node refuses
-// ballots at or below this time, and may have purged tombstones up to it.
+// Compare compares both nodes' answers to DigestRequest. The last argument is the other node's floor. A node's floor is
+// the time up to which it refuses ballots and may have purged tombstones.
 //
 // A floor of 0 means that the other node runs the first release of estorajed. After sending its digests, such a node
 // may still acknowledge writes addressed to an earlier replica set. The digests do not cover those writes. So a
@@ -178,7 +179,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	if local.TooLarge || remote.TooLarge {
 		if l.Slices >= slicesMax {
 			c.incomplete[l.Partition] = true
-			c.result.Failed++ // not expected: even the smallest piece of a leaf is too large for one answer
+			c.result.Failed++ // not expected: a leaf split slicesMax ways still has too many keys for one answer
 			return
 		}
 		halves := l.Halves()

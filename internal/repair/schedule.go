@@ -9,7 +9,7 @@ import (
 const (
 	roundInterval         = 1 * time.Minute  // interval between rounds while the copies agree
 	roundDelayAfterRepair = 3 * time.Second  // delay after a round that repaired something
-	roundBackoffMin       = 5 * time.Second  // delay after a round that fails to repair; doubles up to roundInterval
+	roundBackoffMin       = 5 * time.Second  // delay after a failed or fruitless round; doubles up to roundInterval
 	firstRoundJitter      = 1 * time.Second  // longest delay before the first round with a peer, while catching up
 	firstRoundDelay       = 15 * time.Second // delay before the first round with a peer, if this node has caught up
 	postponeDelay         = 1 * time.Second  // delay before a postponed round is considered again
@@ -39,9 +39,10 @@ type peerSchedule struct {
 	agreedAt    time.Time     // when a round last found no difference; reset to zero when the peer reconnects
 	differing   int           // partitions that differed in the latest round
 	settled     bool          // the latest round ran Paxos for some keys, but copied none
-	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. So some
-	// keys are newer on this node. The peer may simply not have fetched them yet. Or they may be left over from writes
-	// that Paxos never chose. To find out, the next round examines those keys too (Comparison.bothWays).
+	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. In these
+	// partitions, this node has newer records than the peer. Either the peer has not pulled them yet, or they come from
+	// unfinished writes that never reached a majority. To find out, the next round also examines the keys that are
+	// newer here (Comparison.bothWays).
 	nothingToPull map[int]bool
 }
 

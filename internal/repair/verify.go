@@ -19,9 +19,11 @@ import (
 // A complete copy has every record that a majority of the current set accepted before the move. The comparison finds
 // each such record, because any two majorities share a node. Concurrent writes do not break this guarantee. During the
 // move, a write needs a majority of both the current set and the next set. Together, these two sets are called the
-// joint set. Each replica set has an epoch number. A delayed write from before the move carries an earlier epoch than
-// the joint set's. A replica answers the comparison only after it has entered the joint set's epoch. From then on, the
-// replica acknowledges no write from an earlier epoch.
+// joint set.
+//
+// A delayed write from before the move does not break the guarantee either. Each replica set has an epoch number, and
+// such a write carries the epoch of an earlier set. A replica answers the comparison only after it has entered the
+// joint set's epoch. From then on, the replica acknowledges no write from an earlier epoch.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
@@ -91,7 +93,7 @@ func (v *Verification) Next(isUp func(ring.NodeID) bool) (node ring.NodeID, part
 	return node, parts
 }
 
-// Compared records that this node has all of a peer's records of a partition, in the given epoch. The caller must first
+// Compared notes that this node has all of a peer's records of a partition, in the given epoch. The caller must first
 // raise this node's floor (the time at or below which it refuses ballots) to at least the peer's floor.
 func (v *Verification) Compared(node ring.NodeID, part int, epoch uint64) {
 	if m := v.moves[part]; m != nil && m.epoch == epoch && !slices.Contains(m.compared, node) {

@@ -9,7 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// The ceiling is a time that is kept on disk. This node promises and generates only ballots below the ceiling.
+// The ceiling is a time that is kept on disk. This node promises and generates only ballots below the ceiling. A
+// restarted node has forgotten its promises, but still knows that they all lie below the ceiling.
 const (
 	ceilingLead         = 6 * time.Second  // how far ahead of the clock a new ceiling is set
 	minCeilingLead      = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
@@ -99,9 +100,9 @@ func (r *Replica) Floor() register.Time {
 	return r.acceptor.Floor()
 }
 
-// RaiseFloor raises this replica's floor to another node's floor. It first persists a ceiling above the new floor. A
-// restart sets the floor to that ceiling, so the floor cannot fall back. Errors: *register.SkewError; those of the
-// store or ctx.
+// RaiseFloor raises this replica's floor to another node's floor. The floor is kept only in memory, and a restart sets
+// it to the ceiling. So RaiseFloor first persists a ceiling above the new floor; otherwise a restart could lower the
+// floor. Errors: *register.SkewError; those of the store or ctx.
 func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 	if err := r.Merge(floor); err != nil {
 		return err

@@ -30,12 +30,11 @@ type Store interface {
 	// Put makes rec the only record of k. It returns when rec is on stable storage. The caller ensures that the ballots
 	// of each key increase.
 	//
-	// A record may come without its value's bytes: they are neither inline nor staged. Put then reuses the bytes of the
-	// local copy. If there is no local copy with the same Version, Put returns a *register.NotWrittenError that wraps
-	// register.ErrNoBytes.
+	// If the bytes of rec's value are neither inline nor staged, Put reuses the bytes of the local copy. If there is no
+	// local copy with the same Version, Put returns a *register.NotWrittenError that wraps register.ErrNoBytes.
 	//
-	// epoch is the epoch of the key's replica set when the record was accepted. Put refuses the record if this node
-	// discarded the key's partition in a later epoch.
+	// epoch is the epoch of the replica set that accepted rec. For example, if this node discarded the key's partition
+	// in epoch 5, Put refuses records of epoch 4 or earlier.
 	//
 	// Once the record is queued, Put ignores the cancellation of ctx. The following errors guarantee that nothing was
 	// written: register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. After any other error, such as

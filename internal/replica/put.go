@@ -111,7 +111,7 @@ func (r *Replica) fetchValue(ctx context.Context, from ring.NodeID, k key.Key, r
 var errValueMismatch = errors.New("the fetched bytes do not match the record")
 
 // receiveValue reads the bytes of rec's value. It reads up to one byte more than the expected length, to detect a body
-// that is too long. A long value is staged: written to disk under a unique name, for a later Put.
+// that is too long. A value longer than register.InlineMax is staged: written to its own file, for a later Put.
 func (r *Replica) receiveValue(ctx context.Context, rec *register.Record, body io.Reader) (register.Value, error) {
 	body = io.LimitReader(body, rec.Value.Length+1)
 	if rec.Value.Length > register.InlineMax {

@@ -6,17 +6,18 @@
 // promised or accepted, and which request must wait. Those rules need no goroutines, real clock or real disk, so a
 // simulation can run them too.
 //
-// A message may carry a record without the value's bytes. Usually the local copy already has that record's version, and
-// therefore its bytes. If not, the replica fetches the bytes from another replica that has the version, verifies them
-// and stores them.
+// A message may carry a record without the value's bytes. Usually the local copy has the same version (Record.Version),
+// and therefore already has the bytes. If not, the replica fetches the bytes from another replica that has the version,
+// verifies them and stores them.
 //
 // The ceiling is a time that is kept on disk. The node promises and generates only ballots below the ceiling. Ballots
 // come from the node's hybrid clock, so this package keeps that clock too. Run keeps the ceiling a few seconds ahead of
 // the clock, so that requests rarely wait for a higher ceiling. A node without requests does not raise the ceiling, and
 // so writes nothing.
 //
-// The floor is the time at or below which the replica refuses all ballots. A key's turn is a per-key lock that
-// serializes the requests for that key.
+// The floor is the time at or below which the replica refuses all ballots.
+//
+// A key's turn is a per-key lock that serializes the requests for that key.
 package replica
 
 import (
@@ -105,9 +106,10 @@ func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (regis
 }
 
 // Open answers a Look message (a read that promises nothing), as Ask does. If the record in the answer is Present, Open
-// also returns its value as body. The caller closes body. As with Ask, the record is durable. Open reads the record
-// first and the floor second. So if Open finds no record because a tombstone was purged, that tombstone is at or below
-// Answer.Floor.
+// also returns its value as body. The caller closes body. As with Ask, the record is durable.
+//
+// If Open finds no record because a tombstone was purged, that tombstone is at or below Answer.Floor. This holds
+// because a purge waits until the floor has passed the tombstone, and Open reads the floor after the record.
 func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error) {
 	a, err = r.ask(ctx, k, m, &body)
 	return a, body, err
@@ -117,7 +119,7 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 // goroutine of its own. The result is true only if the record is in memory. If withValue is set, the value must be in
 // memory too. For a Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
 func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
-	if m.Phase > register.Prepare || m.Evidence != 0 { // a Look with Evidence may have to wait for a higher ceiling
+	if m.Phase > register.Prepare || m.Evidence != 0 { // a Survey's Look may have to wait for a higher ceiling
 		return false
 	}
 	if _, inMemory := r.store.Peek(k, withValue); !inMemory || m.Phase == register.Look {

@@ -13,7 +13,7 @@ type Progress struct {
 	Gone func(NodeID) bool // the node has been unreachable for so long that no move waits for it
 	Lost func(NodeID) bool // the node's copies are permanently lost; a nil func means that no node is lost
 
-	reports map[report]bool // true if the node's copies are complete (hasAll in Progress.Report)
+	reports map[report]bool // each report's hasAll (see Report); if true, the node's copies are called complete
 }
 
 type report struct {
@@ -183,7 +183,7 @@ func (p *Progress) canFinishMove(part int, s Set) bool {
 // nextHasAllRecords reports whether every record that Paxos chose before the move is on a majority of Next. A chosen
 // record is on a majority of Current. In the worst case, each leaving node takes one of those copies away. For example,
 // two of three nodes have the record, and one node leaves. Then only one copy is certain to stay. Nodes that reported
-// complete copies can make up the rest of the majority, because they are certain to have the record.
+// complete copies are also certain to have the record, so they count towards the majority of Next.
 func (s Set) nextHasAllRecords(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

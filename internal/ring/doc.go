@@ -10,9 +10,9 @@
 // is exact, and a table can be read, checked and copied like any other value.
 //
 // Plan makes the target table, called the plan, for a given set of members. Plan is a pure function, so any node can
-// check a plan that it did not make. Votes counts the answers of a partition's holders (a Set) and reports when they
-// form a quorum, even in the middle of a move (Ongaro, 'Consensus: Bridging Theory and Practice', 2014, section 4.3,
-// joint consensus).
+// check a plan that it did not make. The type Votes counts the answers of a partition's holders (a Set) and reports
+// when they form a quorum, even in the middle of a move (Ongaro, 'Consensus: Bridging Theory and Practice', 2014,
+// section 4.3, joint consensus).
 //
 // Advance makes the intermediate tables that lead to the plan. In each step, it begins, completes or rolls back
 // partition moves, based on the progress that the nodes have reported.

@@ -18,7 +18,7 @@ import (
 //	nodes           how many node numbers follow
 //	node ...        ascending; each is stored as its difference from the previous number
 //	per partition
-//	  holders       number of present holders (Current) + 8 * number of future holders (Next)
+//	  holders       len(Set.Current) + 8*len(Set.Next): the counts of current and future holders
 //	  age           Table.Epoch minus the partition's Set.Epoch
 //	  holder ...    each as an index into the node numbers above, first for Current, then for Next
 //	sum             CRC-32C of all that precedes, 4 bytes, little-endian

@@ -7,9 +7,11 @@ import (
 )
 
 // A node that loses its disk loses its copies permanently. If a majority of a partition's current holders survives, the
-// partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case: its
-// quorum needs both nodes, so every record that Paxos chose is on both. Losing one node then loses no data. Such a set
-// shrinks directly to the survivor, because an ordinary move would need a quorum of the old holders.
+// partition moves as usual. If no majority survives, no quorum can form, and records may be lost.
+//
+// A replica set of two nodes is a special case: its quorum needs both nodes, so every record that Paxos chose is on
+// both. Losing one node then loses no data. Such a set shrinks directly to the survivor, because an ordinary move would
+// need a quorum of the old holders.
 
 // survivors returns the nodes of Current that are not lost. A node is lost if its copies are permanently unavailable
 // (see Progress.Lost).

@@ -16,10 +16,10 @@ import (
 // placement.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held the partition before,
 // else 1.
 //
-// A flow that fills every place always exists. The unrounded shares form such a flow, but with fractions of units. All
-// capacities are whole numbers, so by the integral flow theorem a flow of whole units exists too. Two greedy passes,
-// the methods keepExisting and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
-// makes the result optimal.
+// A flow that fills every place always exists. If units could be split, giving each node its exact share would fill
+// every place. All capacities are whole numbers, so by the integral flow theorem a flow of whole units exists too. Two
+// greedy passes, the methods keepExisting and fill, find most of the flow. A shortest-path search (search.go) finds the
+// rest, and makes the result optimal.
 type placement struct {
 	places     int     // number of nodes per partition
 	maxPerZone int     // maximum replicas of one partition in one zone
@@ -47,9 +47,10 @@ func newPlacement(members []Member, zone []int, shares []share) *placement {
 	return pl
 }
 
-// solve fills every place. It starts from the replicas that keepExisting retains. The search (search.go) then applies
-// all augmenting paths of cost 0. Next, the method fill assigns places greedily. Each of its choices costs 1, which is
-// optimal because no path of cost 0 is left. Finally, the search fills the remaining places.
+// solve fills every place. It starts from the replicas that keepExisting retains. The search (search.go) then fills all
+// places that it can fill at no cost, along augmenting paths of cost 0. Next, the method fill assigns places greedily.
+// Each of its choices costs 1, which is optimal because no path of cost 0 is left. Finally, the search fills the
+// remaining places.
 func (pl *placement) solve() [][]int {
 	pl.nodes = make([][]int, len(pl.old))
 	pl.maxRoundedUp = pl.places * len(pl.old)
@@ -73,8 +74,8 @@ func (pl *placement) solve() [][]int {
 
 // keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within
 // its replica count and the limit per zone. Then each node gives up the partitions beyond its share, leaving an empty
-// place in each of them. The node first gives up the partitions that have the most nodes, so that the empty places are
-// spread over many partitions. Two empty places in one partition would need two different nodes, but perhaps only one
+// place in each of them. The node first gives up the partitions with the fewest empty places. This spreads the empty
+// places over many partitions. Two empty places in one partition would need two different nodes, but perhaps only one
 // node has room.
 func (pl *placement) keepExisting() {
 	for i, list := range pl.old {
@@ -150,10 +151,11 @@ func (pl *placement) roundedUp(n int) int {
 }
 
 // fill gives each empty place to the neediest node. It picks the neediest zone (see compareNeed), and in that zone the
-// node furthest below its target (its rounded share). A needy zone or node requires places in many different
-// partitions. So it must be served early, while enough partitions still have empty places (Gale and Ryser). A hash
-// breaks ties, so that a node has partitions in common with many other nodes rather than always the same few. That way,
-// if the node fails, many nodes take over its load and rebuild its replicas.
+// node furthest below its target (its rounded share). A node that lacks ten replicas needs places in ten different
+// partitions, since it can hold each only once. Zones are limited in a similar way. So the neediest must be served
+// early, while enough partitions still have empty places (Gale and Ryser). A hash breaks ties, so that a node has
+// partitions in common with many other nodes rather than always the same few. That way, if the node fails, many nodes
+// take over its load and rebuild its replicas.
 func (pl *placement) fill() {
 	target := pl.targets()
 	shortfall := make([]int, len(pl.zoneNodes)) // by zone: replicas still needed

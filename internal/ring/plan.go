@@ -41,9 +41,9 @@ type Member struct {
 //     zone is one if there are at least as many zones as replicas. With fewer zones, the limit is just high enough for
 //     all replicas to fit.
 //  2. Each node's number of replicas is its ideal share, rounded down or up. The ideal share is proportional to the
-//     node's weight, except where rule 1 caps it. However large its weight, a node holds each partition at most once.
-//     A zone that reaches its limit divides its replicas among its nodes by weight. The remaining replicas go to the
-//     nodes that are not capped, also in proportion to their weights.
+//     node's weight, but rule 1 sets two caps. First, even the heaviest node holds each partition at most once. Second,
+//     a zone cannot exceed its limit; at the limit, its nodes divide the zone's replicas by weight. The remaining
+//     replicas go to the nodes that are not capped, also in proportion to their weights.
 //  3. The plan moves as few replicas as rules 1 and 2 allow. A replica has moved if its node did not hold the partition
 //     before.
 //  4. Positions in the preference order are spread evenly. With three replicas, for example, each node comes first in a
@@ -54,10 +54,10 @@ type Member struct {
 // resulting load is too uneven, give the zones similar weights.
 //
 // The result is the final placement, in which no partition is moving. Reaching it may take many calls of Advance. If a
-// partition is already moving, Plan treats its Next nodes as the existing holders; otherwise it uses Current. If
-// nothing needs to change, the result is the current table itself. Otherwise the result has the next epoch. A
-// partition's Set gets the new epoch if its nodes changed, and keeps its old epoch if they were only reordered. The
-// result shares slices with the current table.
+// partition is already moving, Plan treats the nodes in Set.Next as its existing holders; otherwise it uses
+// Set.Current. If nothing needs to change, the result is the current table itself. Otherwise the result has the next
+// epoch. A partition's Set gets the new epoch if its nodes changed, and keeps its old epoch if they were only
+// reordered. The result shares slices with the current table.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err

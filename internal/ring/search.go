@@ -6,10 +6,10 @@ import "slices"
 // result is a shortest path in the residual network of the flow problem (see placement).
 //
 // A partition has one place to fill for each of its replicas. A place that has been given to a node is called a slot. A
-// node's share is the number of partitions that it should hold, which may be fractional; share.low is that number
-// rounded down. Only maxRoundedUp shares may be rounded up. The network has a vertex for each partition, node and slot.
-// One more vertex, the pool, lets a node round its share up if another node rounds down. These are the steps of a path,
-// and their costs:
+// node's share is the number of partitions that it should hold, and may be fractional. For a share of 7.4, share.low is
+// 7. The number of nodes that round their share up is limited to maxRoundedUp. The network has a vertex for each
+// partition, node and slot. One more vertex, the pool, lets a node round its share up if another node rounds down.
+// These are the steps of a path, and their costs:
 //
 //   - Partition -> node gives an empty place to the node. It costs 0 if the node held the partition in the old table (a
 //     previous holder), else 1.

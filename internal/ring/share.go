@@ -118,10 +118,11 @@ func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 	return sum >= limits.zone*l.weight
 }
 
-// evenShares helps planner.order decide which holder of each partition is asked first, which second, and so on. These
-// positions are filled one at a time. A node's share is the number of partitions in which it gets the next position.
-// unranked[i] lists the holders of partition i that have no position yet. places is the number of unfilled positions
-// per partition. For example, if a node is unranked in 90 partitions and places is 3, its share is 30.
+// evenShares helps planner.order decide which holder of each partition is asked first, which second, and so on. The
+// planner fills one position in all partitions before it goes on to the next. Here, a node's share is the number of
+// partitions in which it should get the position being filled. unranked[i] lists the holders of partition i that have
+// no position yet. places is the number of unfilled positions per partition. For example, if a node is unranked in 90
+// partitions and places is 3, its share is 30.
 func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)
 	for _, list := range unranked {

@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// A Network connects nodes by mutual TLS. Both ends must present a certificate that is signed by a trusted CA and valid
-// for server authentication. An API client's certificate is not valid for server authentication, so a client cannot
-// pose as a node. A nil Network uses plain text.
+// A Network connects nodes by mutual TLS. Both ends must present a certificate that is signed by a trusted CA. Even the
+// dialing end's certificate must be valid for server authentication. An API client's certificate is not valid for
+// server authentication, so a client cannot pose as a node. A nil Network uses plain text.
 type Network struct {
 	certificates   *Certificates
 	allowPlainText bool // also accept plain text, and use it with nodes that have no TLS

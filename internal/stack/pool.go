@@ -5,7 +5,7 @@ import "sync"
 // idleMax limits the idle goroutines in a Pool. If that many are idle, a goroutine ends after its task.
 const idleMax = 256
 
-// A Pool runs tasks on goroutines that it reuses, so that most tasks find a stack that is large enough. A task never
+// A Pool runs tasks on goroutines that it reuses. Most tasks thus avoid the cost of growing a new stack. A task never
 // waits for another: if no goroutine is idle, the Pool starts a new one. The zero value is ready to use.
 //
 // Each garbage collection halves the stack of an idle goroutine. A Pool therefore helps only if its goroutines run many

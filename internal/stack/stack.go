@@ -14,8 +14,8 @@ const reserveBytes = 12 << 10
 func Grow() { grow(false) }
 
 // grow has a large frame, so the runtime enlarges the stack at the call. The array below exists only to make the frame
-// large. The frame has room for the array even if the branch is never taken. So Grow passes false, which avoids the
-// cost of zeroing the array.
+// large. The frame has room for the array even if touchFrame is false. Grow passes false to avoid the cost of zeroing
+// the array.
 //
 //go:noinline
 func grow(touchFrame bool) {

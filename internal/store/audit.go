@@ -23,10 +23,10 @@ import (
 //   - Otherwise, if entries for the key become durable during the audit, the first entry's Prior is the initial state.
 //   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
 //
-// A write updates both the digest and the files, so it does not change the difference between them. The difference
-// changes only when the leaf is corrected or its partition is discarded. A difference that the audit finds can
-// therefore be corrected later, despite further writes. Until that correction, the leaf is marked as suspect: its hash
-// does not match its files.
+// The audit may find that a leaf differs from the hash computed from its files. The leaf is then marked as suspect
+// until a journal.ClearSuspect entry corrects it. That correction can come later, despite further writes: a write
+// changes both hashes alike, so their difference stays the same. The difference changes only when the leaf is corrected
+// or its partition is discarded.
 type audit struct {
 	s      *Store
 	part   int
@@ -53,7 +53,7 @@ type audit struct {
 type share struct {
 	journal.Prior
 	contribution  uint64
-	overridesFile bool // true if taken from memory or a journal entry; the key's file is then ignored
+	overridesFile bool // the share comes from memory or a journal entry, so the key's file is ignored
 }
 
 func shareOf(hash uint64, prior journal.Prior, overridesFile bool) share {
@@ -311,8 +311,8 @@ func (a *audit) surplus() (diff journal.Tally, ok bool) {
 // assumeDurable treats queued entries as if they were already durable. The caller holds the store's lock.
 //
 // Suppose that a key's file is missing, and an entry for that key is queued. Once durable, the entry removes the key's
-// previous record (Entry.Prior) from the digest. The audit must not report that record as missing, or the audit's
-// correction would remove it a second time.
+// previous record (Entry.Prior) from the digest. If the audit reported that record as missing, correcting the leaf
+// would remove the record a second time.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
 		a.provisional = a.provisional || it.HasKey() && it.Part == a.part

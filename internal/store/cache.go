@@ -13,7 +13,7 @@ import (
 // A cacheEntry is a cached record with its value inline.
 type cacheEntry struct {
 	rec register.Record
-	gen uint32 // the partition's generation; discarding the partition raises it, so reads then ignore this entry
+	gen uint32 // the partition's generation when rec was cached; reads ignore the entry once the partition is discarded
 }
 
 // cost estimates the memory that the entry takes, in bytes.
@@ -70,8 +70,9 @@ func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
 	return rec, ok
 }
 
-// cacheHead caches a record that was read without its value, if cacheable is set. It reports whether a write to the
-// key's stripe (its hash bucket) has become durable since v was taken. In that case it caches nothing.
+// cacheHead caches a record that was read without its value. The snapshot v was taken before that read. If a write to
+// the key's stripe (its hash bucket) has become durable since then, the read has raced and rec may be outdated.
+// cacheHead caches nothing if the read has raced or if cacheable is false.
 func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) (raced bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +102,7 @@ func (s *Store) cacheRecord(v *view, rec *register.Record) {
 	}
 }
 
-// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the pending
+// cacheWritten caches a record whose key file has just been written. Before that, reads got the record from the pending
 // write (view.unwritten), and the cache had no entry for the key. Caching pays off because a newly written key is often
 // read soon. The key's next write needs this record, too. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {

@@ -34,8 +34,8 @@ type checkpointer struct {
 	busy      bool      // the current phase's checkpointStep is running
 	requested bool      // a checkpoint was requested although the segment is not full
 	// fileFailed is true if a key file could not be written since phaseWriteback began. In that phase, the store
-	// normally writes only the key files that the checkpoint waits for. After a failure, the store also works on the
-	// other pending key files. The disk may be full, and a pending deletion would free space.
+	// normally writes only the key files that the checkpoint waits for. After a failure, the disk may be full. So the
+	// store also works on the other pending key files, because a deletion among them would free space.
 	fileFailed  bool
 	nextSegment uint64           // ID of the segment being created
 	state       snapshot         // the state to save; copied when the journal switched to the new segment

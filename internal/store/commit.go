@@ -11,7 +11,7 @@ import (
 
 const (
 	maxRetainedBuffer = 2 * defaultBatchBytes // size in bytes of the largest batch buffer kept for reuse
-	maxSyncedMembers  = 128                   // maximum number of callers listed in a Synced event
+	maxSyncedMembers  = 128                   // maximum length of Synced.Members
 )
 
 // newBatchWriter returns a function that writes one batch of queued entries to the journal and syncs it. The function

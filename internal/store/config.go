@@ -36,7 +36,7 @@ type Config struct {
 	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 
 	// Clock returns the current time; the default is time.Now. The store uses it for two timers: the expiry of staged
-	// values (see Events.StagedExpired), and the wait before a suspect leaf is repaired (see suspectRepairDelay).
+	// values (see Events.StagedExpired), and the wait before possibly lost keys are repaired (see suspectRepairDelay).
 	Clock func() time.Time
 
 	Events Events

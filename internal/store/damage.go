@@ -113,8 +113,10 @@ func (s *Store) recordDamage(ctx context.Context, k key.Key, write func(context.
 }
 
 // confirmDamage verifies a copy again just before the copy is marked. It returns errNothingToRecord if the damage is
-// gone or a write is pending. Keys are grouped by hash into stripes. seq is the sequence number that the key's stripe
-// had before the verification. If that number changes, a concurrent write may have replaced the copy.
+// gone or a write is pending.
+//
+// A concurrent write may replace the copy during the verification. To detect this, the caller passes seq to submit. seq
+// is the sequence number of the key's stripe (a group of keys, by hash), read before the verification.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq
@@ -142,7 +144,7 @@ func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 }
 
 // quarantine moves a key's damaged files into the quarantine folder, for the operator to examine. It runs just before a
-// newer record from the journal is written in their place.
+// newer record replaces these files. The move after a mark is separate; see Store.unlink.
 func (s *Store) quarantine(job fileJob) error {
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		_, err := s.verifyFile(s.keyPath(job.folder, job.key, kind), job.key, nil)

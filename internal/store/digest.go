@@ -92,10 +92,10 @@ func (s *Store) Tally(part int) journal.Tally {
 	return s.m.state.parts[part].Tally
 }
 
-// List yields a partition's records, in no particular order. It skips a leaf if wanted(leaf) is false. It includes
-// records whose key files are not written yet. If a key is written meanwhile, List may yield it twice or in an older
-// state. A record that exists throughout the call is always yielded. List does not read values. It holds no lock during
-// disk I/O or calls to yield. Errors come from the disk, ctx or yield.
+// List yields a partition's records, in no particular order. It skips a record if wanted is false for the record's
+// leaf. It includes records whose key files are not written yet. If a key is written meanwhile, List may yield it twice
+// or in an older state. A record that exists throughout the call is always yielded. List does not read values. It holds
+// no lock during disk I/O or calls to yield. Errors come from the disk, ctx or yield.
 func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, yield func(e inventory.Entry) error) error {
 	yielded := make(map[key.Key]bool)
 	a, err := s.audit(part, wanted)

@@ -62,7 +62,7 @@ func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, e
 }
 
 // openUncached opens a key file so that it is read from the disk, not from the page cache. It reports damage if a value
-// is in the folder for tombstones, or the reverse.
+// is in the folder for tombstones, or if a tombstone is outside that folder.
 func (s *Store) openUncached(name string, k key.Key) (*openFile, error) {
 	f, err := s.openFile(name, k, true)
 	if f != nil && strings.Contains(name, "/"+deletedDir+"/") != (f.Rec.Kind == register.Tombstone) {

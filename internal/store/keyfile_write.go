@@ -164,7 +164,7 @@ func (s *Store) isInstalled(job fileJob, target string) (bool, error) {
 }
 
 // isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file
-// already holds the new record. So even if the item replaces a damaged copy, the key file must not be quarantined.
+// holds the new record and must not be quarantined. The damaged copy that the item replaces is already gone.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
 		return false
@@ -243,8 +243,8 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 }
 
 // maxMkdirAttempts bounds how often a missing folder is created for one file. A second try is needed only if
-// removeIfEmpty removed the folder again. The limit exists because some file systems report 'not found' for a name that
-// they cannot store. That error looks like a missing folder, so replaceKeyFile would otherwise retry forever.
+// removeIfEmpty removed the folder again. But some file systems report 'not found' for a name that they cannot store.
+// That error looks like a missing folder, so without a limit replaceKeyFile would retry forever.
 const maxMkdirAttempts = 100
 
 // replaceKeyFile writes a temporary file beside the target, then renames that file over the target. One shared folder

@@ -29,7 +29,7 @@ import (
 //	quarantine/                 files that were found damaged, or superseded by another file of the same key
 //
 // Any other name is a stray, such as .DS_Store or lost+found. The store ignores strays and leaves them in place.
-// Only a stray in journal/ stops a start (see segmentIDs).
+// The exception is journal/: a stray there prevents the store from starting (see segmentIDs).
 const (
 	checkpointName   = "checkpoint"
 	checkpointCopy   = "checkpoint.copy"
@@ -273,7 +273,8 @@ func (s *Store) detectCaseFolding() error {
 	if s.caseInsensitive {
 		return nil
 	}
-	return s.removeFile(foldedMarkerName) // must follow the sync: without the marker, no later start checks the names
+	// Remove the marker only after the sync. Once the marker is gone, no later start would redo a lost rename.
+	return s.removeFile(foldedMarkerName)
 }
 
 func (s *Store) hasFoldedMarker() (bool, error) {
@@ -302,8 +303,10 @@ func (s *Store) createFoldedMarker() error {
 
 // fixFileNames makes the name of each file in dir match the key inside the file. dir is either the partition's folder
 // or the tombstone folder inside it. Name and contents may disagree if two keys that differ only in case once shared a
-// file. A damaged file is renamed too, so that reads report its key as damaged, not as missing. Its key is taken from
-// its old name. If that name is a hash, the key is unknown, and the damaged file keeps its name.
+// file.
+//
+// A damaged file is renamed too, so that reads report the key as damaged, not as missing. The key cannot be read from
+// such a file, so it is taken from the file's name. If that name is a hash, the key is unknown and the name stays.
 func (s *Store) fixFileNames(folder, dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -339,9 +342,10 @@ func (s *Store) fixFileNames(folder, dir string) error {
 // renameKeyFile gives k's file the name that this file system needs. t is the file's trailer, or nil if it is damaged.
 //
 // The key may have a value or tombstone under that name already. For example, this release stores 'Foo' under a hashed
-// name. After a downgrade, the older release overlooks that file and writes a second one, k-Foo. The file with the
-// higher ballot stays, and the other moves to quarantine. A damaged file counts as the newer one, so that reads report
-// damage instead of a record that may be outdated.
+// name. After a downgrade, the older release overlooks that file and writes a second one, k-Foo.
+//
+// If a key has two files, the one with the higher ballot stays, and the other moves to quarantine. A damaged file
+// counts as the newer one, so that reads report damage instead of a record that may be outdated.
 func (s *Store) renameKeyFile(folder, from string, k key.Key, t *keyfile.Trailer) error {
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		rival := s.keyPath(folder, k, kind)

@@ -40,8 +40,8 @@ type machine struct {
 	sweeps         []sweepJob // obsolete files and folders to remove
 
 	segments []*segment // journal files not dropped yet, oldest first; batches go to the last
-	// sealed is true if the disk had no space for a new segment at startup. The last segment then dates from before the
-	// restart, and no batch may be appended to it.
+	// sealed is true while the last segment dates from before the restart. No batch may be appended to such a segment.
+	// Startup normally creates a new segment, so sealed is set only if that failed, as on a full disk.
 	sealed         bool
 	unwrittenBytes int64 // bytes of values whose files are still to be written
 	liveBytes      int64 // total bytes in machine.segments
@@ -126,8 +126,8 @@ func newMachine(l limits, s snapshot) *machine {
 }
 
 // submit queues an entry. If the entry concerns a key, item.Prior describes the key's previous record. The caller sets
-// item.Prior from the key's file. If an earlier write has yet to reach the file, submit overwrites item.Prior with that
-// write's record.
+// item.Prior from the key's file. But that file is outdated while an earlier write of the key is pending. In that case,
+// submit sets item.Prior from the pending write.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.MarkDamaged:
@@ -276,8 +276,8 @@ func (m *machine) addSuspect(part, leaf int, segment uint64) {
 	m.state.trust.addSuspect(inventory.LeafID{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
-// unwrittenShares finds a leaf's records that are durable but not yet in their key files. It returns what each record
-// contributes to the leaf. A leaf is one hash in a partition's digest, and covers a group of keys.
+// unwrittenShares finds a leaf's records that are durable but not yet in their key files. A leaf is a group of keys,
+// with one hash in the partition's digest. The result holds each record's share of that hash.
 func (m *machine) unwrittenShares(part, leaf int) trustedShares {
 	t := make(trustedShares)
 	for _, s := range m.slots {

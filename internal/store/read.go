@@ -38,9 +38,9 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return rec, err
 }
 
-// head does the work of Head. A copy that may be damaged or outdated is untrusted. head returns such a copy's record
-// only if allowUntrusted is set. seq is the sequence number of the key's stripe. The record is current as long as that
-// number does not change.
+// head does the work of Head. This node's copy of k is called untrusted if it may be damaged or outdated. For an
+// untrusted copy, head returns an error unless allowUntrusted is set. seq is the sequence number of the key's stripe.
+// The record is current as long as that number does not change.
 func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec register.Record, seq uint64, err error) {
 	err = s.retryRaced(k, func(v view) (err error) {
 		seq = v.seq
@@ -60,7 +60,7 @@ func (s *Store) headOnce(ctx context.Context, v *view, allowUntrusted bool) (reg
 		return register.Record{}, s.untrustedError(v)
 	case v.unwritten != nil:
 		return v.unwritten.Rec, nil
-	case trusted: // an untrusted copy skips the cache: digest updates need the file's real contents
+	case trusted: // use the cache only for a trusted copy; for others, the digest needs the file's real contents
 		if rec, ok := s.cachedHead(v); ok {
 			return rec, nil
 		}
@@ -156,8 +156,8 @@ func (s *Store) untrustedError(v *view) error {
 }
 
 // racedWithWrite reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file
-// may have been half written, or may have moved between the value and tombstone folders. No retry is needed if rec is
-// at least as new as both v.lastWritten and v.unwritten.
+// may have been half written, or may have moved between the value and tombstone folders. The file is not outdated if
+// rec is at least as new as both v.lastWritten and v.unwritten.
 func (s *Store) racedWithWrite(v *view, rec *register.Record, err error) bool {
 	upToDate := rec.Kind != register.None && !rec.Ballot.Less(v.lastWritten.Ballot) && (v.unwritten == nil || !rec.Ballot.Less(v.unwritten.Rec.Ballot))
 	if err == nil && upToDate || err != nil && !isDamage(err) {

@@ -63,8 +63,8 @@ func (s *Store) load() (Recovered, error) {
 	return stats, s.finishRecovery(segments[len(segments)-1]+1, old, &stats)
 }
 
-// segmentIDs lists the journal's segments in order. Any other file is an error, because it may be the newest segment
-// under a new name. Ignoring that file would lose acknowledged writes.
+// segmentIDs lists the journal's segments in order. Any other file in the journal's folder is an error: someone may
+// have renamed or compressed the newest segment. Ignoring that file would lose acknowledged writes.
 func (s *Store) segmentIDs() ([]uint64, error) {
 	names, err := s.fs.List(journal.Dir)
 	if err != nil {
@@ -183,7 +183,8 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 }
 
 // finishRecovery creates the journal segment that this process will append to, and removes what recovery no longer
-// needs. The removal must come after the replay, because only the replay shows which staged files are still needed.
+// needs. The removal must come after the replay, because only the replay shows which staged files are still needed (see
+// clearStaging).
 func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) error {
 	m := s.m
 	last := m.currentSegment()
@@ -211,9 +212,8 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 // recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. The
 // position is the end of the last entry, or the start of the first segment if the journal is empty.
 //
-// Empty segments must not count, because every start creates one. When a node is restored from an old backup, its LSN
-// drops, and that is how peers detect the restore. If empty segments counted, each restart would raise the LSN, and
-// could hide the drop.
+// Every start creates an empty segment, which must not raise the LSN. When a node is restored from an old backup, its
+// LSN drops, and that is how peers detect the restore. If each restart raised the LSN, restarts could hide the drop.
 func (m *machine) recoveredPosition() journal.Position {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {

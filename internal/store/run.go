@@ -17,9 +17,9 @@ const (
 	drainTimeout         = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
 )
 
-// Run serves writes until ctx ends. It then refuses new ones, brings all key files up to date, drops the journal with a
-// checkpoint, and returns. After a failed sync, the store refuses writes but still serves reads, and Run keeps running.
-// Run never returns the sync error.
+// Run serves writes until ctx ends. It then refuses new ones, brings all key files up to date, runs a checkpoint to
+// empty the journal, and returns. After a failed sync, the store refuses writes but still serves reads, and Run keeps
+// running. Run never returns the sync error.
 func (s *Store) Run(ctx context.Context) error {
 	var g errgroup.Group
 	workCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -183,7 +183,7 @@ func (s *Store) closeJournal() {
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.currentSegment()
-	if s.m.sealed || cur.end > 0 || len(s.m.segments) < 2 { // a replay needs at least one segment
+	if s.m.sealed || cur.end > 0 || len(s.m.segments) < 2 { // keep a sole segment, because a replay needs one
 		return nil
 	}
 	return s.dropSegments([]uint64{cur.id})

@@ -40,7 +40,7 @@ const MaxScrubRate = 32 << 20
 // A Pace sets how fast a scrub goes.
 type Pace struct {
 	Period         time.Duration // the time in which every file is read once
-	BytesPerSecond int64         // read limit, raised to scrubRateMin if lower; it may stretch a pass beyond Period
+	BytesPerSecond int64         // read limit, at least scrubRateMin; with a low limit, Period may be exceeded
 }
 
 // A ScrubStatus is the progress of the scrub.
@@ -195,8 +195,8 @@ func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found 
 	return true, nil
 }
 
-// compareDigest compares the digest with the files of a slice, after all of them have been read. Leaves that do not
-// match become suspect: each of their keys is untrusted until it is rewritten.
+// compareDigest compares the digest with the files of a slice, after all of them have been read. A leaf that does not
+// match becomes suspect: each of its keys is untrusted until it is rewritten.
 func (sc *scrubber) compareDigest(ctx context.Context) error {
 	s, a := sc.s, sc.slice
 	s.mu.Lock()
@@ -261,8 +261,8 @@ func (a *audit) newSuspectItem(ctx context.Context, leaf int) *item {
 	return it
 }
 
-// newRecheckItem returns the item that marks the stale keys of a suspect leaf as untrusted. A key in a suspect leaf
-// becomes trusted when it is rewritten. A trusted key is stale if its file lacks the key's latest write (see
+// newRecheckItem returns the item that makes some keys of a suspect leaf untrusted again. These keys became trusted
+// when they were rewritten. But the audit has now found them stale: their files lack the latest write (see
 // audit.staleHashes).
 func (a *audit) newRecheckItem(ctx context.Context, leaf int) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Recheck, Part: a.part, Leaf: leaf}, ctx: ctx}

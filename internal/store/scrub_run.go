@@ -11,7 +11,7 @@ import (
 // pass. The code here sets the pace, starts each pass, and saves the progress so that it survives a restart.
 
 const (
-	scrubRateMin        = 64 << 10         // bytes per second; at this rate, a small store finishes its pass early
+	scrubRateMin        = 64 << 10         // bytes per second; so a small store finishes a pass sooner than planned
 	scrubPeriodFraction = 0.8              // planned duration of a pass, as a fraction of Pace.Period
 	scrubPlanInterval   = time.Minute      // interval between updates of the planned rate
 	scrubSaveInterval   = 30 * time.Second // interval between saves of the progress

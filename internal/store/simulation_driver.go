@@ -287,10 +287,10 @@ func (p pausingFS) Walk(dir string, yield func(name string) error) error {
 	return p.FS.Walk(dir, yield)
 }
 
-// Scrub returns a Task that runs one scrub pass. A leaf is the stored hash of a group of keys. The pass checks each
-// leaf against the files of its keys. It works in slices, each a range of leaves. It calls beforeSlice before each
-// slice, and afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether a
-// leaf was checked in that slice. Concurrent changes can make a leaf impossible to check.
+// Scrub returns a Task that runs one scrub pass. The pass checks each leaf (the stored hash of a group of keys) against
+// the files of those keys. The pass works in slices, each a range of leaves. It calls beforeSlice before each slice,
+// and afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether a leaf was
+// checked in that slice. Concurrent changes can make a leaf impossible to check.
 func (sd *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, conclusive func(leaf int) bool), done func(error)) *Task {
 	return sd.newTask(func(t *Task) error {
 		sc := &scrubber{s: sd.s, write: t.write}

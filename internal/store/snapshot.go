@@ -191,7 +191,8 @@ func (s *snapshot) encode() []byte {
 	return le.AppendUint32(b, checksum(b))
 }
 
-// append encodes two lists and appends them to b: the damaged copies, and the leaves that do not match their files.
+// append encodes two lists and appends them to b: the keys whose files are damaged, and the digest leaves that do not
+// match their key files.
 func (d *trustState) append(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(b, uint32(len(d.marks)))

@@ -95,9 +95,9 @@ type Store struct {
 	recent           recentWrites // key files written since the last sync of the whole file system
 	staged           map[register.Stamp]*stagedValue
 	segmentFiles     map[uint64]vfs.File     // the open segment files that this process created, by segment ID
-	damagedFiles     map[string]*damagedFile // by path; found by reads, not journalled yet; at most maxDamagedFiles
+	damagedFiles     map[string]*damagedFile // damage that reads found and that is not journalled yet, by path
 	toMark           []*damagedFile          // the damagedFiles that markNextDamaged has not examined yet
-	audits           []*audit                // running checks of files against a digest; notified of each durable entry
+	audits           []*audit                // digest checks in progress; each is told when an entry becomes durable
 	scrubStatus      ScrubStatus
 	journalRoom      chan struct{} // closed and replaced when the journal has room again
 	stallErr         error         // last retryable writeback or checkpoint error; nil after a success
@@ -177,9 +177,9 @@ func notify(c chan struct{}) {
 // older copy. A peer that has seen a higher LSN from this node can therefore detect the rollback.
 //
 // The LSN rises because entries are only appended, and each new segment has a higher number than all earlier ones.
-// Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart does not
-// lower the LSN either. If a restart finds no entries in the journal, the LSN is the start of the oldest segment. That
-// position lies after every entry that a checkpoint has dropped.
+// Cutting off a torn end of the journal does not lower the LSN, because that end was never durable. A restart may find
+// only empty segments, because checkpoints have dropped all entries. The LSN is then the start of the oldest remaining
+// segment, which lies after all those entries.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.

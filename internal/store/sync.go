@@ -19,8 +19,8 @@ import (
 // The kernel may fail to flush such a file to disk, and the failure is not reported until the next sync. Reads return
 // the new contents while they are in the page cache. After eviction, reads return the old contents, which look valid
 // but are out of date (Rebello and others, 'Can Applications Recover from fsync Failures?', ATC 2020). The sync that
-// reports the failure may be minutes away. So every read of a key file checks that the file is not older than the
-// record in recentWrites.
+// reports the failure may be minutes away. So every read of a key file consults recentWrites, and rejects a record that
+// is older than the one last written.
 type recentWrites struct {
 	// Both maps are indexed by key hash. The journal's size limits the number of their entries.
 	sinceSync  map[uint64]writtenRecord // written since the latest sync began
@@ -112,9 +112,9 @@ func (s *Store) syncPartition(part int) error {
 	return s.syncAll()
 }
 
-// reportOutdated returns the error for a copy whose file is missing or lacks the latest write. To find the cause, it
-// requests a checkpoint, which syncs the file system. If the disk lost the write, the sync fails, and the next start
-// recovers the record from the journal. If the sync succeeds, the file was changed outside the store.
+// reportOutdated returns the error for a key file that is missing or lacks the latest write. It also requests a
+// checkpoint, whose sync of the file system will reveal the cause. If the disk lost the write, the sync fails, and the
+// next start recovers the record from the journal. If the sync succeeds, the file was changed outside the store.
 func (s *Store) reportOutdated(folder string, k key.Key) error {
 	s.mu.Lock()
 	s.m.requestCheckpoint()

@@ -29,7 +29,7 @@ import (
 type trustState struct {
 	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
 	suspects    map[inventory.LeafID]*suspectLeaf
-	trustedKeys int       // number of trusted keys in all suspect leaves
+	trustedKeys int       // number of keys rewritten since their leaf became suspect; these are trusted again
 	now         time.Time // when the latest journal write became durable; set by Store.finishBatch
 }
 
@@ -46,15 +46,15 @@ type mark struct {
 	part  int
 	leaf  int
 	prior journal.Prior // the damaged copy's ballot, kind and length, as far as they could be read
-	// shareKnown is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the
-	// copy's share is unknown, and the leaf can be corrected only by recomputing it from the files.
+	// shareKnown is true if the key's share of the leaf can be computed from mark.prior. Otherwise the leaf can be
+	// corrected only by recomputing it from the files.
 	shareKnown bool
 }
 
 // A suspectLeaf holds the state of one suspect leaf.
 type suspectLeaf struct {
 	trusted trustedShares
-	since   time.Time // when the leaf became suspect; each Recheck entry and each restart resets this time
+	since   time.Time // when the leaf became suspect; reset by trustState.recheck and by a restart
 	segment uint64    // journal segment of the entry that last set suspectLeaf.since; 0 if loaded from the checkpoint
 }
 
@@ -110,7 +110,7 @@ func (d *trustState) mark(it *item) {
 }
 
 // restore makes a key trusted again, because the item replaces or removes the key's record. If the copy was marked,
-// restore sets item.Prior to the record that the digest still includes for the key.
+// restore sets item.Prior to mark.prior, because the leaf still contains that old record's share.
 func (d *trustState) restore(it *item) {
 	if m, marked := d.marks[it.Key]; marked {
 		it.Prior, it.Damaged = m.prior, true
@@ -154,9 +154,9 @@ func (d *trustState) revokeTrust(susp *suspectLeaf, hash uint64) {
 	d.trustedKeys += len(susp.trusted)
 }
 
-// clearSuspect removes a leaf from d.suspects. It also sets shareKnown for every marked copy in the leaf. A copy's
-// share was unknown if its ballot was unreadable. The leaf's hash has just been recomputed without such copies, so
-// their shares are now known to be 0.
+// clearSuspect removes a leaf from d.suspects. The caller has just corrected the leaf's hash. The new hash leaves out
+// marked copies with an unreadable ballot, so their shares are now known to be 0. clearSuspect therefore sets
+// shareKnown for every mark in the leaf.
 func (d *trustState) clearSuspect(leafID inventory.LeafID) {
 	if susp := d.suspects[leafID]; susp != nil {
 		d.trustedKeys -= len(susp.trusted)

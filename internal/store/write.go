@@ -135,8 +135,8 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 var errStalePrior = errors.New("the prior state is out of date")
 
 // submit queues an item. The caller has read the key's previous state into item.Prior. seq is the sequence number of
-// the key's stripe (its hash bucket) at the time of that read. If that number has changed since, item.Prior may be out
-// of date.
+// the key's stripe (its hash bucket) at the time of that read. Each write in the stripe raises that number. If it has
+// changed since the read, item.Prior may be out of date.
 func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,9 +177,9 @@ var errEarlierEpoch = errors.New("the partition's copies were discarded after th
 
 // loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit.
 //
-// A partition's digest is a set of hashes over its records, and each write must remove the old record from it. The old
-// record is therefore needed even if the copy may be damaged or outdated. If the file is unreadable, only the record's
-// kind is known: the folder shows whether it is a value or a tombstone.
+// A partition's digest combines the hashes of its records by XOR. Each write must XOR the old record's hash out of the
+// digest. The old record is therefore needed even if the copy may be damaged or outdated. If the file is unreadable,
+// only the record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
@@ -290,8 +290,8 @@ func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Sta
 }
 
 // unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. It handles both the
-// value file and the tombstone file. The value file may still exist, because the tombstone may so far be only in the
-// journal.
+// value file and the tombstone file. The value file still exists if the tombstone was journalled but has not yet
+// replaced that file.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
 	remove := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }

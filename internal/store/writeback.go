@@ -14,7 +14,7 @@ import (
 
 const writebackIdleDelay = 100 * time.Millisecond // key files are written once the journal is idle this long
 
-// A fileJob writes the key file of a durable record. The Store reports the result to fileDone.
+// A fileJob writes the key file of a durable record. Store.finishFile records the result.
 type fileJob struct {
 	key    key.Key
 	item   *item
@@ -61,11 +61,11 @@ func (m *machine) overMemoryLimit() bool {
 
 // nextFile returns the job for the key that has waited longest for writeback.
 //
-// A checkpoint cannot drop old journal segments until their records are in key files. If the journal fills again before
-// the checkpoint ends, all writes stop. So while a checkpoint waits, nextFile picks only records from the old segments,
-// and defers those in the newest segment. Deferring also saves file writes for hot keys. nextFile stops deferring if
-// pending records take too much memory (see overMemoryLimit), or if a file write has failed (see
-// checkpointer.fileFailed).
+// A checkpoint cannot drop old journal segments until their records are in key files. Meanwhile, new records go to the
+// newest segment. If that segment fills up before the checkpoint ends, all writes stop. So while a checkpoint waits,
+// nextFile picks only records from the old segments, and defers those in the newest segment. Deferring also saves file
+// writes for hot keys. nextFile stops deferring if pending records take too much memory (see overMemoryLimit), or if a
+// file write has failed (see checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(diskFull bool) (fileJob, bool) {

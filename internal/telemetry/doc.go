@@ -2,8 +2,8 @@
 //
 // Metrics are declared in a table, with one row per metric. Package observe supplies most of the rows. The registry,
 // the documentation and the tests are all derived from this table. Each series is updated through a handle: a counter,
-// gauge or histogram. All handles are created at startup. So nearly every series reads 0 before its first event,
-// instead of being absent.
+// gauge or histogram. All handles are created at startup. So a series reads 0 before its first event, instead of being
+// absent. Histograms can opt out with Metric.Lazy.
 //
 // The traces follow W3C Trace Context. Every request has a trace id: its caller's, or a new one. The node that receives
 // a request decides whether the trace is sampled for export. An unsampled trace records no spans, so it costs almost

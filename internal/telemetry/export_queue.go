@@ -18,8 +18,8 @@ import (
 const maxQueuedSpans = 8192
 
 // An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which Go's
-// garbage collector need not scan. The counters add up: ended = exported + failed + dropped + pending. This equation
-// may be briefly off during a call to exportQueue.add or exportQueue.send.
+// garbage collector need not scan. Every ended span is counted in one of four fields: ended = exported + failed +
+// dropped + pending. This equation may be briefly off during a call to exportQueue.add or exportQueue.send.
 type exportQueue struct {
 	client       otlptrace.Client
 	buildRequest func(spans []byte) exportRequest
@@ -140,7 +140,8 @@ func (q *exportQueue) run() {
 		case <-q.closing:
 			stopping = true
 		}
-		// After a tick, only the first batch sent may be partial. When stopping, every batch is sent.
+		// A tick sends the oldest batch even if it is partial, and then only full batches. When stopping, every batch
+		// is sent.
 		for b, ok := q.nextBatch(allowPartial); ok; b, ok = q.nextBatch(stopping) {
 			q.send(b)
 		}

@@ -58,7 +58,7 @@ func nativeIndex(v float64) int {
 // A scale defines the buckets of a histogram. Classic bounds must be far enough apart that no native bucket contains
 // two of them.
 type scale struct {
-	lowest int       // index of the first native bucket; it also takes all smaller values (Prometheus's zero bucket)
+	lowest int       // index of the first native bucket, which also counts all smaller values as the "zero bucket"
 	splits []float64 // for each native bucket, the classic bound inside it; +Inf if there is none
 	bounds []float64 // upper bounds of the classic buckets
 }

@@ -21,7 +21,7 @@ type LogConfig struct {
 	Getenv func(string) string
 
 	// Journal sends structured entries to systemd's journal. It is used only if Format is text and Output goes to the
-	// journal. If Journal is nil in that case, lines are written to Output with a priority prefix.
+	// journal. If Journal is nil, text for the journal is written to Output, with a priority prefix on each line.
 	Journal JournalSender
 }
 

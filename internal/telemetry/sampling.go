@@ -56,8 +56,8 @@ func parseRatio(text string, warn warnFunc) float64 {
 	return ratio
 }
 
-// shouldSample decides whether t is sampled. fromCaller says that t.Sampled holds a remote caller's decision. It is
-// false for a new trace, and while callers ask for more than maxClientSampleRate sampled traces per second.
+// shouldSample decides whether t is sampled. fromCaller says that t.Sampled holds a remote caller's decision. For a new
+// trace, fromCaller is false. It is also false if the caller asked for sampling but maxClientSampleRate is exceeded.
 func (s sampler) shouldSample(t Trace, fromCaller bool) bool {
 	if fromCaller && s.parentBased {
 		return t.Sampled

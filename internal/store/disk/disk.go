@@ -211,13 +211,13 @@ func (d *FS) SyncAll() error {
 	return nil
 }
 
-// Usage returns how full the file system is. Only space that is available to this process counts as free. statfs counts
-// blocks in units of f_frsize. Its f_bsize is only the preferred I/O size, and may be larger (NFS, FUSE).
+// Usage returns how full the file system is. Only space that is available to this process counts as free.
 func (d *FS) Usage() (vfs.Usage, error) {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(d.fd, &st); err != nil {
 		return vfs.Usage{}, &os.PathError{Op: "statfs", Path: d.root, Err: err}
 	}
+	// statfs counts blocks in units of Frsize. Bsize is only the preferred I/O size, and may be larger (NFS, FUSE).
 	return vfs.Usage{
 		Size: int64(st.Blocks) * st.Frsize, Free: int64(st.Bavail) * st.Frsize,
 		Inodes: int64(st.Files), FreeInodes: int64(st.Ffree),

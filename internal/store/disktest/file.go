@@ -11,8 +11,8 @@ const sectorSize = 512
 
 type sector = [sectorSize]byte
 
-// An inode is a file's contents, or a folder. A sector that is missing from inode.sectors reads as zeros. A write
-// replaces a sector with a changed copy, so inode.sectors and inode.durable can safely point to the same sector.
+// An inode is a file's contents, or a folder. A sector that is missing from inode.sectors reads as zeros. Sectors are
+// copied on write, so the maps inode.sectors and inode.durable can safely share them.
 type inode struct {
 	folder  bool
 	size    int64

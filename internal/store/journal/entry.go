@@ -22,8 +22,8 @@ const (
 	Ceiling     Kind = 4 // raises the ceiling: this node promises and accepts only ballots below Entry.Ceiling
 	Purge       Kind = 5 // removes the key's record: either a damaged copy, or a tombstone that is safe to drop
 	MarkDamaged Kind = 6 // the key's copy, described by Prior, is damaged
-	// Recheck makes some keys of a suspect leaf (see Suspect) untrusted again. These keys became trusted when they were
-	// rewritten, but their files have since lost the latest write.
+	// Recheck follows a Suspect entry (see below), which made a group of keys untrusted until they are rewritten.
+	// Recheck lists keys that were rewritten, but whose files then lost that write. These keys become untrusted again.
 	Recheck Kind = 9
 	// Suspect records that a leaf does not match its key files. A leaf is one hash in a partition's digest, and covers
 	// a group of keys. Each of these keys is untrusted until it is rewritten.

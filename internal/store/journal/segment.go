@@ -130,8 +130,8 @@ func (s *Segment) updateMaxDurable(h Header) {
 // a later batch's header may show that the incomplete batch had been synced. In that case, Trim reports the journal as
 // damaged.
 //
-// A segment's file may also still hold batches that an earlier recovery discarded. Trim discards them again. It finds
-// them through the next segment's first header, which records where the previous segment ended.
+// A segment's file may also still hold batches that an earlier recovery discarded. Trim discards them again. They lie
+// beyond the segment's true end, which the first header of the next segment records.
 func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]

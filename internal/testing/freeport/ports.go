@@ -4,7 +4,8 @@
 // daemon starts, or while it restarts. To prevent that, a process claims each port, and holds the claim until it exits.
 // The claim is a UDP socket with the same port number, which does not disturb TCP listeners. All ports lie below the
 // ephemeral range, which the kernel uses for outgoing connections (32768 and up). Otherwise a client could get a
-// daemon's port as its source port. That could keep the daemon from listening, or connect the client to itself.
+// daemon's port as its source port. The daemon could then not listen on that port, and a client that dials the port
+// could connect to itself.
 package freeport
 
 import (

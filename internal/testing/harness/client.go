@@ -104,8 +104,8 @@ func (r Response) TraceID() string {
 	return fields[1]
 }
 
-// NothingChanged reports whether the answer to a failed write says that nothing was changed. An 'outcome unknown'
-// answer does not count, even if it quotes one replica's error that ends in 'nothing was written'.
+// NothingChanged reports whether the answer to a failed write says that nothing was changed. It returns false for an
+// 'outcome unknown' answer. Such an answer may contain 'nothing was written', but only as a quote from one replica.
 func (r Response) NothingChanged() bool {
 	return bytes.Contains(r.Body, []byte("; nothing was ")) && !bytes.Contains(r.Body, []byte("outcome unknown"))
 }

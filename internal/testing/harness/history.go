@@ -291,7 +291,8 @@ func CheckLinearizable(ops []porcupine.Operation, dir string) error {
 	return fmt.Errorf("%w; see %s", err, file.Name())
 }
 
-// The kinds of operations that a client sends when no other client writes its keys. Mix gives their proportions.
+// The kinds of operations for a test client that is the only writer of its keys, unlike a HistoryClient. Mix gives
+// their proportions.
 const (
 	OpPutSmall = iota // up to SmallMax bytes
 	OpPutLarge        // too large to be stored in the journal

@@ -106,7 +106,7 @@ func conditions(expr string) ([]string, error) {
 }
 
 // operands splits an expression at the operators 'and', 'or' and 'unless'. A part that contains absent(x) is replaced
-// by x, because absent(x) yields no data while x exists.
+// by x, because the test expects data from every part, and absent(x) yields none while x exists.
 func operands(tree parser.Expr) []parser.Expr {
 	switch node := tree.(type) {
 	case *parser.ParenExpr:

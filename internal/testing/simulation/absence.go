@@ -2,9 +2,9 @@ package simulation
 
 import "time"
 
-// This file simulates long absences, in which one node is crashed or cut off while months pass for the others. Nothing
-// would happen in most of that time. So the absence takes only seconds of simulated time, and the wall clocks jump
-// forward during it.
+// This file simulates long absences, in which one node is crashed or cut off while months pass for the others. The
+// months are not simulated, because almost nothing would happen in them. Instead, the node is away for at most awayMax,
+// and meanwhile the nodes' wall clocks jump forward by weeks or months.
 
 // Limits of one absence.
 const (

@@ -15,8 +15,8 @@ import (
 // A checker verifies the invariants of one key. It sees all nodes at once, so it knows every version that was created,
 // and where each became durable.
 //
-// A record is chosen once a quorum holds it durably. A tombstone is proven once all replicas are known to hold it, and
-// may then be purged. A blind write replaces a state that is too damaged to be read.
+// This file uses three terms. A record is chosen once a quorum holds it durably. A tombstone is proven once all
+// replicas are known to hold it, and may then be purged. A blind write replaces a state that is too damaged to be read.
 type checker struct {
 	key     key.Key
 	hash    uint64
@@ -28,7 +28,7 @@ type checker struct {
 	namedParent map[register.Stamp]register.Stamp   // by version: the predecessor that the record itself names
 	parent      map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
 	tombstones  []register.Record                   // the proven tombstones, sorted by ballot
-	// holders records which nodes durably held a ballot's record in an epoch. Each value has one bit per node.
+	// holders tracks which nodes durably held a ballot's record in an epoch. Each value has one bit per node.
 	holders        map[epochBallot]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
@@ -217,10 +217,10 @@ func (c *checker) realParent(r *register.Record) (version register.Stamp) {
 	return version
 }
 
-// resolveVersion maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands
-// for. Other versions are returned unchanged. newestSeen is the newest version returned to any client before the
-// operation began. A correct answer is never older than newestSeen, so resolveVersion picks the first proven tombstone
-// that equals newestSeen or descends from it.
+// resolveVersion returns the version that an operation's answer really means. A nonzero version is returned unchanged.
+// The zero version ('no record') may stand for a purged tombstone. newestSeen is the newest version returned to any
+// client before the operation began. A correct answer is never older than newestSeen, so resolveVersion picks the first
+// proven tombstone that equals newestSeen or descends from it.
 func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.Stamp {
 	if !version.IsZero() || newestSeen.IsZero() {
 		return version
@@ -314,11 +314,11 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 // overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot.
 //
 // A blind write cannot name its real predecessor, so overwritten fills in that link. Among newVersion and its
-// ancestors, it finds the earliest blind write whose version is above the ballot. It then records in c.parent that this
-// write follows oldVersion. The result is false if there is no such blind write.
+// ancestors, it finds the earliest blind write whose version is later than the ballot (both are stamps). It then
+// records in c.parent that this write follows oldVersion. The result is false if there is no such blind write.
 //
-// The new link must not cut a version out of the chain. If the blind write already has a predecessor P, the chain
-// becomes P, ..., oldVersion, blind write. So the result is also false if oldVersion cannot be traced back to P.
+// The blind write may already have a predecessor P in c.parent. The new link replaces the link to P, but P must stay in
+// the chain. So oldVersion must descend from P, possibly through another blind write. Otherwise the result is false.
 func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp
 	for ; !newVersion.IsZero(); newVersion = c.parent[newVersion] {

@@ -33,9 +33,9 @@
 // tampering ends when no leaf is suspect and all digests are equal (converge.go).
 //
 // A key may have more damaged copies than the cluster can tolerate. The key is then unreadable until a blind write
-// replaces it. A blind write is an unconditional write that proceeds without knowing the previous state. The checker
-// allows a blind write to replace any state that was chosen at a lower ballot. After the faults, unreadable keys are
-// rewritten (unreadable.go).
+// replaces it. A blind write is an unconditional write that proceeds without knowing the previous state. So the checker
+// does not count a chosen state as lost if a blind write with a higher ballot replaces it. After the faults, unreadable
+// keys are rewritten (unreadable.go).
 //
 // Some bugs need several rare events at once. Profiles (profile.go) are presets that make such coincidences likely. In
 // addition, a scripted scenario keeps nodes offline for a year (absence_test.go). mutants_test.go injects deliberate

@@ -8,9 +8,10 @@ import (
 )
 
 // The ring's table says which nodes hold which partition. Its version number is called the epoch. Each partition also
-// has an epoch: that of the table in which its replica set last changed. The simulation publishes new tables, and nodes
-// receive them after a delay. In most runs, a new table imitates a partition move that was rolled back: the partition
-// has a higher epoch, but the same replicas as before. See moves.go for runs in which the replicas change.
+// has an epoch. If its replica set last changed in table 5, the partition's epoch is 5. The simulation publishes new
+// tables, and nodes receive them after a delay. In most runs, a new table imitates a partition move that was rolled
+// back: the partition has a higher epoch, but the same replicas as before. See moves.go for runs in which the replicas
+// change.
 
 // firstTable makes the table with which a run begins.
 func (w *world) firstTable() *ring.Table {

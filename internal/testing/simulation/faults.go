@@ -82,7 +82,7 @@ func (w *world) scheduleFaults() {
 	w.after(w.randDuration(w.profile.faultInterval), loop)
 }
 
-// The number of faults in a run is limited, so that clients make progress.
+// The numbers of faults and of epoch changes in a run are limited, so that clients make progress.
 const (
 	faultsMax = 80
 	epochsMax = 12

@@ -135,8 +135,9 @@ func (w *world) historyOf(c *checker) (ops []porcupine.Operation) {
 	return ops
 }
 
-// clockScale multiplies the clients' logical clock for porcupine, to make room between two ticks. A key goes through
-// fewer than clockScale states in one run, so each state can get its own time in that gap.
+// clockScale multiplies the clients' logical clock for porcupine, to make room between two ticks. Several unanswered
+// writes may take effect in one such gap, and each needs its own time to keep them in order. The gap is wide enough: a
+// key goes through fewer than clockScale states in one run.
 const clockScale = 1 << 12
 
 // earliestEffectTimes maps each chosen write to the earliest moment at which it may have taken effect.

@@ -117,12 +117,11 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 	})
 }
 
-// forgetLostCopies tells the invariant checkers that a node has lost its untrusted copies in a suspect leaf. It skips
-// the copies that are marked as damaged.
+// forgetLostCopies makes the invariant checkers stop counting a node's untrusted copies in a suspect leaf toward
+// quorums. Records that already have a quorum stay chosen. Copies that are marked as damaged are skipped.
 //
-// A write in flight may still count a lost copy toward its quorum, because the node had acknowledged that copy. The
-// store delays a leaf's repair until such writes have ended. So once the repair begins, the checkers can stop counting
-// the lost copies. A record that has no quorum yet must reach one without the lost copy.
+// It is called only when the leaf's repair begins. Before that, a write in flight may still count the node's
+// acknowledgement of a copy that has since been lost. The store delays the repair until such writes have ended.
 func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	damaged := make(map[key.Key]bool)
 	for k := range n.store.Damaged {
@@ -135,8 +134,8 @@ func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	}
 }
 
-// serveListing makes a node list the keys in the requested leaves. The simulation may have tampered with a file in
-// these leaves. The node then does not answer until a scrub (a check of all key files) has covered that file.
+// serveListing makes a node list the keys in the requested leaves. The node does not answer if one of their files was
+// tampered with and has not been scrubbed yet. Nothing is guaranteed about such a file (see tamper.go).
 func (w *world) serveListing(n *node, l inventory.ListRequest, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {
@@ -198,8 +197,8 @@ func (w *world) mendKeys(n *node, keys []key.Key, onDone func(failed int)) {
 	}
 }
 
-// raiseFloor durably raises a node's floor to a floor that another node reported. A node refuses any ballot whose
-// timestamp is at or below its floor.
+// raiseFloor durably raises node n's floor to the given time, which is another node's floor. A node refuses any ballot
+// whose timestamp is at or below its floor.
 func (w *world) raiseFloor(n *node, floor register.Time, onDone func(error)) {
 	if err := n.clock.Merge(floor, w.wallClock(n)); err != nil {
 		onDone(err)

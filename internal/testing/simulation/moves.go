@@ -72,9 +72,9 @@ func (w *world) advanceRing(n *node) {
 	})
 }
 
-// checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. It checks that a majority of
-// s.Next holds each key's newest chosen record (one that a quorum has stored durably). It also checks that each new
-// holder has discarded its copies from before the move.
+// checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. A record is chosen once a
+// quorum has stored it durably. A majority of s.Next must hold each key's newest chosen record. A joining node may have
+// held the partition in the past, and must have discarded those leftover copies.
 func (w *world) checkMoveCompletion(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {

@@ -37,7 +37,7 @@ type node struct {
 	removing        map[*checker]register.Stamp // by key: the ballot of the last record that it began to remove
 	readFailed      map[string]bool             // files whose read has failed once
 	unscrubbed      map[*checker]bool           // keys with tampered files that no scrub (file check) has seen yet
-	maybeSuspect    map[inventory.LeafID]bool   // leaves (groups of keys) that its store may distrust
+	maybeSuspect    map[inventory.LeafID]bool   // by leaf (group of keys): its store may distrust it
 	oldFiles        map[*checker]oldFile        // files that world.tamper may put back
 	clearing        map[inventory.LeafID]bool   // leaves whose Store.ClearSuspect call has not returned yet
 	away            bool                        // it reaches no node, and no node reaches it
@@ -226,7 +226,7 @@ func (w *world) diskError(n *node, op, name string) error {
 }
 
 // readError makes the read of a key file fail once. The store may then treat the copy as damaged, so the checker counts
-// the copy as damaged too. readError injects no failure that would leave a key without a majority of intact copies.
+// the copy as damaged too. readError injects the failure only if every key keeps a majority of intact copies.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tamperRate > 0 || n.readFailed[name] {
@@ -241,8 +241,8 @@ func (w *world) readError(n *node, name string) error {
 	return syscall.EIO
 }
 
-// periodicWork raises a node's ceiling, and its floor (the time up to which it refuses all ballots). It also removes
-// the tombstones that are ready to be purged.
+// periodicWork raises a node's ceiling and floor. The floor is the time up to which the node refuses all ballots.
+// periodicWork also removes the tombstones that are ready to be purged.
 func (w *world) periodicWork(n *node) {
 	now := n.clock.Time(w.wallClock(n))
 	n.acceptor.Tick(now)

@@ -225,7 +225,7 @@ var profiles = []struct {
 	{"moves", func(r *rand.Rand, p *profile) { // partitions move while clients write and nodes crash
 		movesProfile(r, p)
 	}},
-	{"moves and purges", func(r *rand.Rand, p *profile) { // partitions move while tombstones are purged early
+	{"moves and purges", func(r *rand.Rand, p *profile) { // partitions move while tombstones are purged quickly
 		ms := time.Millisecond
 		movesProfile(r, p)
 		p.purgeInterval, p.repairInterval, p.repairStallRate, p.floorLag = 10*ms, pick[time.Duration](r, 10, 40)*ms, pick(r, 0, 200), pick[time.Duration](r, 60, 150)*ms

@@ -12,9 +12,9 @@ import (
 // This file executes the decisions of package repair. It brings copies up to date, and purges tombstones that all
 // replicas hold. A repair or purge may stall between gathering information and acting on it.
 //
-// The simulation picks the copies to repair at random. The product finds them through hints (notes about missed writes)
-// and through periodic comparisons between replicas. Both affect only how soon a copy is repaired, so they are tested
-// in package virtual and not here.
+// The simulation picks the copies to repair at random. A real node finds them through hints (notes about missed writes)
+// and through periodic comparisons between replicas. Hints and comparisons affect only how soon a copy is repaired, so
+// they are tested in package virtual and not here.
 
 const (
 	backgroundMax = 150              // maximum number of background jobs of each kind in one run
@@ -96,8 +96,8 @@ func (w *world) repairRandomCopy(n *node) {
 	w.repairCopy(n, c, pick(w.rng, c.members...))
 }
 
-// repairCopy makes node n update the given holder's copy of a key. In the product, a node repairs its own copy after a
-// comparison, and another node's copy after a hint.
+// repairCopy makes node n update the given holder's copy of a key. The holder may be n or another node. A real node
+// repairs its own copy after a comparison, and another node's copy after a hint.
 func (w *world) repairCopy(n *node, c *checker, holder ring.NodeID) {
 	w.counts.Repairs++
 	last := holder

@@ -13,8 +13,8 @@ import (
 )
 
 // Tampering removes key files at a node, or replaces them with older versions. The product guarantees nothing about
-// such a key until a scrub (a background check of all key files) has checked it. Until then, requests for the key wait
-// at the simulated node. After the scrub, the node must not present the missing or outdated copy as valid.
+// such a key until a scrub (a background check of all key files) has checked it. Until then, the simulated node holds
+// back requests for the key. After the scrub, the node must not present the missing or outdated copy as valid.
 //
 // A scrub compares one hash per group of keys, called a leaf. It cannot tell which file of the leaf has changed, so it
 // marks the whole leaf as suspect. The node then distrusts all of the leaf's keys.
@@ -171,7 +171,7 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 		}
 	}
 	// Until the key file is written, n.store.Head answers from memory, and so cannot notice damage on the disk. In that
-	// case, rely on n.maybeSuspect alone.
+	// case, count the copy as untrusted if its leaf may be suspect.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}

@@ -40,7 +40,8 @@ func (w *world) rewrite(c *checker, deadline time.Duration, onDone func()) {
 	}
 	op := w.newOp(49, c, pick(w.rng, put, put, del), nil)
 	op.onDone = func() {
-		// A delete that found no value does not count as done. It is retried, because damaged copies may remain.
+		// Retry unless the result is done. Even a delete that found no value is retried, because it may have left
+		// damaged copies behind.
 		switch {
 		case op.result == done:
 			onDone()

@@ -16,8 +16,8 @@ const (
 	maxSimTime       = 400 * time.Hour  // limit of simulated time
 	finalReadTimeout = 30 * time.Second // time limit for a read once faults have ended
 	workInterval     = 1 * time.Second  // interval of a node's periodic work
-	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. Like the product,
-	// periodicWork raises the ceiling early: as soon as it is less than ceilingLead ahead of the clock.
+	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. Like a real node,
+	// periodicWork raises the ceiling in advance, once the clock comes within ceilingLead of the ceiling.
 	ceilingLead   = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
 	startUnixTime = 1_000_000_000 // start of simulated time, in Unix seconds
@@ -36,7 +36,7 @@ type world struct {
 	checkers  []*checker    // one per key
 	tables    []*ring.Table // the table of epoch i is tables[i-1]
 	target    *ring.Table   // the placement that partitions are moving towards
-	mutedNode ring.NodeID   // a node that ignores requests to compare moving partitions, or 0 for none
+	mutedNode ring.NodeID   // never answers when a node compares a moving partition with it; 0 for none
 
 	healed        bool // the faults are over
 	activeClients int  // clients that are not done

@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 
-// maxUnknownOutcomes is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown
-// outcome doubles the number of cases that porcupine, the linearizability checker, may have to try.
+// maxUnknownOutcomes is how many writes to a key may end with an unknown outcome before clients switch to a fresh key.
+// Each unknown outcome doubles the number of cases that porcupine, the linearizability checker, may have to try.
 const maxUnknownOutcomes = 6
 
 // A client does one operation after the other.

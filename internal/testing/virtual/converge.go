@@ -95,8 +95,8 @@ func (c *client) mustRead(m *machine, k key.Key) {
 	}
 }
 
-// describeDamaged describes a node with damaged copies or suspect leaves (digest hashes that do not match the key
-// files).
+// describeDamaged describes a node with damaged copies or suspect leaves. A leaf is a group of keys. It is suspect if
+// the node no longer trusts its copies of these keys.
 func (w *world) describeDamaged() string {
 	for _, m := range w.machines {
 		if st := m.incarnation.Load().store.Status(); st.Damaged > 0 || st.Suspects > 0 {

@@ -1,7 +1,7 @@
 // Package virtual tests the product's concurrent code by running whole clusters under random faults. That code consists
-// of the coordinators, replicas, repairers and stores, which drive the protocol's state machines. The runs cover hedged
-// requests, deadlines, one coordinator taking over a write from another, and staging (uploading a long value ahead of
-// its write). The stores run on simulated disks.
+// of the coordinators, replicas, repairers and stores, which drive the protocol's state machines. The tests exercise
+// hedged requests, deadlines, one coordinator taking over a write from another, and staging (uploading a long value
+// ahead of its write). The stores run on simulated disks.
 //
 // Package simulation drives the state machines one event at a time. This package instead runs a node's real goroutines
 // inside a testing/synctest bubble. Time in the bubble passes only while all goroutines wait, so hours of delays take
@@ -17,12 +17,12 @@
 // every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle
 // (converge.go). No goroutine may leak.
 //
-// The random seed determines each client's load, the faults and their times, and the random numbers that decide delays
-// and losses on each network path. It does not determine the order in which goroutines run, so a rerun may delay or
-// lose different messages. A seed that failed once is therefore likely, but not certain, to fail again.
+// The random seed determines each client's load, and the faults and their times. It also determines each network path's
+// sequence of delays and losses. But goroutines run in a different order each time, so those delays and losses may hit
+// different messages. A seed that failed once is therefore likely, but not certain, to fail again.
 //
-// Two things differ from a real node. First, a goroutine of a frozen node blocks only when it uses the disk, clock,
-// network or clients. Until then it keeps running, and the node's timers still fire. Second, a starting node does not
-// ask a majority whether its data directory is up to date. In the product, package node performs this check. The runs
-// here do not need the check, because they never replace a disk with an older one.
+// A node in these tests differs from a real node in two ways. First, a goroutine of a frozen node blocks only when it
+// uses the disk, clock, network or clients. Until then it keeps running, and the node's timers still fire. Second, a
+// starting node does not ask a majority whether its data directory is up to date. In the product, package node performs
+// this check. The runs here do not need the check, because they never replace a disk with an older one.
 package virtual

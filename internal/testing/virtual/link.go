@@ -81,7 +81,7 @@ func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler fun
 }
 
 // serve is the receiving side of exchange. Unless the request is lost, serve calls handler. The handler may run until
-// the caller's deadline, or until a message says that the caller has given up.
+// the caller's deadline. If the caller gives up earlier, the handler is canceled after a network delay.
 func serve[T any](ctx context.Context, s *session, handler func(ctx context.Context, s *session) T) (answer T, ok bool) {
 	if !s.transmit(s.netPath, "requests lost") {
 		return answer, false
@@ -163,10 +163,10 @@ func (in *incarnation) handleAsk(ctx context.Context, k key.Key, m register.Mess
 }
 
 // stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes
-// and staging ID. An answer to a Look (a request for the replica's record) also loses its history and metadata.
+// and staging ID. An answer to a Look (a request for the replica's record) usually loses its history and metadata too.
 //
-// The history and metadata stay if repair sent the Look to compare all copies of a key. Only the answer to such a Look
-// has a nonzero Clock.
+// The exception is a Look that repair sent to compare all copies of a key. stripForWire recognizes the answer to such a
+// Look by its nonzero Clock.
 func stripForWire(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {

@@ -50,7 +50,7 @@ func newProfile(seed uint64) profile {
 		maxFreeze:    pick(r, 300*ms, 4*time.Second, 45*time.Second), maxSkew: pick(r, 0, time.Second, 10*time.Hour),
 	}
 	p.replicas = pick(r, 3, p.nodes)
-	if r.chance(500) { // all clients contend for one key, and messages are delayed into later Paxos rounds
+	if r.chance(500) { // all clients contend for one key, and late messages arrive during later Paxos rounds
 		p.keys, p.clients, p.thinkTime = 1, 8, 5*ms
 		p.lateRate, p.maxLateDelay, p.faultInterval, p.maxDowntime = pick(r, 50, 150), pick(r, 1500*ms, 3*time.Second), pick(r, 1500*ms, 5*time.Second), time.Second
 	}

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A caller sends one request after the other through a blocking client library. With such a library, load.Conns
-// counts callers instead of connections.
+// A caller sends one request after the other through a blocking client library. With such a library, load.Conns is the
+// number of callers, not of connections.
 type caller struct {
 	load
 	send      func(ctx context.Context, key string) error

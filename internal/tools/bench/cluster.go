@@ -24,7 +24,7 @@ type operation struct {
 // The round trips for etcd are derived as follows. Two thirds of the clients talk to a follower, which forwards puts
 // and linearizable reads to the leader. Forwarding costs one round trip. The leader then needs one round trip to its
 // followers, for a put as well as for a linearizable read. Concurrent reads share that round trip (Raft, section 6.4),
-// but each of them waits for it.
+// but it counts in full for each read, because each must wait for the answer.
 func operations() []operation {
 	const forwardedShare = float64(numNodes-1) / numNodes
 	return []operation{

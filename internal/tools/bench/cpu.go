@@ -21,7 +21,7 @@ type cpuComparison struct {
 //   - A node runs an expensive checkpoint after a fixed amount of writes. All sides get equally many requests, so
 //     they reach their checkpoints in the same rounds.
 //   - A node writes its per-key files after it has responded, so this work outlasts the load. A side is thus charged
-//     for all its CPU time until its next load starts.
+//     for all its CPU time from the start of one load to the start of its next load.
 //
 // That charge includes CPU time that a side would use even without requests. This idle use is the same for every side,
 // so it would pull all ratios towards 1. For each pause between loads, compareCPU therefore subtracts the idle use.

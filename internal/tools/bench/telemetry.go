@@ -75,8 +75,8 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 	return b.measureScrapes(ctx, sides[1])
 }
 
-// startFromCopy starts a cluster from its own copy of a binary. Two identical copies of a binary can run at speeds that
-// differ by a few percent. Each repetition therefore runs a new copy, so that this difference averages out.
+// startFromCopy starts a cluster from its own copy of a binary. Even identical files can differ in speed by a few
+// percent. Each repetition therefore runs a new copy, so that this difference averages out.
 func (b *bench) startFromCopy(ctx context.Context, s *side, binary, collectorURL string, flags ...string) error {
 	program, err := os.ReadFile(binary)
 	if err != nil {

@@ -20,9 +20,9 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// Parameters of the client load. There are two kinds of clients. Hot-key clients share a few keys, which are new in
-// each step (one injection of faults, and the recovery). A ledger client has many keys to itself and writes each of
-// them rarely. It checks each answer against its own writes.
+// Parameters of the client load. A run consists of steps; each step injects faults and waits for the recovery. There
+// are two kinds of clients. Hot-key clients share a few keys, and get new keys in each step. A ledger client has many
+// keys to itself and writes each of them rarely. It checks each answer against its own writes.
 const (
 	hotKeysPerStep  = 8
 	directClients   = 1 // hot-key clients connected directly to each node

@@ -72,10 +72,11 @@ func (l *damageLog) nodes() []int {
 // maxScrubDuration is how long a scrub may take. A scrub is a node's background check of all its files.
 const maxScrubDuration = 3 * time.Minute
 
-// undetectedElsewhere reports whether another node may still have undetected damage in the named file's partition. A
-// node keeps a digest for each group of keys. When this tool deletes a key file, the group's digest no longer matches
-// the files. The mismatch remains even if the key is written again, and only a scrub detects it. Damage is therefore
-// treated as undetected until maxScrubDuration has passed.
+// undetectedElsewhere reports whether any node but the given one may have undetected damage in the file's partition.
+//
+// Damage counts as undetected until maxScrubDuration has passed, because some damage is found only by a scrub. For
+// example, a node keeps a digest for each group of keys. When this tool deletes a key file, the group's digest no
+// longer matches the files. The mismatch remains even if the key is written again.
 func (l *damageLog) undetectedElsewhere(node int, name string) bool {
 	for loc, d := range l.files {
 		if loc.node != node && partitionOf(loc.name) == partitionOf(name) && time.Since(d.damagedAt) < maxScrubDuration {

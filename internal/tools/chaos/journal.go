@@ -29,9 +29,9 @@ type journalDamage struct {
 
 // damageJournal kills a node and flips a bit of its journal. Half of the time, the bit is in the last batch.
 //
-// damageJournal first backs up the whole data directory, because even a refused start can change files outside the
-// journal. For example, a node that drops its last batch deletes the value files that the batch referred to. The
-// files are already gone when the other nodes detect the loss and tell the node not to serve.
+// damageJournal first makes a backup, which is restored if the node refuses to start. The backup covers the whole data
+// directory, because even a refused start can change files outside the journal. For example, a starting node drops its
+// damaged last batch and deletes that batch's value files. Only afterwards do the other nodes tell it not to serve.
 func (t *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()

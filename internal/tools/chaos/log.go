@@ -25,7 +25,8 @@ func (m *member) newLogLines() (string, error) {
 }
 
 // unexpectedLines returns the log lines that make the run fail: lines with a forbidden word, and lines at level
-// "error". An error is expected if errorsAllowed is set, or if it names a file or folder that this tool damaged.
+// "error". An "error" line is tolerated if errorsAllowed is set, or if the line names a file or folder that this tool
+// damaged.
 func unexpectedLines(log string, errorsAllowed bool, wasDamaged func(name string) bool) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimSpace(line)

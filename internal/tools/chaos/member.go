@@ -124,7 +124,7 @@ func (m *member) runSubcommand(ctx context.Context, subcommand string) error {
 }
 
 // join starts the node with -add, so that it joins as a new member with an empty data directory. Later starts omit the
-// flag, because the fault 'directory wiped' expects the node to refuse an empty directory.
+// flag. With -add, the node would accept an empty directory, but the fault 'directory wiped' expects a refusal.
 func (m *member) join() error {
 	flags := m.Flags
 	defer func() { m.Flags = flags }()

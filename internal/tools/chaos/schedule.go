@@ -66,8 +66,9 @@ func safetyOnlyKinds() []faultKind {
 	return []faultKind{majorityKilled, majorityPaused, split, allIsolated, clusterPowerCut}
 }
 
-// combinableKinds returns the kinds that can be combined with a second fault at another node. If the second fault is
-// clock skew, the cluster must stay available. If both faults are from this list, only safety is checked.
+// combinableKinds returns the kinds that can be combined with a second fault at another node. The second fault is
+// either clock skew or also from this list. With clock skew, the cluster must stay available. Otherwise only safety is
+// checked.
 func combinableKinds() []faultKind {
 	return []faultKind{killed, paused, isolated, inboundCut, outboundCut, linkCut, diskFull, powerCut}
 }
@@ -180,9 +181,9 @@ func (s *schedule) next() step {
 	return st
 }
 
-// incomplete reports whether a required step is still to be dealt. By default, the steps with the common kinds are
-// required. If s.part selects a subset of the deck, the whole subset is required. If s.only is set, no step is
-// required.
+// incomplete reports whether a required step is still to be dealt. A full campaign does not end before that step. By
+// default, the steps with the common kinds are required. If s.part selects a subset of the deck, the whole subset is
+// required. If s.only is set, no step is required.
 func (s *schedule) incomplete() bool {
 	commonSteps, otherSteps := s.steps()
 	required := len(commonSteps)

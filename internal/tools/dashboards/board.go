@@ -156,9 +156,9 @@ func stringArray(values ...string) dashboard.StringOrArrayOfString {
 // last minute has no such sample.
 const restarted = `changes(estorajed_start_timestamp_seconds{$cluster}[1m]) > 0 or time() - estorajed_start_timestamp_seconds{$cluster} < 60`
 
-// newVersion selects the nodes whose version has appeared within the last minute. A node that merely returns from an
-// outage would match too, so the second "unless" excludes it. Such a node has older samples from the last 24 hours, and
-// they all show its current version.
+// newVersion selects the nodes whose version has appeared within the last minute. A version also reappears when a node
+// returns from an outage. The second "unless" excludes this case: it drops a node that was seen earlier in the last 24
+// hours, and has had only one version in that time.
 const newVersion = `estorajed_build_info{$cluster} unless estorajed_build_info{$cluster} offset 1m unless ` +
 	`(last_over_time(estorajed_build_info{$cluster}[1d] offset 1m) and on (instance) count by (instance) (last_over_time(estorajed_build_info{$cluster}[1d])) == 1)`
 

@@ -53,8 +53,8 @@ func nodeAddresses(dataDir, firstAddr string) ([]string, error) {
 
 // moveDataDir moves a cluster's data folder to a new location. It returns an error if the cluster is running.
 //
-// If 'from' is a regular file, moveDataDir does nothing. The Makefile passes data/cluster as 'from'. The standalone
-// node (`make run`) keeps its data in ./data, and one of its own files is named "cluster".
+// If 'from' is a regular file, moveDataDir does nothing. This protects the standalone node (`make run`), which has a
+// file named data/cluster. The Makefile passes that same path as 'from'.
 func moveDataDir(from, to string) error {
 	if info, err := os.Stat(from); err != nil || !info.IsDir() {
 		return nil
