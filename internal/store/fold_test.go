@@ -232,6 +232,25 @@ func TestRenamingDoesNotHideDamage(t *testing.T) {
 	}
 }
 
+// A read that fails once says nothing about the file. The start must not skip the file and then remove the marker.
+func TestReadErrorDuringRenamingHidesNoKey(t *testing.T) {
+	disk := newSimDisk(t)
+	s := startStore(t, Config{FS: ignoringCase(disk)})
+	s.mustPut("Foo", 1, []byte("v"))
+	s.stop()
+
+	disk.Inject(func(op, name string) error {
+		if op == "read" && strings.HasPrefix(name, keysDir+"/") {
+			return syscall.EIO
+		}
+		return nil
+	})
+	if _, err := Open(Config{FS: disk, Partitions: simPartitions, Locate: simLocate}); !errors.Is(err, syscall.EIO) {
+		t.Errorf("Open returned %v; want the read error", err)
+	}
+	startStore(t, Config{FS: disk.Kill()}).mustGet("Foo", []byte("v"))
+}
+
 func TestRenamingLeavesEditorsBackupInPlace(t *testing.T) {
 	fs := newFoldedDisk(t, true)
 	_, part := simLocate("Foo")

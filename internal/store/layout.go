@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -374,15 +375,20 @@ func (s *Store) renameKeyFile(folder, from string, k key.Key, t *keyfile.Trailer
 	return s.fs.Rename(from, parent(from)+"/"+s.fileName(k))
 }
 
-// peekTrailer returns the trailer of a key file, whichever key it holds. It returns nil if the trailer is damaged.
+// peekTrailer returns the trailer of a key file, whichever key it holds. It returns nil if the trailer is damaged. A
+// failed read is an error instead, because the next read may find the file intact.
 func (s *Store) peekTrailer(name string) (*keyfile.Trailer, error) {
 	f, err := s.fs.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	if t, err := keyfile.ReadTrailer(f); err == nil {
-		return &t, nil
+	t, err := keyfile.ReadTrailer(f)
+	if _, readFailed := errors.AsType[syscall.Errno](err); readFailed {
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	return nil, nil
+	if err != nil {
+		return nil, nil
+	}
+	return &t, nil
 }
