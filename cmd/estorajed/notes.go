@@ -19,7 +19,7 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 	}
 	if c.literalDataPath {
 		absPath, _ := filepath.Abs(c.DataPath)
-		note("dataPath", "the path is used as typed, without expanding ~ or $NAME, because the unexpanded path already holds a node's data: "+absPath)
+		note("dataPath", "~ and $NAME are not expanded, because the path as typed already holds a node's data: "+absPath)
 	}
 	for _, s := range c.Settings {
 		if s.overridden != "" {

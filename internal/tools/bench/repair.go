@@ -32,7 +32,7 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 	}
 	fmt.Printf("The cluster has %d keys. The third node is killed, %d keys are overwritten, and the node is restarted. %d connections send requests throughout. The p99 latency is measured for each period of %v. The table shows the median of these values. "+
 		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", catchUpKeys, missedWrites, lightConns, 2*b.duration)
-	fmt.Println("| operation | p99 before, ms | p99 after a start with nothing missed, ms | p99 during repair, ms | p99 during repair, relative to before | target | ratio to a start with nothing missed | time until copies are equal, s | target |")
+	fmt.Println("| operation | p99 before, ms | p99 after a restart without missed writes, ms | p99 during repair, ms | p99 during repair, relative to before | target | ratio to a restart without missed writes | time until copies are equal, s | target |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		if err := b.measureRejoin(ctx, s, method); err != nil {

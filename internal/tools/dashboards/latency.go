@@ -33,7 +33,7 @@ func latencyBoard() board {
 			}},
 			{title: "Request latency by stage, p99", panels: panels{
 				barGauge(10, "Write latency by stage", units.Seconds,
-					"Each bar is a stage of a request. A stage whose name starts with a dash is part of the less indented stage above it. Normal: the disk sync takes most of the time. The bottleneck is the lowest stage that is still slow. See EstorajedLatencyHigh in the runbook.",
+					"Each bar is a stage of a request. A stage whose name starts with a dash is part of the less indented stage above it. Normal: the disk sync takes most of the time. The bottleneck is the most indented stage that is still slow. See EstorajedLatencyHigh in the runbook.",
 					instantQuery("request, including waits for the client", recentP99("estorajed_http_request_duration_seconds", keyRequests+`,method=~"POST|PUT",code_class="2xx"`)),
 					instantQuery("operation", recentP99(opDuration, `$nodes,op="put"`)),
 					instantQuery("- waits for the key's lock", recentP99("estorajed_coordinator_turn_wait_seconds", "$nodes")),
@@ -46,7 +46,7 @@ func latencyBoard() board {
 					instantQuery("    - disk sync", recentP99("estorajed_journal_sync_duration_seconds", "$nodes"))).
 					Span(half).Height(11),
 				barGauge(11, "Read latency by stage", units.Seconds,
-					"Each bar is a stage of a request. A stage whose name starts with a dash is part of the less indented stage above it. Normal: most of the time goes to the stage 'a majority reports the key's version'. The bottleneck is the lowest stage that is still slow. See EstorajedLatencyHigh in the runbook.",
+					"Each bar is a stage of a request. A stage whose name starts with a dash is part of the less indented stage above it. Normal: most of the time goes to the stage 'a majority reports the key's version'. The bottleneck is the most indented stage that is still slow. See EstorajedLatencyHigh in the runbook.",
 					instantQuery("request, including waits for the client", recentP99("estorajed_http_request_duration_seconds", keyRequests+`,method="GET",code_class="2xx"`)),
 					instantQuery("operation", recentP99(opDuration, `$nodes,op="get"`)),
 					instantQuery("- forwarded to another node", recentP99("estorajed_peer_request_duration_seconds", `$nodes,kind="get"`)),
@@ -119,7 +119,7 @@ func latencyBoard() board {
 					query("written", p99("estorajed_http_request_body_bytes", `$nodes,route="/{key}"`)),
 					query("read", p99("estorajed_http_response_body_bytes", `$nodes,route="/{key}"`))),
 				graph(42, "Writes forwarded due to contention", units.OpsPerSecond,
-					"Writes that a replica forwarded because other clients were writing the same key. Normal: a small share of all writes. If not, spread the writes over more keys, or finish any upgrade in progress. The series 'with a promise' is 0 on every node that runs this release.",
+					"Writes that a replica forwarded because other clients were writing the same key. Normal: a small share of all writes. If not, spread the writes over more keys, or finish any upgrade in progress. The series 'with a promise' is unused and stays at 0.",
 					query("forwarded", rate("estorajed_coordinator_forwards_total", `$nodes,reason="preferred"`)),
 					query("with a promise", rate("estorajed_coordinator_promises_total", "$nodes"))),
 				graph(43, "Writes without a known outcome", units.OpsPerSecond,

@@ -25,7 +25,7 @@ func repairBoard() board {
 					"Nodes that are still catching up after an outage. Normal: 0, except for a while after a restart. If catching up takes hours, see EstorajedCopiesDiffer in the runbook.",
 					instantQuery("", `sum(estorajed_repair_catching_up{$cluster})`)).Thresholds(warnAt(threshold{1, "orange"})),
 				statPanel(6, "Time since last match", units.Seconds,
-					"Nodes regularly compare their copies in pairs. This panel shows the longest time that any pair of running nodes has gone without a match. Normal: a few minutes. If the time is longer, the copies differ or are not being compared. The panel turns orange after two hours. See EstorajedCopiesDiffer in the runbook.",
+					"Nodes regularly compare their copies in pairs. This panel shows the longest time that any pair of running nodes has gone without finding its copies equal. Normal: a few minutes. If the time is longer, the copies differ or are not being compared. The panel turns orange after two hours. See EstorajedCopiesDiffer in the runbook.",
 					instantQuery("", `time() - min((estorajed_repair_last_agreement_timestamp_seconds{$cluster} > 0) and estorajed_peer_up{$cluster} == 1)`)).
 					Decimals(0).Thresholds(warnAt(threshold{7200, "orange"})).NoValue("not yet"),
 			}},
@@ -81,7 +81,7 @@ func repairBoard() board {
 					query("{{instance}}: stored", `sum by (instance) (estorajed_store_tombstones{$nodes})`),
 					query("{{instance}}: about to be purged", `sum by (instance) (estorajed_replica_proven_tombstones{$nodes})`)),
 				graph(41, "Deletes confirmed by all replicas", units.OpsPerSecond,
-					"Deletes that every replica is known to have seen. Their tombstones can be removed. Normal: follows the rate of deletes, a few minutes later. The result 'error' means that a replica could not yet be told to remove the tombstone. If errors last, run 'estorajed status', and start the nodes that are down.",
+					"Deletes that every replica is known to have seen. Their tombstones can be removed. Normal: the same rate as deletes, a few minutes later. The result 'error' means that a replica could not yet be told to remove the tombstone. If errors last, run 'estorajed status', and start the nodes that are down.",
 					query("{{result}}", rate("estorajed_repair_tombstones_proven_total", "$nodes", "result"))),
 				graph(42, "Partitions compared", units.OpsPerSecond,
 					"Partitions are compared by digest, which needs little traffic. Normal: the result is 'equal'. The result 'divergent' means that the digests differed in two checks a second apart. If it persists, see EstorajedCopiesDiffer in the runbook.",
