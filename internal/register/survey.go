@@ -16,8 +16,8 @@ import (
 // Suppose that a replica answers the survey with a value, and that the key is then deleted. The survey has advanced
 // that replica's clock. So the clock is past the survey's start when the replica stores the tombstone. Before the
 // tombstone is purged, every replica must confirm that it holds the tombstone. These confirmations are the proof (see
-// Proof). Each confirmation carries its sender's clock, and the proof's time is no earlier than any of these clocks. So
-// the proof's time is also past the survey's start.
+// Proof). Each confirmation carries its sender's clock. The proof gets a time that is no earlier than any of these
+// clocks. So the proof's time is also past the survey's start.
 //
 // Each replica keeps a time called the floor (Acceptor.Floor). It refuses the result of any survey that started before
 // the floor. A replica purges the tombstone only after its floor has passed the proof's time. So a replica that has

@@ -123,7 +123,7 @@ func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.Strin
 // only needs to be renamed.
 //
 // No id is used twice, so the delayed removal of an old staged file cannot delete a newer one. An uploaded value gets a
-// fresh id. A value that reuseBytes copies from the key's existing file gets the new record's ballot as its id.
+// fresh id. A value copied from the key's existing file (see reuseBytes) uses its record's ballot, which is unique too.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the

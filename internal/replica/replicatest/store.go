@@ -119,8 +119,8 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return s.copies[k].record, nil
 }
 
-// Peek implements replica.Store. If the Before hook is set, Peek reports that the key is not in memory. Otherwise
-// callers would assume that Head and Read do not block, but the hook can block them.
+// Peek implements replica.Store. The Before hook can block Head and Read. So if that hook is set, Peek reports that the
+// key is not in memory.
 func (s *Store) Peek(k key.Key, _ bool) (register.Stamp, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

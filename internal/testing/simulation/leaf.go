@@ -120,8 +120,8 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
 // forgetLostCopies makes the invariant checkers stop counting a node's untrusted copies in a suspect leaf toward
 // quorums. Records that already have a quorum stay chosen. Copies that are marked as damaged are skipped.
 //
-// It is called only when the leaf's repair begins. Before that, a write in flight may still count the node's
-// acknowledgement of a copy that has since been lost. The store delays the repair until such writes have ended.
+// It is called only when the leaf's repair begins. A node may acknowledge a write and then lose its copy, while the
+// write still counts the acknowledgement. The store delays the repair until such writes have ended.
 func (w *world) forgetLostCopies(n *node, suspect inventory.LeafID) {
 	damaged := make(map[key.Key]bool)
 	for k := range n.store.Damaged {

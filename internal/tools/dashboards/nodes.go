@@ -30,7 +30,8 @@ func nodeStateExpr() string {
 		selfReported = append(selfReported, fmt.Sprintf(`%d * sum by (instance) (estorajed_state{$nodes,state=%q})`, i, state))
 	}
 	peerReported := `max by (instance) (label_replace(max by (peer) (estorajed_peer_up{$cluster}), "instance", "$1", "peer", "(.+)"))`
-	// After the "or" comes 100 * peerReported - 1, which maps 0 to stateDown and 1 to stateNoMetrics.
+	// If a node reports no state, the expression below falls back to peerReported. It maps 0 to stateDown, and 1 to
+	// stateNoMetrics.
 	//
 	// peerReported covers the whole cluster, but selfReported covers only the nodes selected on the dashboard. The
 	// "unless" removes from peerReported each node that has metrics. Without it, a healthy node that is not selected
