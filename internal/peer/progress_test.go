@@ -24,7 +24,7 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 		{"the directory is unchanged", Progress{5, "e", 100, 7}, ""},
 		{"the directory is ahead", Progress{6, "f", 200, 8}, ""},
 		{"the directory is from a release that does not record IncarnationID", Progress{5, "", 100, 7}, ""},
-		{"the incarnation number is lower", Progress{4, "d", 100, 7}, "start 5 was already seen"},
+		{"the incarnation number is lower", Progress{4, "d", 100, 7}, "start number 5 was already seen"},
 		{"the incarnation number is the same, but IncarnationID differs", Progress{5, "x", 200, 7}, "another copy"},
 		{"the journal is shorter", Progress{5, "e", 99, 7}, "its journal ends at 0x63"},
 		{"the journal is shorter despite a higher incarnation number", Progress{6, "f", 99, 7}, "its journal ends at"},
@@ -132,7 +132,7 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 		past Progress
 		want string
 	}{
-		{"an earlier start", Progress{Start: 6, IncarnationID: "six", LSN: 70, Epoch: 1}, "start 7 was already seen"},
+		{"an earlier start", Progress{Start: 6, IncarnationID: "six", LSN: 70, Epoch: 1}, "start number 7 was already seen"},
 		{"a shorter journal", Progress{Start: 7, IncarnationID: "seven", LSN: 60, Epoch: 1}, "its journal ends at 0x3c"},
 		{"another copy", Progress{Start: 7, IncarnationID: "other", LSN: 90, Epoch: 1}, "another copy"},
 	} {
