@@ -124,6 +124,9 @@ func (c *Cluster) tryUpdateIntent(ctx context.Context, etcd *clientv3.Client, ch
 
 // PublishTable replaces the ring table in etcd by compare-and-swap. It fails unless the stored table still has the
 // given revision (View.TableRevision).
+//
+// PublishTable also fails if t brings a removed node back into the ring. The caller may have planned t before it
+// learned of the removal. The removed node stops soon, so its partitions could lose their quorum.
 func (c *Cluster) PublishTable(ctx context.Context, revision int64, t *ring.Table) error {
 	etcd, err := c.etcdClient()
 	if err != nil {
@@ -136,11 +139,20 @@ func (c *Cluster) PublishTable(ctx context.Context, revision int64, t *ring.Tabl
 	if snap[tableKey] == nil || snap[tableKey].ModRevision != revision {
 		return errConflict
 	}
+	stored, err := snap.view()
+	if err != nil {
+		return err
+	}
+	for _, node := range stored.Expelled {
+		if t.HasNode(node) && !stored.Table.HasNode(node) {
+			return errConflict
+		}
+	}
 	value, err := t.Encode()
 	if err != nil {
 		return err
 	}
-	return c.commit(ctx, etcd, snap.unchanged(tableKey), clientv3.OpPut(tableKey, string(value)))
+	return c.commit(ctx, etcd, snap.unchanged(tableKey, expelledKey), clientv3.OpPut(tableKey, string(value)))
 }
 
 // commit carries out all changes if all conditions hold, or else returns errConflict.

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 
@@ -61,6 +62,29 @@ func TestTableHasOneSuccessor(t *testing.T) {
 	}
 	for _, n := range nodes {
 		waitUntil(t, n.name+" knows the table", func() bool { v, _ := n.lastView(); return v.Table.Epoch == next.Epoch })
+	}
+}
+
+// A node's view can lag behind the intent. For a moment, a removed node then looks like a member that nobody wants
+// removed. A plan made in that moment gives it partitions, which would never have a quorum again once it has stopped.
+func TestRemovedNodeGetsNoPartitionsBack(t *testing.T) {
+	t.Parallel()
+	nodes := runCluster(t, 1)
+	c, before := nodes[0].instance, *nodes[0].storedView
+	if _, err := etcdClient(t, nodes).Put(t.Context(), "/estorajed/agreed/expelled", "[9]"); err != nil {
+		t.Fatal(err)
+	}
+	publishMoveTo := func(joiner ring.NodeID) error {
+		next := &ring.Table{Epoch: before.Table.Epoch + 1, Sets: slices.Clone(before.Table.Sets)}
+		self := next.Sets[0].Current[0]
+		next.Sets[0] = ring.Set{Epoch: next.Epoch, Current: []ring.NodeID{self}, Next: []ring.NodeID{self, joiner}}
+		return c.PublishTable(t.Context(), before.TableRevision, next)
+	}
+	if err := publishMoveTo(9); err == nil {
+		t.Fatal("a table that gives a partition to the removed node was published")
+	}
+	if err := publishMoveTo(8); err != nil {
+		t.Errorf("a table that gives a partition to another node was refused: %v", err)
 	}
 }
 
