@@ -209,9 +209,14 @@ func (s *stack) checkNodeFailure() {
 			reads++
 		}
 	})
+	stopReading := sync.OnceFunc(func() {
+		close(done)
+		wg.Wait()
+	})
+	defer stopReading() // also after a failure, which stops the stack
 	s.run("docker-compose", "kill", "node2")
 	s.eventually(func() error {
-		down, err := s.query(`max by (instance) (label_replace(estorajed_peer_up == 0, "instance", "$1", "peer", "(.*)"))`)
+		down, err := s.query(`label_replace(min by (peer) (estorajed_peer_up), "instance", "$1", "peer", "(.*)")`)
 		if err == nil && down["node2"] != "0" {
 			err = fmt.Errorf("the other nodes do not report node2 as down: %v", down)
 		}
@@ -225,8 +230,7 @@ func (s *stack) checkNodeFailure() {
 		}
 		return err
 	})
-	close(done)
-	wg.Wait()
+	stopReading()
 	s.t.Logf("%d reads while node2 was killed and came back", reads)
 	if resp, err := http.Get(s.storeURL + "/_health"); err != nil {
 		s.t.Error(err)
