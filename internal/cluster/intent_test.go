@@ -12,12 +12,7 @@ import (
 
 func TestIntentReachesAllNodes(t *testing.T) {
 	t.Parallel()
-	nodes := newNodes(t, 3)
-	formCluster(t, nodes)
-	for _, n := range nodes {
-		n.run()
-	}
-	waitConnected(t, nodes...)
+	nodes := runCluster(t, 3)
 	var wg sync.WaitGroup
 	for _, n := range nodes { // all nodes change the intent concurrently
 		wg.Go(func() {
@@ -46,12 +41,7 @@ func TestIntentReachesAllNodes(t *testing.T) {
 // Two nodes may compute the next ring table at the same time. Only one of the two tables may be published.
 func TestTableHasOneSuccessor(t *testing.T) {
 	t.Parallel()
-	nodes := newNodes(t, 3)
-	formCluster(t, nodes)
-	for _, n := range nodes {
-		n.run()
-	}
-	waitConnected(t, nodes...)
+	nodes := runCluster(t, 3)
 	before, _ := nodes[0].lastView()
 	next := &ring.Table{Epoch: before.Table.Epoch + 1, Sets: before.Table.Sets}
 	if err := nodes[1].instance.PublishTable(t.Context(), before.TableRevision, next); err != nil {

@@ -14,12 +14,7 @@ import (
 // copy, so the operator must accept a possible loss of data.
 func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	t.Parallel()
-	nodes := newNodes(t, 5)
-	formCluster(t, nodes)
-	for _, n := range nodes {
-		n.run()
-	}
-	waitConnected(t, nodes...)
+	nodes := runCluster(t, 5)
 	if _, err := nodes[0].instance.Forget(t.Context(), "node_5", true); err == nil {
 		t.Error("a node that is alive was forgotten; want an error")
 	}
@@ -68,12 +63,7 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 // remaining nodes still have all keys.
 func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 	t.Parallel()
-	nodes := newNodes(t, 5)
-	formCluster(t, nodes)
-	for _, n := range nodes {
-		n.run()
-	}
-	waitConnected(t, nodes...)
+	nodes := runCluster(t, 5)
 	// start starts a successor with an empty directory and ports of its own.
 	start := func(predecessor *node) *node {
 		t.Helper()

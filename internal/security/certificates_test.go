@@ -130,14 +130,21 @@ func TestCertificateRenewedBeforeWatchIsLoaded(t *testing.T) {
 	})
 }
 
-func TestCertificateInstalledEarlyIsLoadedOnceValid(t *testing.T) {
-	current, future := t.TempDir(), t.TempDir()
+// issueCurrentAndFuture issues two certificates for node_1, and returns their folders. The clock starts over in each
+// synctest bubble. So in the next bubble, the first certificate is valid, and the second becomes valid after a minute.
+func issueCurrentAndFuture(t *testing.T) (current, future string) {
+	current, future = t.TempDir(), t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		mustIssue(t, current, node1)
 		<-time.After(clockSlack + time.Minute)
 		mustIssue(t, future, node1)
 	})
-	synctest.Test(t, func(t *testing.T) { // the clock starts over, so the second certificate becomes valid in a minute
+	return current, future
+}
+
+func TestCertificateInstalledEarlyIsLoadedOnceValid(t *testing.T) {
+	current, future := issueCurrentAndFuture(t)
+	synctest.Test(t, func(t *testing.T) {
 		folder := filepath.Join(current, "node_1")
 		c := mustOpen(t, folder)
 		first := c.Expires()
@@ -239,13 +246,8 @@ func blockFile(t *testing.T, path string) (restore func()) {
 }
 
 func TestFailedCopyIsReportedAndRetried(t *testing.T) {
-	current, future := t.TempDir(), t.TempDir()
+	current, future := issueCurrentAndFuture(t)
 	synctest.Test(t, func(t *testing.T) {
-		mustIssue(t, current, node1)
-		<-time.After(clockSlack + time.Minute)
-		mustIssue(t, future, node1)
-	})
-	synctest.Test(t, func(t *testing.T) { // the clock starts over, so the second certificate becomes valid in a minute
 		folder := filepath.Join(current, "node_1")
 		c := mustOpen(t, folder)
 		first := c.Expires()
