@@ -78,6 +78,28 @@ func TestRemovedNodeGetsNoPartitionsBack(t *testing.T) {
 	}
 }
 
+// A replaced node stays in the table until its partitions have moved, and each step of those moves is a new table.
+func TestTableMayKeepRemovedNodeThatItHolds(t *testing.T) {
+	t.Parallel()
+	nodes := runCluster(t, 1)
+	c, view := nodes[0].instance, *nodes[0].storedView
+	sets := slices.Clone(view.Table.Sets)
+	sets[0] = ring.Set{Epoch: view.Table.Epoch + 1, Current: []ring.NodeID{sets[0].Current[0], 9}}
+	if err := c.PublishTable(t.Context(), view.TableRevision, &ring.Table{Epoch: view.Table.Epoch + 1, Sets: sets}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := etcdClient(t, nodes).Put(t.Context(), "/estorajed/agreed/expelled", "[9]"); err != nil {
+		t.Fatal(err)
+	}
+	waitUntil(t, "the node knows the table", func() bool {
+		view, _ = nodes[0].lastView()
+		return view.Table != nil && view.Table.HasNode(9)
+	})
+	if err := c.PublishTable(t.Context(), view.TableRevision, &ring.Table{Epoch: view.Table.Epoch + 1, Sets: sets}); err != nil {
+		t.Errorf("a table that keeps the removed node was refused: %v", err)
+	}
+}
+
 func TestIntentHoldsForItsTime(t *testing.T) {
 	intent := cluster.Intent{Nodes: map[string]cluster.NodeIntent{
 		"drained": {Drain: true}, "stopping": {Drain: true, Start: 3}, "heavy": {Weight: 5, FlagWeight: 1},

@@ -321,3 +321,33 @@ func TestUnansweredLookIsCancelledWithItsRead(t *testing.T) {
 		})
 	}
 }
+
+func TestSlowReplicaStoresWriteThatOthersHaveDecided(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		slow := c.nodes[2]
+		slow.delay = 100 * time.Millisecond
+		c.nodes[0].mustPut(t, "k", "v")
+		if rec, err := slow.store.Head(t.Context(), "k"); err != nil || rec.Present() {
+			t.Fatalf("the write waited for the slow replica; error %v", err)
+		}
+		c.nodes[0].Wait()
+		if rec, err := slow.store.Head(t.Context(), "k"); err != nil || !rec.Present() {
+			t.Errorf("the slow replica lacks the write; error %v", err)
+		}
+	})
+}
+
+func TestPhaseEndsAtDeadlineOfItsOperation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 1500 * time.Millisecond // ends in the middle of the second round
+		c := newCluster(t, 3, func(_ int, c *coordinator.Config, _ *replicatest.Store) { c.Timeout = timeout })
+		c.nodes[1].dropsMessages.Store(true)
+		c.nodes[2].dropsMessages.Store(true)
+		began := time.Now()
+		_, _, err := c.nodes[0].Get(t.Context(), "k")
+		if _, noQuorum := errors.AsType[*register.QuorumError](err); !noQuorum || time.Since(began) != timeout {
+			t.Errorf("the read returned %v after %v; want no quorum after %v", err, time.Since(began), timeout)
+		}
+	})
+}

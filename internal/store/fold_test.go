@@ -214,6 +214,37 @@ func TestNewerOfTwoFilesOfOneKeySurvivesRenaming(t *testing.T) {
 	}
 }
 
+// The old value must leave its folder durably before the tombstone gets its name. Otherwise both files would have
+// correct names after a power cut, and reads would find the value first.
+func TestDeletedKeyStaysDeletedIfPowerFailsDuringRenaming(t *testing.T) {
+	_, part := simLocate("Foo")
+	folder := folderName(part, 1)
+	forEachPowerCut(t, func(t *testing.T, disk *disktest.Disk, syncEach bool) {
+		startStore(t, Config{FS: ignoringCase(disk)}).stop()
+		plantKeyFile(t, disk, folder+"/k-Foo", "Foo", 1)
+		plantKeyFile(t, disk, folder+"/deleted/"+key.HashedName("Foo"), "Foo", 2)
+		if err := disk.SyncAll(); err != nil {
+			t.Fatal(err)
+		}
+		renames := 0
+		disk.Inject(func(op, _ string) error {
+			if renames == 2 { // the value went to quarantine, and the tombstone got its name
+				return syscall.EMFILE
+			}
+			if op == "rename" {
+				renames++
+			}
+			return nil
+		})
+		if _, err := Open(Config{FS: disk, Partitions: simPartitions, Locate: simLocate, SyncEach: syncEach}); err == nil {
+			t.Fatal("Open succeeded; want it to stop before it syncs its renames")
+		}
+		if rec, _, err := startStore(t, Config{FS: disk.PowerCut(), SyncEach: syncEach}).get("Foo"); err != nil || rec.Kind != register.Tombstone {
+			t.Errorf("Foo has kind %v, error %v; want a tombstone", rec.Kind, err)
+		}
+	})
+}
+
 // A damaged file may have held the newer record, so the key's other file must not be served in its place.
 func TestRenamingDoesNotHideDamage(t *testing.T) {
 	for _, ignoreCase := range []bool{false, true} {
