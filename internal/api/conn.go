@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/estorajed/estorajed/internal/socket"
 )
 
 const (
@@ -46,21 +46,12 @@ func (l *listener) Accept() (net.Conn, error) {
 		// TCP keep-alive notices a vanished peer within a minute. If keep-alive cannot be set, the client is served
 		// anyway.
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 10 * time.Second, Count: 4})
-		limitUnsent(tcp)
 	}
-	accepted := &conn{Conn: c, server: l.server, awaitingFirstRequest: true, release: sync.OnceFunc(l.server.connLimiter.Release)}
+	socket.LimitUnsent(c, maxUnsentBytes)
+	accepted := &conn{Conn: socket.Wrap(c), server: l.server, awaitingFirstRequest: true, release: sync.OnceFunc(l.server.connLimiter.Release)}
 	accepted.authenticated.Store(l.server.config.Tokens == nil && l.server.config.TLS == nil)
 	accepted.markIdle()
 	return accepted, nil
-}
-
-// limitUnsent limits the unsent data that waits in the kernel for a slow reader. The kernel's default is megabytes.
-func limitUnsent(c *net.TCPConn) {
-	if raw, err := c.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
-		})
-	}
 }
 
 func (l *listener) Close() error {

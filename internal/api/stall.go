@@ -3,11 +3,10 @@ package api
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/estorajed/estorajed/internal/socket"
 )
 
 // Clients may be slow, and may pause. Examples are a paused media player, a client on a slow link, and a database dump
@@ -127,7 +126,7 @@ func (c *conn) endStall() {
 // closeLater returns false if there is no unsent data, if the server is aborting its requests, or if Server.stalled has
 // no free slot. The caller must then close the connection itself.
 func (c *conn) closeLater() bool {
-	if info := c.tcpInfo(); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
+	if info := socket.Info(c.Conn); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
 		return false
 	}
 	select {
@@ -166,7 +165,7 @@ const (
 )
 
 func (c *conn) stillSending() bool {
-	info := c.tcpInfo()
+	info := socket.Info(c.Conn)
 	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
 }
 
@@ -174,29 +173,11 @@ func (c *conn) stillSending() bool {
 // progress much sooner than a completed Write does. A blocked Write continues only after much of the kernel's send
 // buffer has drained, which can take minutes.
 func (c *conn) ackAdvanced() bool {
-	info := c.tcpInfo()
+	info := socket.Info(c.Conn)
 	if info == nil {
 		return false
 	}
 	before := c.acked
 	c.acked = info.Bytes_acked
 	return c.acked != before
-}
-
-// tcpInfo returns the kernel's state of the connection, or nil if there is none.
-func (c *conn) tcpInfo() (info *unix.TCPInfo) {
-	tcp, ok := c.Conn.(*net.TCPConn)
-	if !ok {
-		return nil
-	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return nil
-	}
-	_ = raw.Control(func(fd uintptr) {
-		if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			info = got
-		}
-	})
-	return info
 }

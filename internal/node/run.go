@@ -7,6 +7,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/socket"
 	"github.com/estorajed/estorajed/internal/store"
 )
 
@@ -52,7 +53,9 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	// peers ask the same about their directories, so the peer server must start first. Otherwise, nodes that start
 	// together would wait for each other forever. The peer server stops as soon as this node learns that its directory
 	// was rolled back.
-	t.peers = t.launch(n.haltCtx, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
+	t.peers = t.launch(n.haltCtx, func(ctx context.Context) error {
+		return p.peers.Serve(ctx, n.config.Network.Listen(socket.Listener{Listener: n.peerListener}))
+	})
 	if err := n.checkAndActivate(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())
 		t.peers = nil

@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"net"
 
-	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+
+	"github.com/estorajed/estorajed/internal/socket"
 )
 
 // noCredentials turns gRPC's own TLS off. If nodes use TLS, Config.Dial and Serve's listener provide it.
@@ -20,32 +21,13 @@ func noCredentials() credentials.TransportCredentials { return insecure.NewCrede
 func (p *Peers) dial(ctx context.Context, address string) (net.Conn, error) {
 	dial := p.config.Dial
 	if dial == nil {
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return (&net.Dialer{}).DialContext(ctx, "tcp", address)
-		}
+		dial = socket.Dial
 	}
 	c, err := dial(ctx, address)
 	if err == nil {
-		limitUnsentBytes(c)
+		socket.LimitUnsent(c, unsentBytesMax)
 	}
 	return c, err
-}
-
-// limitUnsentBytes limits how many unsent bytes wait in the kernel. On a slow network, a heartbeat would otherwise wait
-// there behind megabytes of data. If the limit cannot be set, the connection is used without it.
-func limitUnsentBytes(c net.Conn) {
-	for wrapper, ok := c.(interface{ NetConn() net.Conn }); ok; wrapper, ok = c.(interface{ NetConn() net.Conn }) {
-		c = wrapper.NetConn()
-	}
-	tcp, ok := c.(*net.TCPConn)
-	if !ok {
-		return
-	}
-	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytesMax)
-		})
-	}
 }
 
 // A prefaceListener checks that each connection begins with the HTTP/2 preface.
@@ -59,7 +41,7 @@ func (l *prefaceListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	limitUnsentBytes(c)
+	socket.LimitUnsent(c, unsentBytesMax)
 	return &prefaceConn{Conn: c, peers: l.peers, expected: []byte(preface)}, nil
 }
 

@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/socket"
 )
 
 // A Network connects nodes by mutual TLS. Both ends must present a certificate that is signed by a trusted CA. Even the
@@ -36,7 +38,7 @@ func NewNetwork(c *Certificates, allowPlainText bool, onRefused func(address str
 
 // Dial connects to another node. If that node has no TLS and n.allowPlainText is set, Dial falls back to plain text.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
-	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	c, err := socket.Dial(ctx, address)
 	if err != nil || n == nil {
 		return c, err
 	}
@@ -51,7 +53,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	c.Close()
 	if n.allowPlainText && isPlainTextServer(err) {
-		return (&net.Dialer{}).DialContext(ctx, "tcp", address)
+		return socket.Dial(ctx, address)
 	}
 	return nil, err
 }
