@@ -200,12 +200,12 @@ func (d *FS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.wrapErr("fsync", dir, retryOnEINTR(func() error { return unix.Fsync(fd) })), d.wrapErr("close", dir, unix.Close(fd)))
+	return errors.Join(d.wrapErr("fsync", dir, retryOnEINTR(func() error { return blockingCall(unix.SYS_FSYNC, fd) })), d.wrapErr("close", dir, unix.Close(fd)))
 }
 
 // SyncAll ensures that everything written to the file system is durable.
 func (d *FS) SyncAll() error {
-	if err := unix.Syncfs(d.fd); err != nil {
+	if err := blockingCall(unix.SYS_SYNCFS, d.fd); err != nil {
 		return &os.PathError{Op: "syncfs", Path: d.root, Err: err}
 	}
 	return nil

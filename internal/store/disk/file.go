@@ -99,7 +99,7 @@ func (f *file) writeZeros(size int64) error {
 // it could not write. A retry would then succeed although data was lost.
 func (f *file) Sync() error {
 	for {
-		err := unix.Fdatasync(f.fd)
+		err := blockingCall(unix.SYS_FDATASYNC, f.fd)
 		if err == unix.EINTR {
 			continue
 		}
