@@ -9,10 +9,6 @@ import (
 	"syscall"
 )
 
-// maxTransfer limits the bytes in one system call. The runtime cannot preempt a goroutine during such a call, so a long
-// copy would delay the garbage collector.
-const maxTransfer = 128 << 10
-
 // Wrap returns a connection to use in place of c. It returns c itself if c is not a *net.TCPConn.
 func Wrap(c net.Conn) net.Conn {
 	tcp, ok := c.(*net.TCPConn)
@@ -28,8 +24,7 @@ func Wrap(c net.Conn) net.Conn {
 	return wrapped
 }
 
-// A conn is a TCP connection with its own Read and Write. It hides the SyscallConn method of *net.TCPConn, because gRPC
-// would use that method to bypass Read.
+// A conn is a TCP connection with its own Read and Write.
 type conn struct {
 	net.Conn // a *net.TCPConn
 	raw      syscall.RawConn
@@ -38,7 +33,8 @@ type conn struct {
 
 // A transfer holds the state of one Read or Write. Each conn reuses its two transfers, so that no call allocates.
 type transfer struct {
-	try func(fd uintptr) (finished bool) // tryRead or tryWrite; if it returns false, the poller waits and calls it again
+	// try is tryRead or tryWrite. Until try returns true, the poller waits for the socket and calls try again.
+	try func(fd uintptr) (finished bool)
 
 	mu  sync.Mutex // held during the whole Read or Write; guards the fields below
 	buf []byte
@@ -48,7 +44,7 @@ type transfer struct {
 
 func (t *transfer) tryRead(fd uintptr) (finished bool) {
 	for {
-		t.n, t.err = read(fd, t.buf[:min(len(t.buf), maxTransfer)])
+		t.n, t.err = read(fd, t.buf)
 		if t.err != syscall.EINTR {
 			return t.err != syscall.EAGAIN
 		}
@@ -58,7 +54,7 @@ func (t *transfer) tryRead(fd uintptr) (finished bool) {
 func (t *transfer) tryWrite(fd uintptr) (finished bool) {
 	for t.n < len(t.buf) {
 		var n int
-		n, t.err = write(fd, t.buf[t.n:min(len(t.buf), t.n+maxTransfer)])
+		n, t.err = write(fd, t.buf[t.n:])
 		t.n += n
 		if t.err != nil && t.err != syscall.EINTR {
 			return t.err != syscall.EAGAIN
@@ -88,7 +84,7 @@ func (c *conn) run(op string, t *transfer, poll func(func(uintptr) bool) error, 
 	err := poll(t.try)
 	t.buf = nil // p belongs to the caller again
 	if opErr, ok := errors.AsType[*net.OpError](err); ok {
-		opErr.Op = op // instead of "raw-read" or "raw-write"; net/http recognises a closed connection by "read"
+		opErr.Op = op // the poller reports "raw-read", but net/http treats only "read" errors as a disconnect
 	} else if err == nil && t.err != nil {
 		err = &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: os.NewSyscallError(op, t.err)}
 	}

@@ -1,10 +1,14 @@
-// Package socket provides the TCP connections of the API and of the traffic between nodes. They behave like a
-// *net.TCPConn, but use less CPU time.
+// Package socket provides the TCP connections of the API port and the peer port. They use less CPU time than those of
+// package net.
 //
-// Package net tells the Go scheduler about each read and write, in case the system call blocks. That wakes the
-// runtime's monitor thread, which then polls every 20 µs and may move other goroutines to another thread. The sockets
-// are non-blocking, so this work is wasted. The connections of this package make the same system calls without telling
-// the scheduler. They still use the runtime's network poller for waiting, deadlines and Close.
+// Package net tells the Go runtime about each read and write, in case the system call blocks. If the runtime's monitor
+// thread (sysmon) is asleep, the call wakes it. The monitor then polls every 20 µs, and may move other goroutines to
+// another thread. None of that is needed for a non-blocking socket. So this package makes the same system calls without
+// telling the runtime. It still uses the runtime's network poller for waiting, deadlines and Close.
+//
+// The monitor also preempts goroutines that run too long. After an idle period, it now sleeps until the next timer,
+// garbage collection or disk access. The ticker that checks for silent peers limits that sleep to 50 ms. On a node
+// without peers, the store's housekeeping limits it to one second.
 package socket
 
 import (

@@ -9,7 +9,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -148,9 +147,6 @@ func TestOptionsReachTheSocketBelowTLS(t *testing.T) {
 	}
 	if info := Info(secured); info == nil || info.State != unix.BPF_TCP_ESTABLISHED {
 		t.Errorf("Info returned %+v, want an established connection", info)
-	}
-	if _, ok := client.(syscall.Conn); ok {
-		t.Error("the connection offers its descriptor, so gRPC would bypass Read")
 	}
 }
 

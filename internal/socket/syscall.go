@@ -10,7 +10,7 @@ import (
 func read(fd uintptr, p []byte) (int, error)  { return rawSyscall(syscall.SYS_READ, fd, p) }
 func write(fd uintptr, p []byte) (int, error) { return rawSyscall(syscall.SYS_WRITE, fd, p) }
 
-// rawSyscall reads or writes without telling the scheduler. The descriptor must be non-blocking.
+// rawSyscall reads or writes without telling the Go runtime. The descriptor must be non-blocking.
 func rawSyscall(trap, fd uintptr, p []byte) (int, error) {
 	n, _, errno := syscall.RawSyscall(trap, fd, uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
 	if errno != 0 {

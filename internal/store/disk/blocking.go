@@ -5,13 +5,13 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// blockingCall makes a system call that is known to wait for the disk, such as a sync. The call's only argument is fd.
+// blockingCall runs a system call that waits for the disk, such as fsync, on the descriptor fd.
 //
-// The Go runtime assumes that a system call returns soon. It therefore keeps the calling goroutine's processor
-// reserved, until its monitor thread notices the wait. That can take up to 20 ms, and a small machine has only two
-// processors. blockingCall gives the processor to other goroutines at once.
+// The Go runtime assumes that a system call returns soon. So the calling goroutine keeps its scheduler slot (its P)
+// until the runtime notices the wait, which can take 20 ms. On a small machine there are only two such slots.
+// blockingCall releases the slot at once, so that other goroutines can use it.
 //
-// Between entersyscallblock and exitsyscall, the stack must not grow and no instrumentation may run. The directives
+// Between entersyscallblock and exitsyscall, the stack must not grow and the race detector must not run. The directives
 // below ensure both. Do not add code between those two calls.
 //
 //go:nosplit
@@ -27,8 +27,8 @@ func blockingCall(trap uintptr, fd int) error {
 	return nil
 }
 
-// The runtime does not export these two functions. Its source marks both for use through go:linkname, and forbids
-// changing their signatures.
+// These two functions are internal to the runtime. Other widely used programs link to them, so the runtime's source
+// promises to keep them and their signatures.
 
 //go:linkname entersyscallblock runtime.entersyscallblock
 func entersyscallblock()
