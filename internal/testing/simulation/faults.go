@@ -177,7 +177,7 @@ func (w *world) jumpClock(n *node) fault {
 // damageCopy damages a copy of a key on disk. Usually a majority of the copies stays intact, but some runs damage a
 // majority, which puts the key beyond repair.
 //
-// Runs with tampering (tamper.go) never damage a majority. Tampering makes a node distrust a whole group of keys,
+// Runs with tampering (tamper.go) never damage a majority. Tampering makes a whole group of keys untrusted,
 // called a leaf. The node trusts the leaf again only when every key in it is repaired. With one key beyond repair, the
 // leaf would stay untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
@@ -188,7 +188,7 @@ func (w *world) damageCopy(n *node, c *checker) {
 	for _, path := range w.keyFilePaths(n, c) {
 		if n.disk.Corrupt(path, -1-w.rng.Int64N(400)) {
 			c.damaged |= 1 << n.id
-			n.maybeSuspect[n.store.Leaf(c.key)] = true // the node may now distrust the whole leaf
+			n.maybeSuspect[n.store.Leaf(c.key)] = true // the whole leaf may now be suspect
 			w.counts.addFault(copyDamaged)
 			w.counts.MajorityDamaged += boolToInt(!tolerable)
 			w.logf("%v: %s is damaged", n.id, path)

@@ -12,8 +12,8 @@ import (
 
 // This file drives repair.LeafRepair, which repairs suspect leaves. A leaf is a group of keys. The partition's digest
 // holds one hash for each leaf. If that hash does not match the key files, the node marks the leaf as suspect and
-// distrusts its keys. The repair's last step clears the leaf: it removes the mark. A node may stall between the steps,
-// so a later step may act on outdated information.
+// stops trusting its copies in that leaf. The repair's last step clears the suspicion. A node may stall between the
+// steps, so a later step may act on outdated information.
 
 const (
 	entriesMax        = 3                // maximum number of entries in one listing

@@ -37,7 +37,7 @@ type node struct {
 	removing        map[*checker]register.Stamp // by key: the ballot of the last record that it began to remove
 	readFailed      map[string]bool             // files whose read has failed once
 	unscrubbed      map[*checker]bool           // keys with tampered files that no scrub (file check) has seen yet
-	maybeSuspect    map[inventory.LeafID]bool   // by leaf (group of keys): its store may distrust it
+	maybeSuspect    map[inventory.LeafID]bool   // by leaf (group of keys): its store may have made the leaf suspect
 	oldFiles        map[*checker]oldFile        // files that world.tamper may put back
 	clearing        map[inventory.LeafID]bool   // leaves whose Store.ClearSuspect call has not returned yet
 	away            bool                        // it reaches no node, and no node reaches it

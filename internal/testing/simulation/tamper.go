@@ -17,7 +17,7 @@ import (
 // back requests for the key. After the scrub, the node must not present the missing or outdated copy as valid.
 //
 // A scrub compares one hash per group of keys, called a leaf. It cannot tell which file of the leaf has changed, so it
-// marks the whole leaf as suspect. The node then distrusts all of the leaf's keys.
+// marks the whole leaf as suspect. All the node's copies in that leaf are then untrusted.
 
 // An oldFile is an earlier version of a key file.
 type oldFile struct {
@@ -90,8 +90,8 @@ func (w *world) keyFilePaths(n *node, c *checker) (paths []string) {
 }
 
 // tamper damages, removes or reverts the file of a key. The arguments ballot and kind describe the record in that file.
-// Tampering makes the node distrust all keys in the same leaf. So tamper acts only if each of these keys keeps a
-// majority of trusted copies.
+// Tampering makes all the node's copies in the same leaf untrusted. So tamper acts only if each of the leaf's keys
+// keeps a majority of trusted copies.
 func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register.Kind) {
 	if !w.canLoseLeaf(n, c) {
 		return
@@ -136,8 +136,8 @@ func (w *world) tamperWhileDown(n *node) {
 	}
 }
 
-// keysInSameLeaf returns the checkers of all keys in the same leaf as c.key. If the leaf becomes suspect, the node
-// distrusts all of these keys.
+// keysInSameLeaf returns the checkers of all keys in the same leaf as c.key. If the leaf becomes suspect, the node's
+// copies of all these keys are untrusted.
 func (w *world) keysInSameLeaf(n *node, c *checker) (list []*checker) {
 	for _, other := range w.checkers {
 		if n.store.Leaf(other.key) == n.store.Leaf(c.key) {

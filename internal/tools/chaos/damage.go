@@ -32,8 +32,8 @@ type keyFile struct {
 // the faults filesDamaged and diskLost are redirected to that node.
 //
 // Damage at two nodes could make keys unavailable, even if no key is damaged at both. A node detects missing files with
-// one digest per group of keys. If one file is missing, the node distrusts its copies of the whole group. If two nodes
-// distrust the same group, its keys have only one trusted copy out of three and cannot be served.
+// one hash per group of keys, called a leaf. If one file is missing, all the node's copies in that leaf are untrusted.
+// If that happens to the same leaf at two nodes, its keys have only one trusted copy of three and cannot be served.
 func (t *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := t.damage.lastNode; (f.kind == filesDamaged || f.kind == diskLost) && last != noNode && f.nodes[0] != last && t.checkAllRepaired(ctx) != nil {
