@@ -127,12 +127,19 @@ func (c Config) nodeConfig(b buildInfo) node.Config {
 		initial = append(initial, cluster.Initial{Name: m.Name, Host: m.Host, Port: m.Port})
 	}
 	return node.Config{
-		Settings: datadir.Settings{Name: c.Name, Partitions: c.clusterSetting("partitions", c.Partitions), Replicas: c.clusterSetting("replicas", c.Replicas), MaxVoters: c.clusterSetting("max-voters", c.MaxVoters)},
-		Host:     c.Host, Bind: c.Bind, Port: c.Port, PeerPort: c.PeerPort, AdminPort: c.AdminPort, EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort,
-		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop, StallTimeout: c.StallTimeout, OpenMetrics: c.OpenMetrics,
+		Settings: datadir.Settings{
+			Name:       c.Name,
+			Partitions: c.clusterSetting("partitions", c.Partitions),
+			Replicas:   c.clusterSetting("replicas", c.Replicas),
+			MaxVoters:  c.clusterSetting("max-voters", c.MaxVoters),
+		},
+		Host: c.Host, Bind: c.Bind, Port: c.Port, PeerPort: c.PeerPort, AdminPort: c.AdminPort,
+		EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort, CheckDatabase: checkDatabase,
+		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, ReplaceAfter: c.ReplaceAfter,
+		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
+		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod,
+		OpenMetrics: c.OpenMetrics, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
 		Version: b.Version, Revision: b.Revision,
-		MaxValueSize: c.MaxValueSize, ReplaceAfter: c.ReplaceAfter, ScrubPeriod: c.ScrubPeriod, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
-		CheckDatabase: checkDatabase,
 	}
 }
 
@@ -147,7 +154,8 @@ func (c Config) logWarnings(logger hclog.Logger, getenv func(string) string) {
 	if a, err := netip.ParseAddr(c.Bind); err == nil && a.IsLoopback() || c.Bind == "localhost" {
 		return
 	}
-	apiAccess, peerAccess := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access", "anyone who can reach the peer and etcd ports may change everything: keep these ports on a private network, or see 'estorajed certs'"
+	apiAccess := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access"
+	peerAccess := "anyone who can reach the peer and etcd ports may change everything: keep these ports on a private network, or see 'estorajed certs'"
 	if c.TokenFile != "" {
 		apiAccess = "clients need a token"
 	} else if c.Certificates != "" && c.TLS == tlsMutual {

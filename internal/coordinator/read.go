@@ -219,9 +219,12 @@ func (c *Coordinator) distance(node ring.NodeID) int {
 	return distanceDown
 }
 
+// A peerRead is Peer.Read or Peer.Get.
+type peerRead func(Peer, context.Context, key.Key) (register.Record, io.ReadSeekCloser, error)
+
 // fetch gets a record and its bytes from a node. The node must begin its answer within remoteReadTimeout. The bytes may
 // take as long as ctx allows.
-func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, readFn func(Peer, context.Context, key.Key) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
+func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, readFn peerRead) (register.Record, io.ReadSeekCloser, error) {
 	if node == c.node {
 		return c.local.Read(ctx, k)
 	}

@@ -111,9 +111,18 @@ func (n *Node) build(view *cluster.View) (err error) {
 	n.logRepairedFiles()
 	p.progressAtStart = n.storedProgress(p.store.LSN(), view.Table.Epoch)
 	p.peers = peer.New(peer.Config{
-		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
-		IncarnationID: n.identity.IncarnationID, InitialProgress: p.progressAtStart, Known: peerProgress, WaitForBegin: true, LSN: p.store.LSN, OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
-		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
+		// This node.
+		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version,
+		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID,
+		Local: o.Local(localHandler{p.replica, p.coord, n}),
+		// The other nodes.
+		Address: n.peerAddress, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
+		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
+		// Detecting a data directory that is outdated, or that belongs to another cluster.
+		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
+		OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
+		// Telemetry.
+		Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,

@@ -265,7 +265,9 @@ func (c commands) setHold(ctx context.Context, command string, hold cluster.Hold
 func nodeIntentFor(intent *cluster.Intent, members []cluster.Member, node string) (cluster.NodeIntent, cluster.Member, error) {
 	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == node })
 	if i < 0 {
-		return cluster.NodeIntent{}, cluster.Member{}, fmt.Errorf("there is no node %.64q; the nodes are %s; nothing was changed", node, memberNames(slices.SortedFunc(slices.Values(members), func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) })))
+		sorted := slices.SortedFunc(slices.Values(members), func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) })
+		err := fmt.Errorf("there is no node %.64q; the nodes are %s; nothing was changed", node, memberNames(sorted))
+		return cluster.NodeIntent{}, cluster.Member{}, err
 	}
 	return intent.Nodes[node], members[i], nil
 }

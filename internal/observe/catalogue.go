@@ -2,6 +2,7 @@ package observe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -227,11 +228,10 @@ type families struct {
 
 // table returns one catalogue row per metric. Each row refers to that metric's field in f.
 func (f *families) table(build Build) []telemetry.Metric {
-	var rows []telemetry.Metric
-	for _, area := range [][]telemetry.Metric{f.http(), f.coordinator(), f.register(), f.replica(), f.store(), f.journal(), f.cache(), f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build)} {
-		rows = append(rows, area...)
-	}
-	return rows
+	return slices.Concat(
+		f.http(), f.coordinator(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
+		f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build),
+	)
 }
 
 // sizeBuckets returns the bucket bounds for body sizes: 256 B to 64 MiB.
