@@ -76,11 +76,11 @@ func TestResultsEqualThoseOfTCPConn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			describe := func(c, other net.Conn) string {
 				n, err := act(c, tcpOf(other))
-				text := fmt.Sprint(n)
+				parts := []string{fmt.Sprint(n)}
 				for ; err != nil; err = errors.Unwrap(err) {
-					text += fmt.Sprintf("; %T: %v", err, err)
+					parts = append(parts, fmt.Sprintf("%T: %v", err, err))
 				}
-				return strings.ReplaceAll(text, fmt.Sprint(c.LocalAddr(), "->", c.RemoteAddr()), "ADDRESSES")
+				return strings.ReplaceAll(strings.Join(parts, "; "), fmt.Sprint(c.LocalAddr(), "->", c.RemoteAddr()), "ADDRESSES")
 			}
 			got := describe(connect(t))
 			plain, other := connect(t)
