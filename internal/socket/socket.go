@@ -6,9 +6,9 @@
 // another thread. None of that is needed for a non-blocking socket. So this package makes the same system calls without
 // telling the runtime. It still uses the runtime's network poller for waiting, deadlines and Close.
 //
-// The monitor also preempts goroutines that run too long. After an idle period, it now sleeps until the next timer,
-// garbage collection or disk access. The ticker that checks for silent peers limits that sleep to 50 ms. On a node
-// without peers, the store's housekeeping limits it to one second.
+// The price is later preemption, which is also the monitor's job. Requests that arrive at an idle node do not wake the
+// monitor; only the next timer, garbage collection or disk access does. The ticker that checks for silent peers limits
+// that delay to 50 ms. On a node without peers, the store's housekeeping limits it to one second.
 package socket
 
 import (
