@@ -575,12 +575,16 @@ func (x *Heard) GetBegan() uint64 {
 
 // A State is the current condition of a node (peer.State).
 type State struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Ready         bool                   `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`  // the node takes requests
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`  // epoch of the node's ring table
-	Clock         uint64                 `protobuf:"fixed64,3,opt,name=clock,proto3" json:"clock,omitempty"` // the node's current time
-	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`     // human-readable name of the state
-	Mark          uint64                 `protobuf:"fixed64,5,opt,name=mark,proto3" json:"mark,omitempty"`   // the node's current LSN
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Ready bool                   `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`  // the node takes requests
+	Epoch uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`  // epoch of the node's ring table
+	Clock uint64                 `protobuf:"fixed64,3,opt,name=clock,proto3" json:"clock,omitempty"` // the node's current time
+	Name  string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`     // human-readable name of the state
+	Mark  uint64                 `protobuf:"fixed64,5,opt,name=mark,proto3" json:"mark,omitempty"`   // the node's current LSN
+	Full  bool                   `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`    // the node's disk has no room for writes
+	// The partitions that the node holds without having a complete copy, one bit each (ring.Partitions). Older releases
+	// leave this field empty.
+	Incomplete    []byte `protobuf:"bytes,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -648,6 +652,20 @@ func (x *State) GetMark() uint64 {
 		return x.Mark
 	}
 	return 0
+}
+
+func (x *State) GetFull() bool {
+	if x != nil {
+		return x.Full
+	}
+	return false
+}
+
+func (x *State) GetIncomplete() []byte {
+	if x != nil {
+		return x.Incomplete
+	}
+	return nil
 }
 
 // A Beat is a heartbeat, or the answer to one.
@@ -1022,6 +1040,7 @@ type Digests struct {
 	Floor         uint64  `protobuf:"varint,5,opt,name=floor,proto3" json:"floor,omitempty"`
 	Moves         []*Move `protobuf:"bytes,6,rep,name=moves,proto3" json:"moves,omitempty"`       // set only if Inquiry.places is empty
 	Obstacle      string  `protobuf:"bytes,7,opt,name=obstacle,proto3" json:"obstacle,omitempty"` // why the responder has not caught up with some of the moving partitions, if known
+	Busy          bool    `protobuf:"varint,8,opt,name=busy,proto3" json:"busy,omitempty"`        // the responder is serving clients, so repair must not flood it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1103,6 +1122,13 @@ func (x *Digests) GetObstacle() string {
 		return x.Obstacle
 	}
 	return ""
+}
+
+func (x *Digests) GetBusy() bool {
+	if x != nil {
+		return x.Busy
+	}
+	return false
 }
 
 // A Move describes a moving partition that the responder will hold after the move (inventory.Move).
@@ -2571,13 +2597,17 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"q\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xa5\x01\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05clock\x18\x03 \x01(\x06R\x05clock\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x12\n" +
-	"\x04mark\x18\x05 \x01(\x06R\x04mark\"d\n" +
+	"\x04mark\x18\x05 \x01(\x06R\x04mark\x12\x12\n" +
+	"\x04full\x18\x06 \x01(\bR\x04full\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\a \x01(\fR\n" +
+	"incomplete\"d\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +
@@ -2608,7 +2638,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\aInquiry\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05depth\x18\x02 \x01(\rR\x05depth\x12\x16\n" +
-	"\x06places\x18\x03 \x03(\rR\x06places\"\xd5\x01\n" +
+	"\x06places\x18\x03 \x03(\rR\x06places\"\xe9\x01\n" +
 	"\aDigests\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\x06R\x06values\x12\x12\n" +
@@ -2616,7 +2646,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x0fcatching_millis\x18\x04 \x01(\x04R\x0ecatchingMillis\x12\x14\n" +
 	"\x05floor\x18\x05 \x01(\x04R\x05floor\x12-\n" +
 	"\x05moves\x18\x06 \x03(\v2\x17.estorajed.peer.v1.MoveR\x05moves\x12\x1a\n" +
-	"\bobstacle\x18\a \x01(\tR\bobstacle\"j\n" +
+	"\bobstacle\x18\a \x01(\tR\bobstacle\x12\x12\n" +
+	"\x04busy\x18\b \x01(\bR\x04busy\"j\n" +
 	"\x04Move\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
