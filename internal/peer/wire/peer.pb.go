@@ -584,7 +584,9 @@ type State struct {
 	Full  bool                   `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`    // the node's disk has no room for writes
 	// The partitions that the node holds without having a complete copy, one bit each (ring.Partitions). Older releases
 	// leave this field empty.
-	Incomplete    []byte `protobuf:"bytes,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete    []byte   `protobuf:"bytes,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Damaged       []byte   `protobuf:"bytes,8,opt,name=damaged,proto3" json:"damaged,omitempty"`                 // the partitions in which the node has damaged keys, in the same form
+	Unreachable   []uint32 `protobuf:"varint,9,rep,packed,name=unreachable,proto3" json:"unreachable,omitempty"` // the members that the node cannot reach
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -664,6 +666,20 @@ func (x *State) GetFull() bool {
 func (x *State) GetIncomplete() []byte {
 	if x != nil {
 		return x.Incomplete
+	}
+	return nil
+}
+
+func (x *State) GetDamaged() []byte {
+	if x != nil {
+		return x.Damaged
+	}
+	return nil
+}
+
+func (x *State) GetUnreachable() []uint32 {
+	if x != nil {
+		return x.Unreachable
 	}
 	return nil
 }
@@ -2597,7 +2613,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\xa5\x01\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xe1\x01\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -2607,7 +2623,9 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04full\x18\x06 \x01(\bR\x04full\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\a \x01(\fR\n" +
-	"incomplete\"d\n" +
+	"incomplete\x12\x18\n" +
+	"\adamaged\x18\b \x01(\fR\adamaged\x12 \n" +
+	"\vunreachable\x18\t \x03(\rR\vunreachable\"d\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +
