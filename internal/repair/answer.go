@@ -22,7 +22,7 @@ func (r *Repairer) Digests(from ring.NodeID, i inventory.DigestRequest) inventor
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
 	if len(i.Indexes) == 0 {
-		d.Moves, d.Obstacle = r.moves.list(), r.moveError
+		d.Moves, d.Obstacle = r.filler.moves.list(), r.filler.obstacle()
 	}
 	return d
 }

@@ -23,10 +23,7 @@ const (
 // what this node lacks.
 func (r *Repairer) compareLoop(ctx context.Context) {
 	for sleep(ctx, pollInterval) {
-		up := map[ring.NodeID]bool{}
-		for _, node := range r.peerIDs() {
-			up[node] = r.isUp(node)
-		}
+		up := r.peersUp()
 		r.mu.Lock()
 		r.schedule.updatePeers(time.Now(), up)
 		node := r.schedule.next(time.Now())
@@ -42,24 +39,26 @@ func (r *Repairer) compareWith(ctx context.Context, node ring.NodeID, up map[rin
 	hasHints, peerBehind := r.askForHints(ctx, node, up)
 	r.mu.Lock()
 	now := time.Now()
-	postponed := r.schedule.postpone(now, node, hasHints || r.hints.countPending(node) > 0, peerBehind)
+	r.filler.Update(r.config.Table())
+	parts, skipped := r.roundPartitions(node)
+	filling := skipped > 0 && r.schedule.catchUpDuration(now) > 0
+	postponed := r.schedule.postpone(now, node, hasHints || r.hints.countPending(node) > 0 || filling, peerBehind)
 	bothWays := r.schedule.peers[node].nothingToPull
 	r.mu.Unlock()
 	if postponed || ctx.Err() != nil {
 		return
 	}
-	c := NewComparison(r.sharedPartitions(r.config.Table(), node), bothWays)
+	if peerBehind > 0 {
+		bothWays = nil // the peer is still pulling the records that are newer here
+	}
+	c := NewComparison(parts, bothWays)
 	err := r.runRound(ctx, node, c)
 	c.result.Node, c.result.Took, c.result.Err = node, time.Since(now), err
+	c.result.Partitions += skipped
+	c.result.Divergent += skipped
 	r.mu.Lock()
-	now = time.Now()
-	behind := r.schedule.catchUpDuration(now)
-	r.schedule.recordRound(now, node, &c.result, c.nothingToPull())
-	caughtUp := behind > 0 && r.schedule.catchUpDuration(now) == 0
+	r.schedule.recordRound(time.Now(), node, &c.result, c.nothingToPull())
 	r.mu.Unlock()
-	if caughtUp && r.config.Events.CaughtUp != nil {
-		r.config.Events.CaughtUp(behind)
-	}
 	if r.config.Events.Round != nil && ctx.Err() == nil {
 		r.config.Events.Round(ctx, c.result)
 	}
@@ -84,14 +83,20 @@ func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up ma
 	return hasHints, peerBehind
 }
 
-// sharedPartitions returns the partitions that both this node and the other one hold.
-func (r *Repairer) sharedPartitions(t *ring.Table, node ring.NodeID) (parts []int) {
-	for p, set := range t.Sets {
-		if set.Holds(r.config.Node) && set.Holds(node) {
+// roundPartitions returns the partitions that a round with the node compares. It also counts the shared partitions that
+// are left to the Filler of either node. The caller holds r.mu.
+func (r *Repairer) roundPartitions(node ring.NodeID) (parts []int, skipped int) {
+	self, isUp := r.config.Node, r.upCache()
+	for p, set := range r.filler.table.Sets {
+		switch {
+		case !set.Holds(self) || !set.Holds(node):
+		case set.Joins(self) || set.Joins(node) || r.filler.pending(p, isUp):
+			skipped++
+		default:
 			parts = append(parts, p)
 		}
 	}
-	return parts
+	return parts, skipped
 }
 
 // runRound carries out the steps of c, a comparison with the given node.

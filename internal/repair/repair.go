@@ -98,8 +98,7 @@ type Repairer struct {
 	schedule     schedule
 	limiter      rateLimiter
 	governor     governor
-	moves        Verification
-	moveError    string // why the latest comparison of moving partitions failed; empty if it succeeded
+	filler       *Filler
 	purgeRetries PurgeRetries
 	blocked      map[Obstacle]int // damaged keys that sweepLoop could not repair in its latest pass, by obstacle
 }
@@ -118,14 +117,14 @@ func New(c Config) *Repairer {
 	return &Repairer{
 		governor: governor{p99: c.P99},
 		config:   c, listSemaphore: make(chan struct{}, listConcurrency), bytesSemaphore: make(chan struct{}, 1), purgeSemaphore: make(chan struct{}, 1),
-		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter), moves: NewVerification(c.Node), purgeRetries: PurgeRetries{},
+		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter), filler: NewFiller(c.Node), purgeRetries: PurgeRetries{},
 	}
 }
 
 // Run repairs until ctx ends. It returns when all its work has ended.
 func (r *Repairer) Run(ctx context.Context) error {
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.verifyLoop, r.sweepLoop, r.purgeLoop} {
+	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.fillLoop, r.sweepLoop, r.purgeLoop} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil
@@ -192,6 +191,26 @@ func (r *Repairer) peerIDs() []ring.NodeID {
 	}
 	slices.Sort(list)
 	return list
+}
+
+// peersUp has an entry for each of r.peerIDs; true means that the node is up.
+func (r *Repairer) peersUp() map[ring.NodeID]bool {
+	up := map[ring.NodeID]bool{}
+	for _, node := range r.peerIDs() {
+		up[node] = r.isUp(node)
+	}
+	return up
+}
+
+// upCache returns a function like r.isUp that looks each node up only once. It suits one pass over all partitions.
+func (r *Repairer) upCache() func(ring.NodeID) bool {
+	up := map[ring.NodeID]bool{}
+	return func(node ring.NodeID) bool {
+		if _, known := up[node]; !known {
+			up[node] = r.isUp(node)
+		}
+		return up[node]
+	}
 }
 
 // locate returns the key's partition and its replica set.

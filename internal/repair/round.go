@@ -31,12 +31,13 @@ type Comparison struct {
 	keys          []key.Key // keys that are still to be examined
 	partOf        []int     // partOf[i] is the partition of keys[i]
 
-	divergent  map[int]bool  // partitions with leaves that differ
-	lacking    map[int]int   // number of keys listed as newer at the other node, by partition
-	incomplete map[int]bool  // partitions where this node may still lack something that the other one has
-	floor      register.Time // the other node may have purged tombstones up to this time
-	result     Round
-	firstErr   error // first error from repairing a key
+	divergent    map[int]bool  // partitions with leaves that differ
+	lacking      map[int]int   // number of keys listed as newer at the other node, by partition
+	incomplete   map[int]bool  // partitions where this node may still lack something that the other one has
+	floor        register.Time // the other node may have purged tombstones up to this time
+	firstRelease bool          // the other node runs the first release; see Compare
+	result       Round
+	firstErr     error // first error from repairing a key
 }
 
 // A ComparisonStep is what a Comparison has to do next.
@@ -102,9 +103,7 @@ func nextBatch(indexes []int) []int { return indexes[:min(len(indexes), digestBa
 func (c *Comparison) Compare(local, remote []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
-		for _, p := range c.parts {
-			c.incomplete[p] = true
-		}
+		c.firstRelease = true
 	}
 	switch {
 	case !c.begun:
@@ -265,12 +264,21 @@ func (c *Comparison) Examined(results []Result) {
 // result, the caller must raise this node's floor to the returned floor. The other node may have purged tombstones
 // up to that time, and only the floor stops delayed writes from bringing the deleted keys back.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
+	if c.firstRelease {
+		return nil, c.floor
+	}
+	return c.pulled(), c.floor
+}
+
+// pulled returns the partitions in which this node now has all records that the other node showed. No move may rest on
+// this result; see Complete.
+func (c *Comparison) pulled() (parts []int) {
 	for _, p := range c.parts {
 		if !c.incomplete[p] {
 			parts = append(parts, p)
 		}
 	}
-	return parts, c.floor
+	return parts
 }
 
 // nothingToPull returns the partitions that differ although the other node listed no newer record for them.

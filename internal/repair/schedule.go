@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"maps"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/ring"
@@ -22,12 +23,12 @@ type schedule struct {
 	peers  map[ring.NodeID]*peerSchedule
 	jitter func(time.Duration) time.Duration
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up. Catching
-	// up begins at startup. It begins again whenever the node cannot reach a majority. It ends when the copies agree
-	// with those of all other nodes that are up. While this node catches up, the others postpone their rounds with it.
-	// Their rounds would be useless: a round only pulls records, and a node that is behind has little to give. If two
-	// nodes are catching up, the one whose catchUpStart is later runs its round first.
+	// up begins at startup, and whenever the node becomes a current holder of an incomplete partition (see
+	// completeness). While this node catches up, the others postpone their rounds with it. Their rounds would be
+	// useless: a round only pulls records, and a node that is behind has little to give. If two nodes are catching up,
+	// the one whose catchUpStart is later runs its round first.
 	catchUpStart time.Time
-	begun        bool // schedule.updatePeers has been called
+	begun        bool // schedule.setCatchingUp has been called
 }
 
 // A peerSchedule holds the scheduling state for one peer that shares partitions with this node.
@@ -52,9 +53,6 @@ func newSchedule(jitter func(time.Duration) time.Duration) schedule {
 
 // updatePeers updates the schedule's list of peers. The up argument has an entry for every peer; true means reachable.
 func (s *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
-	if !s.begun {
-		s.begun, s.catchUpStart = true, now
-	}
 	for node, isUp := range up {
 		ps := s.peers[node]
 		if ps == nil {
@@ -63,35 +61,35 @@ func (s *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
 		}
 		if isUp && !ps.up {
 			*ps = peerSchedule{up: true, due: now.Add(s.jitter(firstRoundJitter)), nothingToPull: map[int]bool{}}
-			if s.catchUpStart.IsZero() {
+			if s.catchUpDuration(now) == 0 {
 				ps.due = now.Add(firstRoundDelay)
 			}
 		}
 		ps.up = isUp
 	}
-	reachable := 1
-	for node, ps := range s.peers {
-		if _, known := up[node]; !known {
-			delete(s.peers, node)
-			continue
-		}
-		if ps.up {
-			reachable++
-		}
-	}
+	maps.DeleteFunc(s.peers, func(node ring.NodeID, _ *peerSchedule) bool {
+		_, known := up[node]
+		return !known
+	})
+}
+
+// setCatchingUp notes whether this node is catching up. If that has just ended, it returns how long it took.
+func (s *schedule) setCatchingUp(now time.Time, catchingUp bool) (took time.Duration) {
 	switch {
-	case len(s.peers) == 0:
-		s.catchUpStart = time.Time{} // there is no other holder, so this node lacks nothing
-	case 2*reachable <= len(s.peers)+1:
+	case !catchingUp:
+		took, s.catchUpStart = s.catchUpDuration(now), time.Time{}
+	case s.catchUpStart.IsZero():
 		s.catchUpStart = now
 	}
+	s.begun = true
+	return took
 }
 
 // catchUpDuration returns how long this node has been catching up, or 0 if it has caught up.
 func (s *schedule) catchUpDuration(now time.Time) time.Duration {
 	switch {
 	case !s.begun:
-		return time.Millisecond // assume that the node is behind until s.updatePeers has run
+		return time.Millisecond // assume that the node is behind until s.setCatchingUp has run
 	case s.catchUpStart.IsZero():
 		return 0
 	}
@@ -110,12 +108,12 @@ func (s *schedule) next(now time.Time) ring.NodeID {
 }
 
 // postpone delays the round with the given peer if other work will probably repair the differences. There are two such
-// cases. First, hints (missed writes) are waiting to be replayed to this node or to the peer. Second, the peer is
-// catching up, and should run its own round first. If both nodes are catching up, the one that began later goes
-// first. peerBehind is how long the peer has been catching up. No round is put off for longer than maxPostponement.
-func (s *schedule) postpone(now time.Time, node ring.NodeID, hasHints bool, peerBehind time.Duration) bool {
+// cases. First, otherWork: hints wait to be replayed to either node, or this node is filling its copies. Second, the
+// peer is catching up, and should pull first. If both nodes are catching up, the one that began later goes first.
+// peerBehind is how long the peer has been catching up. No round is put off for longer than maxPostponement.
+func (s *schedule) postpone(now time.Time, node ring.NodeID, otherWork bool, peerBehind time.Duration) bool {
 	ps, selfBehind := s.peers[node], s.catchUpDuration(now)
-	if !hasHints && (peerBehind == 0 || selfBehind > 0 && selfBehind <= peerBehind) {
+	if !otherWork && (peerBehind == 0 || selfBehind > 0 && selfBehind <= peerBehind) {
 		ps.postponedAt = time.Time{}
 		return false
 	}
@@ -144,7 +142,6 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 	case r.Err == nil && r.Divergent == 0:
 		ps.agreedAt, ps.backoff = now, 0
 		ps.due = now.Add(roundInterval/2 + s.jitter(roundInterval))
-		s.checkCaughtUp()
 	// Run the next round soon if this one made progress. Copying a key is progress. Running Paxos for a key (Settled)
 	// counts too, but not in two rounds in a row.
 	case r.Err == nil && (r.Updated > 0 || r.Settled > 0 && !ps.settled):
@@ -153,22 +150,5 @@ func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothin
 	default:
 		ps.backoff = min(max(2*ps.backoff, roundBackoffMin), roundInterval)
 		ps.due = now.Add(ps.backoff/2 + s.jitter(ps.backoff))
-	}
-}
-
-// checkCaughtUp marks this node as caught up once its copies agree with those of all reachable peers. Those peers and
-// this node together must form a majority.
-func (s *schedule) checkCaughtUp() {
-	reachable := 1
-	for _, ps := range s.peers {
-		if ps.up && ps.agreedAt.IsZero() {
-			return
-		}
-		if ps.up {
-			reachable++
-		}
-	}
-	if 2*reachable > len(s.peers)+1 {
-		s.catchUpStart = time.Time{}
 	}
 }

@@ -20,6 +20,7 @@ func newTestSchedule(t *testing.T, up ...ring.NodeID) *testSchedule {
 	for _, node := range up {
 		s.up[node] = true
 	}
+	s.setCatchingUp(s.now, len(up) > 0)
 	s.updatePeers(s.now, s.up)
 	return s
 }
@@ -50,11 +51,11 @@ func (s *testSchedule) endRound(node ring.NodeID, r Round) { s.recordRound(s.now
 func TestNewScheduleIsCatchingUp(t *testing.T) {
 	s := newSchedule(nil)
 	if s.catchUpDuration(time.Now()) == 0 {
-		t.Error("a new schedule reports that it has caught up; want catching up until it has seen its peers")
+		t.Error("a new schedule reports that it has caught up; want catching up until it is told otherwise")
 	}
-	s.updatePeers(time.Now(), nil)
+	s.setCatchingUp(time.Now(), false)
 	if s.catchUpDuration(time.Now()) != 0 {
-		t.Error("a node without peers is catching up; want caught up")
+		t.Error("a node with complete copies is catching up; want caught up")
 	}
 }
 
@@ -67,9 +68,6 @@ func TestRoundsAreFrequentAfterStartThenRare(t *testing.T) {
 	s.endRound(2, Round{Divergent: 3, Updated: 5})
 	s.expect(2, roundDelayAfterRepair, roundDelayAfterRepair+time.Second)
 	s.endRound(2, Round{})
-	if s.catchUpDuration(s.now) != 0 {
-		t.Error("the node is still catching up after a round without differences")
-	}
 	s.expect(2, roundInterval/2, 2*roundInterval)
 	s.endRound(2, Round{Divergent: 1, Settled: 1})
 	s.expect(2, roundDelayAfterRepair, roundDelayAfterRepair+time.Second)
@@ -92,11 +90,9 @@ func TestReturnedNodePullsFirst(t *testing.T) {
 	for _, node := range []ring.NodeID{2, 3} {
 		s.endRound(node, Round{})
 	}
+	s.setCatchingUp(s.now, false)
 	s.up[3] = false
 	s.advance(time.Second)
-	if s.catchUpDuration(s.now) != 0 {
-		t.Error("the node is catching up although it still reaches a majority")
-	}
 	s.up[3] = true
 	s.peers[2].due = s.now.Add(time.Hour)
 	s.expect(3, firstRoundDelay, firstRoundDelay+2*time.Second)
@@ -141,22 +137,8 @@ func TestPostponementOfRoundsIsBounded(t *testing.T) {
 	}
 }
 
-func TestNodeCatchesUpAfterLosingTheMajority(t *testing.T) {
+func TestFormerPeerIsNotScheduled(t *testing.T) {
 	s := newTestSchedule(t, 2, 3)
-	for _, node := range []ring.NodeID{2, 3} {
-		s.endRound(node, Round{})
-	}
-	s.up[2], s.up[3] = false, false
-	s.updatePeers(s.now, s.up)
-	if s.catchUpDuration(s.now) == 0 {
-		t.Error("the node counts as caught up although the two unreachable peers may have written without it")
-	}
-	s.up[2] = true
-	s.expect(2, 0, 2*firstRoundJitter)
-	s.endRound(2, Round{})
-	if s.catchUpDuration(s.now) != 0 {
-		t.Error("the node is still catching up although all reachable nodes agree and form a majority")
-	}
 	delete(s.up, 3)
 	s.updatePeers(s.now, s.up)
 	if len(s.peers) != 1 {

@@ -1,9 +1,6 @@
 package repair
 
 import (
-	"cmp"
-	"context"
-	"fmt"
 	"slices"
 
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -27,10 +24,8 @@ import (
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
-	node       ring.NodeID
-	moves      map[int]*move       // by partition
-	lastPicked map[ring.NodeID]int // for each node, the value of picks when Next last picked that node
-	picks      int                 // number of times that Next has picked a node
+	node  ring.NodeID
+	moves map[int]*move // by partition
 }
 
 // A move tracks one moving partition whose next replica set includes this node.
@@ -46,7 +41,7 @@ func (m *move) complete() bool { return len(m.compared) > len(m.current)/2 }
 
 // NewVerification returns a Verification for the given node, with no comparisons recorded.
 func NewVerification(node ring.NodeID) Verification {
-	return Verification{node: node, moves: map[int]*move{}, lastPicked: map[ring.NodeID]int{}}
+	return Verification{node: node, moves: map[int]*move{}}
 }
 
 // UpdateMoves updates the moves from the ring table. If a partition's epoch has changed, its earlier comparisons are
@@ -67,30 +62,10 @@ func (v *Verification) UpdateMoves(t *ring.Table) {
 	}
 }
 
-// Next returns the node to compare with next, and the partitions to compare. Nodes take turns, so that a node whose
-// comparisons keep failing cannot block the move. Next returns node 0 if nothing is left to do, or if no suitable node
-// is up.
-func (v *Verification) Next(isUp func(ring.NodeID) bool) (node ring.NodeID, parts []int) {
-	partsByNode := map[ring.NodeID][]int{}
-	for part, m := range v.moves {
-		for _, n := range m.current {
-			if !m.complete() && !slices.Contains(m.compared, n) && isUp(n) {
-				partsByNode[n] = append(partsByNode[n], part)
-			}
-		}
-	}
-	for n := range partsByNode {
-		if node == 0 || v.lastPicked[n] < v.lastPicked[node] || v.lastPicked[n] == v.lastPicked[node] && n < node {
-			node = n
-		}
-	}
-	if node != 0 {
-		v.picks++
-		v.lastPicked[node] = v.picks
-	}
-	parts = partsByNode[node]
-	slices.Sort(parts)
-	return node, parts
+// needs reports whether a comparison with the node would bring a move closer to complete.
+func (v *Verification) needs(node ring.NodeID, part int) bool {
+	m := v.moves[part]
+	return m != nil && !m.complete() && slices.Contains(m.current, node) && !slices.Contains(m.compared, node)
 }
 
 // Compared notes that this node has all of a peer's records of a partition, in the given epoch. The caller must first
@@ -116,66 +91,4 @@ func (v *Verification) list() (moves []inventory.Move) {
 		moves = append(moves, inventory.Move{Partition: part, Epoch: m.epoch, Complete: m.complete()})
 	}
 	return moves
-}
-
-// verifyLoop completes this node's copies of moving partitions. It compares each partition with the current holders'
-// copies and pulls the missing records.
-func (r *Repairer) verifyLoop(ctx context.Context) {
-	for sleep(ctx, pollInterval) {
-		t := r.config.Table()
-		r.mu.Lock()
-		r.moves.UpdateMoves(t)
-		r.mu.Unlock()
-		up := map[ring.NodeID]bool{}
-		for _, node := range r.peerIDs() {
-			up[node] = r.isUp(node)
-		}
-		r.mu.Lock()
-		node, parts := r.moves.Next(func(n ring.NodeID) bool { return up[n] })
-		if node == 0 {
-			r.moveError = ""
-		}
-		r.mu.Unlock()
-		if node == 0 {
-			continue
-		}
-		c := NewComparison(parts, nil)
-		err := r.runRound(ctx, node, c)
-		if err == nil {
-			err = cmp.Or(r.recordComparison(ctx, node, t, c), c.firstErr)
-		}
-		r.mu.Lock()
-		r.moveError = ""
-		if err != nil {
-			r.moveError = err.Error()
-		}
-		r.mu.Unlock()
-	}
-}
-
-// recordComparison records the result of a comparison that began when t was the ring table. It first raises
-// this node's floor to the peer's floor. If that fails, it records nothing.
-func (r *Repairer) recordComparison(ctx context.Context, node ring.NodeID, t *ring.Table, c *Comparison) error {
-	parts, floor := c.Complete()
-	if len(parts) == 0 {
-		return nil
-	}
-	if err := r.config.Clock.RaiseFloor(ctx, floor); err != nil {
-		return fmt.Errorf("cannot save the time up to which deleted keys were purged: %w", err)
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, part := range parts {
-		r.moves.Compared(node, part, t.Sets[part].Epoch)
-	}
-	return nil
-}
-
-// Complete reports whether this node's copies of a moving partition are complete. It also returns the epoch of the
-// replica set to which the answer applies. The epoch is 0 if the partition is not moving to a set that includes this
-// node.
-func (r *Repairer) Complete(part int) (epoch uint64, complete bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.moves.Complete(part)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -21,7 +22,6 @@ func movingTable(epoch uint64, current, next []ring.NodeID) *ring.Table {
 }
 
 func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
-	up := func(ring.NodeID) bool { return true }
 	for _, tc := range []struct {
 		node ring.NodeID
 		with int // number of other nodes that the node must compare its copies with
@@ -32,9 +32,9 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 			if epoch, complete := v.Complete(1); epoch != 7 || complete {
 				t.Errorf("%v: complete is %v in epoch %d; want false in epoch 7 until it has compared with %d nodes", tc.node, complete, epoch, tc.with)
 			}
-			with, parts := v.Next(up)
-			if with == 0 || with == tc.node || !slices.Equal(parts, []int{1}) {
-				t.Fatalf("%v compares partitions %v with %v; want partition 1 with another node", tc.node, parts, with)
+			with := ring.NodeID(1)
+			for !v.needs(with, 1) {
+				with++
 			}
 			v.Compared(with, 1, 6) // a comparison in an earlier epoch must not count
 			v.Compared(with, 1, 7)
@@ -43,8 +43,8 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 		if _, complete := v.Complete(1); !complete {
 			t.Errorf("%v is not complete after it has compared with %d nodes", tc.node, tc.with)
 		}
-		if with, _ := v.Next(up); with != 0 {
-			t.Errorf("%v compares with %v although it is complete", tc.node, with)
+		if v.needs(3, 1) {
+			t.Errorf("%v compares with n3 although it is complete", tc.node)
 		}
 		v.UpdateMoves(movingTable(9, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
 		if epoch, complete := v.Complete(1); epoch != 9 || complete {
@@ -85,10 +85,11 @@ func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 	}{{5, nil, true}, {5, errors.New("the disk is full"), false}, {0, nil, false}} {
 		clock := &floorClock{err: tc.err}
 		r := New(Config{Node: 2, Clock: clock, Table: func() *ring.Table { return table }})
-		r.moves.UpdateMoves(table)
+		r.filler.Update(table)
+		fill, _ := r.filler.Next(time.Now(), allUp)
 		c := NewComparison([]int{1}, nil)
 		c.Compare([]uint64{3}, []uint64{3}, tc.floor)
-		if err := r.recordComparison(t.Context(), 1, table, c); !errors.Is(err, tc.err) {
+		if err := r.recordComparison(t.Context(), fill, c); !errors.Is(err, tc.err) {
 			t.Errorf("peer's floor %d: got error %v, want %v", tc.floor, err, tc.err)
 		}
 		if _, complete := r.Complete(1); complete != tc.complete || complete && clock.floor != tc.floor {
@@ -116,7 +117,7 @@ func TestNodeThatCannotRaiseItsFloorSaysWhy(t *testing.T) {
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*pollInterval+pollInterval/2) // ends between two comparisons
 		defer cancel()
-		r.verifyLoop(ctx)
+		r.fillLoop(ctx)
 		d := r.Digests(1, inventory.DigestRequest{})
 		if len(d.Moves) != 1 || d.Moves[0].Complete || !strings.Contains(d.Obstacle, "the disk is full") {
 			t.Errorf("the moves are %+v, and the obstacle is %q; want one incomplete move, and the disk's error", d.Moves, d.Obstacle)

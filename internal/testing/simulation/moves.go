@@ -40,11 +40,11 @@ func (w *world) advanceRing(n *node) {
 	reply := w.replyTo(n)
 	for _, other := range w.nodes {
 		w.send(n, other, func() {
-			other.verification.UpdateMoves(w.tableOf(other))
+			other.filler.Update(w.tableOf(other))
 			var epochs [partCount]uint64
 			var complete [partCount]bool
 			for part := range partCount {
-				epochs[part], complete[part] = other.verification.Complete(part)
+				epochs[part], complete[part] = other.filler.Complete(part)
 			}
 			reply(other, func() {
 				reported[other.id] = true
@@ -162,36 +162,40 @@ func (w *world) releasePartitions(n *node) {
 	}
 }
 
-// verifyMoves makes a node compare its copies of moving partitions with those of another node.
-func (w *world) verifyMoves(n *node) {
-	if n.verifying {
-		return
+// startFills starts every fill that a node's Filler hands out. A fill that takes too long is abandoned.
+func (w *world) startFills(n *node) {
+	n.filler.Update(w.tableOf(n))
+	for {
+		fill, ok := n.filler.Next(w.monotonicNow(), func(ring.NodeID) bool { return true })
+		if !ok {
+			return
+		}
+		w.runFill(n, fill, w.randBetween(100*time.Millisecond, 2*time.Second))
 	}
-	t := w.tableOf(n)
-	n.verification.UpdateMoves(t)
-	id, parts := n.verification.Next(func(ring.NodeID) bool { return true })
-	if id == 0 {
-		return
-	}
-	n.verifying = true
-	c, finished := repair.NewComparison(parts, nil), false
+}
+
+func (w *world) runFill(n *node, fill repair.Fill, timeout time.Duration) {
+	c, finished := repair.NewComparison(fill.Parts, nil), false
 	finish := func() {
 		if !finished {
-			finished, n.verifying = true, false
+			finished = true
+			n.filler.Ended(w.monotonicNow(), fill, nil)
 		}
 	}
-	w.scheduleOn(n, w.randBetween(100*time.Millisecond, 2*time.Second), finish)
-	w.stepComparison(n, w.node(id), c, func() bool { return finished }, func() {
-		parts, floor := c.Complete()
-		w.raiseFloor(n, floor, func(err error) {
-			if err == nil && !finished {
-				for _, part := range parts {
-					n.verification.Compared(id, part, t.Sets[part].Epoch)
-					w.logf("%v has caught up on partition %d with %v in epoch %d", n.id, part, id, t.Sets[part].Epoch)
-				}
-			}
-			finish()
-		})
+	record := func(err error) {
+		if err == nil && !finished {
+			n.filler.Compared(fill, c)
+			w.logf("%v has compared partitions %v with %v", n.id, fill.Parts, fill.Source)
+		}
+		finish()
+	}
+	w.scheduleOn(n, timeout, finish)
+	w.stepComparison(n, w.node(fill.Source), c, func() bool { return finished }, func() {
+		if _, floor := c.Complete(); fill.NeedsFloor {
+			w.raiseFloor(n, floor, record)
+			return
+		}
+		record(nil)
 	})
 }
 
@@ -323,5 +327,5 @@ func (w *world) finishMoves() {
 func (w *world) tickMoves(n *node) {
 	w.fetchTable(n)
 	w.releasePartitions(n)
-	w.verifyMoves(n)
+	w.startFills(n)
 }

@@ -62,8 +62,7 @@ type node struct {
 	tableEpoch       int                   // the epoch of the ring table that it uses
 	fetchingTable    bool                  // it is fetching a newer table
 	joining          [partCount]bool       // by partition: it is joining the partition, and gives no answers yet
-	verification     repair.Verification
-	verifying        bool
+	filler           *repair.Filler
 	answeredEpoch    [partCount]uint64           // by partition: newest epoch it answered in; kept across restarts
 	durable          map[*checker]register.Stamp // the highest ballot known to be on its disk; kept across restarts
 	awaitingScrub    map[*checker][]func()       // requests that wait for a scrub
@@ -130,7 +129,7 @@ func (w *world) start(n *node) {
 	n.lineage = &coordinator.Lineage{}
 	n.awaitingTurn, n.turns, n.begunAssignments = make(map[*checker][]func()), make(map[*checker]*turn), make(map[assignmentID]bool)
 	n.tableEpoch, n.fetchingTable, n.joining = n.diskTable, false, [partCount]bool{}
-	n.verification, n.verifying = repair.NewVerification(n.id), false
+	n.filler = repair.NewFiller(n.id)
 	w.noteDiscards(n)
 	n.awaitingScrub, n.tasks, n.mending = make(map[*checker][]func()), nil, make(map[inventory.LeafID]bool)
 	n.scrubbing, n.scrubAgain, n.scrubbed, n.purgeRetries = false, false, false, repair.PurgeRetries{}
