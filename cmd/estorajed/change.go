@@ -19,15 +19,18 @@ import (
 // A changeCommand is a command that changes the cluster, such as 'estorajed drain', or previews such a change. It is
 // sent to the admin port of a node on this machine. The user selects this receiving node by repeating the flags that it
 // was started with.
-type changeCommand struct{ path string }
+type changeCommand struct {
+	path string
+	wait bool // ask again until the answer is yes
+}
 
-// changeArgs lists the arguments of each command.
+// changeArgs lists the arguments of each command. "NODE..." stands for one node or more.
 var changeArgs = map[string][]string{
-	"drain": {"NODE"}, "remove": {"NODE"}, "forget": {"NODE"}, "undrain": {"NODE"}, "weight": {"NODE", "NUMBER"}, "pause": nil, "resume": nil, "cancel": nil,
+	"drain": {"NODE"}, "remove": {"NODE"}, "forget": {"NODE..."}, "undrain": {"NODE"}, "weight": {"NODE", "NUMBER"}, "pause": nil, "resume": nil, "cancel": nil,
 }
 
 // plannableCommands returns the commands that 'estorajed plan' can preview.
-func plannableCommands() []string { return []string{"drain", "undrain", "remove", "weight"} }
+func plannableCommands() []string { return []string{"stop", "drain", "undrain", "remove", "weight"} }
 
 const changeTimeout = 25 * time.Second // longer than the node's own time limit for a command
 
@@ -35,9 +38,12 @@ const changeTimeout = 25 * time.Second // longer than the node's own time limit 
 // with "health" prepended, so that Parse finds the node's configuration as it does for 'estorajed health'. No health
 // check runs. For any other command, parseChange returns args unchanged and a nil command.
 func parseChange(args []string) ([]string, *changeCommand, error) {
-	prefix := "/_cluster/"
+	prefix := ""
 	if len(args) > 0 && args[0] == "plan" {
-		prefix += "plan/"
+		prefix = "plan "
+		if slices.ContainsFunc(args, isHelp) {
+			return []string{"-help"}, nil, nil
+		}
 		if args = args[1:]; len(args) == 0 || !slices.Contains(plannableCommands(), args[0]) {
 			return nil, nil, fmt.Errorf("plan needs a command: estorajed plan %s NODE", strings.Join(plannableCommands(), "|"))
 		}
@@ -46,7 +52,11 @@ func parseChange(args []string) ([]string, *changeCommand, error) {
 		return args, nil, nil
 	}
 	argNames, ok := changeArgs[args[0]]
-	if !ok {
+	command := prefix + args[0]
+	planStop := command == "plan stop"
+	if planStop {
+		argNames = []string{"NODE"}
+	} else if !ok {
 		return args, nil, nil
 	}
 	rest := slices.Clone(args[1:])
@@ -54,16 +64,21 @@ func parseChange(args []string) ([]string, *changeCommand, error) {
 		return []string{"-help"}, nil, nil
 	}
 	confirmed := args[0] == "forget" && takeSwitch(&rest, "yes")
+	wait := planStop && takeSwitch(&rest, "wait")
 	var positional []string
 	for range argNames {
 		i := positionalIndex(rest)
 		if i < 0 || rest[i] == "" {
-			return nil, nil, fmt.Errorf("%s needs more arguments: estorajed %s %s", args[0], args[0], strings.Join(argNames, " "))
+			return nil, nil, fmt.Errorf("%s needs more arguments: estorajed %s %s", args[0], command, strings.Join(argNames, " "))
 		}
 		positional = append(positional, rest[i])
 		rest = slices.Delete(rest, i, i+1)
 	}
-	c := &changeCommand{path: prefix + args[0]}
+	for i := positionalIndex(rest); i >= 0 && slices.Contains(argNames, "NODE..."); i = positionalIndex(rest) {
+		positional[0] += "," + rest[i]
+		rest = slices.Delete(rest, i, i+1)
+	}
+	c := &changeCommand{path: "/_cluster/" + strings.ReplaceAll(command, " ", "/"), wait: wait}
 	if len(positional) > 0 {
 		c.path += "/" + url.PathEscape(positional[0])
 	}
@@ -78,7 +93,11 @@ func parseChange(args []string) ([]string, *changeCommand, error) {
 
 // run sends the command to the node on this machine, prints its answer, and returns the exit code.
 func (ch *changeCommand) run(ctx context.Context, c Config, stdout, stderr io.Writer) int {
-	message, err := ch.post(ctx, c)
+	post := ch.post
+	if ch.wait {
+		post = func(ctx context.Context, c Config) (string, error) { return ch.postUntilYes(ctx, c, stderr) }
+	}
+	message, err := post(ctx, c)
 	if err != nil {
 		fmt.Fprintf(stderr, "estorajed: %s\n", printable(err.Error()))
 		return exitFailure
@@ -86,6 +105,42 @@ func (ch *changeCommand) run(ctx context.Context, c Config, stdout, stderr io.Wr
 	fmt.Fprintln(stdout, printable(message))
 	return exitSuccess
 }
+
+// Timing of -wait.
+const (
+	waitInterval     = 500 * time.Millisecond
+	waitNoteInterval = 10 * time.Second // between two notes that say why the answer is still no
+	waitSilenceLimit = time.Minute      // a node that was just restarted may not answer at once
+)
+
+// postUntilYes repeats the command while a refusal may pass by itself, or while the node does not answer.
+func (ch *changeCommand) postUntilYes(ctx context.Context, c Config, stderr io.Writer) (string, error) {
+	var notedAt time.Time
+	for answeredAt := time.Now(); ; {
+		message, err := ch.post(ctx, c)
+		_, notYet := errors.AsType[admin.NotYetError](err)
+		_, refused := errors.AsType[refusalError](err)
+		if notYet {
+			answeredAt = time.Now()
+		} else if err == nil || refused || time.Since(answeredAt) > waitSilenceLimit {
+			return message, err
+		}
+		if time.Since(notedAt) >= waitNoteInterval {
+			notedAt = time.Now()
+			fmt.Fprintf(stderr, "waiting: %s\n", printable(err.Error()))
+		}
+		select {
+		case <-ctx.Done():
+			return "", err
+		case <-time.After(waitInterval):
+		}
+	}
+}
+
+// A refusalError is a node's final no.
+type refusalError string
+
+func (e refusalError) Error() string { return string(e) }
 
 func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	c, err := c.targetConfig()
@@ -108,8 +163,10 @@ func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	switch err := json.Unmarshal(body, &resp); {
 	case err != nil || resp.Status == "" && resp.Error == "":
 		return "", fmt.Errorf("the server on %s does not accept admin commands (%d %s)", address, status, http.StatusText(status))
+	case status == http.StatusServiceUnavailable:
+		return "", admin.NotYetError(resp.Error)
 	case resp.Error != "":
-		return "", errors.New(resp.Error)
+		return "", refusalError(resp.Error)
 	}
 	return resp.Status, nil
 }

@@ -40,9 +40,13 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		{"weight node_1 -1 -admin-port " + port, "POST /_cluster/weight/node_1?weight=-1&cluster=c", "so be it", exitSuccess},
 		{"forget -yes node_1 -admin-port " + port, "POST /_cluster/forget/node_1?yes=true&cluster=c", "so be it", exitSuccess},
 		{"forget node_1 -admin-port " + port, "POST /_cluster/forget/node_1?cluster=c", "so be it", exitSuccess},
+		{"forget node_1 -admin-port " + port + " node_2 -yes", "POST /_cluster/forget/node_1%2Cnode_2?yes=true&cluster=c", "so be it", exitSuccess},
+		{"plan stop node_1 -admin-port " + port, "POST /_cluster/plan/stop/node_1?cluster=c", "so be it", exitSuccess},
+		{"plan stop -wait nobody -admin-port " + port, "POST /_cluster/plan/stop/nobody?cluster=c", "there is no such node", exitFailure},
+		{"plan stop -admin-port " + port, "", "stop needs more arguments: estorajed plan stop NODE", exitUsage},
 		{"plan drain node_1 -admin-port " + port, "POST /_cluster/plan/drain/node_1?cluster=c", "so be it", exitSuccess},
 		{"plan weight node_1 2 -admin-port " + port, "POST /_cluster/plan/weight/node_1?weight=2&cluster=c", "so be it", exitSuccess},
-		{"plan pause -admin-port " + port, "", "plan needs a command: estorajed plan drain|undrain|remove|weight", exitUsage},
+		{"plan pause -admin-port " + port, "", "plan needs a command: estorajed plan stop|drain|undrain|remove|weight", exitUsage},
 		{"pause -admin-port " + port, "POST /_cluster/pause?cluster=c", "so be it", exitSuccess},
 		{"drain nobody -admin-port " + port, "POST /_cluster/drain/nobody?cluster=c", "estorajed: there is no such node", exitFailure},
 		{"drain -admin-port " + port, "", "drain needs more arguments: estorajed drain NODE", exitUsage},
@@ -54,6 +58,23 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		var out strings.Builder
 		if code := run(t.Context(), strings.Fields(tc.args+" -port "+apiPort), nil, &out, &out); code != tc.code || request != tc.request || !strings.Contains(out.String(), tc.output) {
 			t.Errorf("%s: exit code %d, request %q, output %q; want %d, %q, %q", tc.args, code, request, out.String(), tc.code, tc.request, tc.output)
+		}
+	}
+}
+
+func TestPlanStopWaitsForAYesOnlyIfAsked(t *testing.T) {
+	for _, tc := range []struct {
+		flag           string
+		code, requests int
+	}{{"", exitFailure, 1}, {"-wait", exitSuccess, 3}} {
+		var requests atomic.Int32
+		port := startServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			[]http.HandlerFunc{respond(http.StatusServiceUnavailable, `{"error":"not now"}`), hangUp, respond(http.StatusAccepted, `{"status":"yes"}`)}[requests.Add(1)-1](w, r)
+		}))
+		args := fmt.Sprintf("plan stop node_1 %s -admin-port %d -port %d", tc.flag, port, startServer(t, respond(http.StatusOK, `{"cluster":"c"}`)))
+		var out strings.Builder
+		if code := run(t.Context(), strings.Fields(args), nil, &out, &out); code != tc.code || int(requests.Load()) != tc.requests || !strings.Contains(out.String(), "not now") {
+			t.Errorf("%s: exit code %d after %d requests, output %q; want %d after %d, and the reason", args, code, requests.Load(), out.String(), tc.code, tc.requests)
 		}
 	}
 }

@@ -28,13 +28,18 @@ func (c command) switches() []string {
 	return regexp.MustCompile(`-[a-z]+`).FindAllString(c.usage, -1)
 }
 
+// distinctCommands returns each command once. For a command with several usage lines, the first one stands.
+func distinctCommands() []command {
+	return slices.CompactFunc(commands(), func(a, b command) bool { return a.name == b.name })
+}
+
 // bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
 // calls none of that package's functions.
 func bashCompletion(groups []flagGroup) string {
 	var names, freeForm []string
 	flags := []string{"-help", "-version"}
 	var commandCases, valueCases strings.Builder
-	for _, c := range commands() {
+	for _, c := range distinctCommands() {
 		names = append(names, c.name)
 		if s := c.switches(); len(s) > 0 {
 			fmt.Fprintf(&commandCases, "\t%s) flags+=' %s' ;;\n", c.name, strings.Join(s, " "))
@@ -94,7 +99,7 @@ _estorajed() {
 // zshCompletion returns the completion script for zsh, which zsh loads as the body of the function _estorajed.
 func zshCompletion(groups []flagGroup) string {
 	var names, commandCases, flags strings.Builder
-	for _, c := range commands() {
+	for _, c := range distinctCommands() {
 		fmt.Fprintf(&names, "\t%s\n", shellQuote(c.name+":"+c.description))
 		var specs []string
 		for _, s := range c.switches() {

@@ -1,14 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/node"
@@ -100,6 +98,9 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 		// that is cut off from etcd may wrongly claim to be the decider, so prefer a node that is connected to etcd.
 		if !haveConnectedDecider && status.Rebalance != nil && status.Node == status.Rebalance.Decider {
 			o.Rebalance, o.Moves = status.Rebalance, status.Moves
+			if status.Verdict == o.Verdict { // so that the forecasts in both lines agree
+				o.Outlook = status.Outlook
+			}
 			haveConnectedDecider = status.Etcd.Connected
 		}
 		if status.Repair == nil {
@@ -138,148 +139,5 @@ func (o *overview) computeRates(prev *overview) {
 				m.Rate = float64(m.Requests-old.Requests) / m.fetchedAt.Sub(old.fetchedAt).Seconds()
 			}
 		}
-	}
-}
-
-// write prints the overview in human-readable form: first a summary, then a table of the nodes.
-func (o *overview) write(w io.Writer) error {
-	ready := 0
-	for _, m := range o.Members {
-		if m.Ready {
-			ready++
-		}
-	}
-	fmt.Fprintf(w, "%d of %d nodes serve. %s\n", ready, len(o.Members), o.healthSummary())
-	if withoutTokens := o.nodesByTokenDigest[""]; len(o.nodesByTokenDigest) > 1 && len(withoutTokens) > 0 {
-		fmt.Fprintf(w, "Clients can use %s without a token, but the other nodes require one.\n", printable(strings.Join(withoutTokens, ", ")))
-	} else if len(o.nodesByTokenDigest) > 1 {
-		fmt.Fprintln(w, "The nodes have different token files: copy the latest file to all nodes.")
-	}
-	fmt.Fprintln(w)
-	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tSTATE\tPARTITIONS\tEXPECTED\tKEYS\tDATA\tDISK FREE\tREQUESTS/S\tTO REPAIR\tVERSION")
-	for _, m := range o.Members {
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(m.Name), printable(m.state()), m.Partitions, m.selfReportCells(), m.repairCell(), printable(m.Version))
-	}
-	if err := table.Flush(); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintf(w, "\n%s\n%s", o.etcdSummary(), o.rebalanceSummary())
-	return err
-}
-
-const maxMovesShown = 5
-
-// rebalanceSummary describes the progress of rebalancing.
-func (o *overview) rebalanceSummary() string {
-	r := o.Rebalance
-	if r == nil || r.Left == 0 && r.Hold == "" && r.WaitReason == "" {
-		return ""
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "Moves: %d of %d partitions have arrived", r.Done, r.Done+r.Left)
-	if r.ExpectedSeconds > 0 && r.Hold == "" {
-		fmt.Fprintf(&b, ", about %v to go", time.Duration(r.ExpectedSeconds*float64(time.Second)))
-	}
-	if r.WaitReason != "" {
-		fmt.Fprintf(&b, "; %s", printable(r.WaitReason))
-	}
-	b.WriteString(".\n")
-	for i, m := range o.Moves {
-		if i == maxMovesShown {
-			fmt.Fprintf(&b, "  and %d more: see -json\n", len(o.Moves)-i)
-			break
-		}
-		fmt.Fprintf(&b, "  %s\n", printable(m))
-	}
-	return b.String()
-}
-
-// healthSummary returns a one-line summary of the cluster's health.
-func (o *overview) healthSummary() string {
-	switch {
-	case o.Waiting != "":
-		return printable(o.Waiting)
-	case o.Etcd.Problem != "":
-		return "Trouble: " + printable(o.Etcd.Problem) + "."
-	case o.Degraded > 0:
-		return fmt.Sprintf("All keys can be served; %d of %d partitions are missing a copy.", o.Degraded, o.Partitions)
-	}
-	return "All keys can be served."
-}
-
-func (r *nodeRow) state() string {
-	switch {
-	case r.State == "down":
-		text := fmt.Sprintf("down for %v", time.Duration(r.DownSeconds*float64(time.Second)).Round(time.Second))
-		return text + r.drainSuffix()
-	case !r.Ready:
-		return cmp.Or(r.State, "not ready") + ", not ready"
-	}
-	return r.State + r.drainSuffix()
-}
-
-// drainSuffix returns a suffix for the STATE column if the node is draining, drained or being removed.
-func (r *nodeRow) drainSuffix() string {
-	switch {
-	case r.Leaving:
-		return ", being removed"
-	case r.Drained && r.Partitions == 0:
-		return ", drained"
-	case r.Drained:
-		return ", draining"
-	}
-	return ""
-}
-
-// selfReportCells returns the table cells for the data that only the node itself can report.
-func (r *nodeRow) selfReportCells() string {
-	if r.Storage == nil {
-		return strings.Join([]string{"-", "-", "-", "-", "-"}, "\t")
-	}
-	free := 0.0
-	if r.Storage.SizeBytes > 0 {
-		free = 100 * float64(r.Storage.FreeBytes) / float64(r.Storage.SizeBytes)
-	}
-	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f", r.Expected, r.Storage.Keys, formatBytes(r.Storage.Bytes), free, r.Rate)
-}
-
-func (r *nodeRow) repairCell() string {
-	switch {
-	case r.Missed > 0:
-		return fmt.Sprintf("%d keys", r.Missed)
-	case r.CatchingUp:
-		return "catching up"
-	}
-	return "-"
-}
-
-func (o *overview) etcdSummary() string {
-	healthy, leader, names := 0, "nobody", []string(nil)
-	for _, v := range o.Etcd.Voters {
-		names = append(names, v.Name)
-		if v.Healthy {
-			healthy++
-		}
-		if v.Leader {
-			leader = v.Name
-		}
-	}
-	copies := fmt.Sprintf("%d copies", o.Replicas)
-	if o.Replicas == 1 {
-		copies = "one copy"
-	}
-	return fmt.Sprintf("etcd: %d of %d voters are healthy (%s), %s leads. Ring: epoch %d, %d partitions, %s of each key.",
-		healthy, len(o.Etcd.Voters), printable(strings.Join(names, ", ")), printable(leader), o.Epoch, o.Partitions, copies)
-}
-
-// formatBytes formats a size in human-readable form.
-func formatBytes(n int64) string {
-	size, unit := float64(n), 0
-	for units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}; ; unit++ {
-		if size < 1024 || unit == len(units)-1 {
-			return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[unit]
-		}
-		size /= 1024
 	}
 }

@@ -69,10 +69,12 @@ usage: estorajed [flags]                run a node
        estorajed drain NODE [flags]     move a node's partitions to other nodes so that it can be stopped; no requests fail
        estorajed undrain NODE [flags]   give a drained node its share of the partitions back
        estorajed remove NODE [flags]    drain a node, then remove it from the cluster; a dead node can be removed, too
+       estorajed plan stop NODE [-wait] [flags]
+                                        say whether a node may be stopped now, and why; exit code 0 or 1; -wait waits for a yes
        estorajed plan COMMAND... [flags]
                                         dry run of drain, undrain, remove or weight: show what would move and how long it would take
-       estorajed forget NODE [-yes] [flags]
-                                        go on without a node whose disk is lost, and say which keys are lost with it
+       estorajed forget NODE... [-yes] [flags]
+                                        go on without nodes whose disks are lost, and say which keys are lost with them
        estorajed certs [-client] [NAME=HOST...] [flags]
                                         make a CA and a certificate for each node, for TLS; run it again to renew certificates or add a node
        estorajed rescue NODE... [-yes] [flags]

@@ -63,7 +63,8 @@ func runCommand(t *testing.T, port int, args ...string) (code int, stdout, stder
 	return code, out.String(), errs.String()
 }
 
-const threeNodes = `{"cluster":"c","node":"node_1","epoch":4,"partitions":1024,"replicas":3,"degraded_partitions":1024,"members":[
+const threeNodes = `{"cluster":"c","node":"node_1","epoch":4,"partitions":1024,"replicas":3,"degraded_partitions":1024,
+	"verdict":"All keys can be served; 1024 of 1024 partitions are missing a copy","members":[
 	{"name":"node_2","address":"ADDRESS","state":"down","down_seconds":61,"partitions":1024},
 	{"name":"node_1","address":"ADDRESS","state":"serving","ready":true,"partitions":1024,"expected_partitions":1024,"version":"v1\u001b[2J",
 	 "storage":{"keys":12,"bytes":2097152,"free_bytes":80,"size_bytes":100},"requests_total":7}],
@@ -80,7 +81,7 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 		"1 of 2 nodes serve. All keys can be served; 1024 of 1024 partitions are missing a copy.",
 		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -          v1 [2J",
 		"node_2  down for 1m1s   1024        -         -     -      -          -           3 keys",
-		"etcd: 1 of 2 voters are healthy (node_1, node_2), node_1 leads.",
+		"etcd: 1 of 2 voters are healthy (node_1), node_1 leads. Not healthy: node_2.",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(stdout), " "), strings.Join(strings.Fields(want), " ")) {
 			t.Errorf("%q is missing in\n%s", want, stdout)
@@ -95,6 +96,51 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(stdout), &parsed); err != nil || len(parsed.Members) != 2 || parsed.Members[1].Missed != 3 {
 		t.Errorf("status -json gave %+v, %v; want two members, the second with 3 missed keys", parsed, err)
+	}
+}
+
+func TestStatusOnABadDay(t *testing.T) {
+	for _, tc := range []struct{ name, status, want string }{
+		{
+			"a disk is being refilled", `{"node":"n1","epoch":9,"partitions":64,"replicas":3,"configured_replicas":3,"degraded_partitions":48,
+			"verdict":"All keys can be served; 48 are missing","outlook":"The copies will be back in about 1m30s","zone_risk":"zone east is vital",
+			"members":[{"name":"n1","state":"serving","ready":true,"partitions":64,"weight":1,"zone":"east","version":"v2"},
+				{"name":"n3","address":"ADDRESS","state":"serving","ready":true,"partitions":32,"incomplete_partitions":16,"weight":2.5,"version":"v2"}],
+			"rebalance":{"partitions_left":48,"partitions_done":16,"expected_seconds":90,"transfers":[
+				{"from":"the former n3","to":"n3","partitions":32,"reason":"it is gone"},{"to":"n3","partitions":16,"reason":"it lacks keys","waits":"n1 is slow"}]},
+			"etcd":{"voters":[{"name":"n1","healthy":true,"leader":true},{"name":"n3","former":true}]}}`,
+			`2 of 2 nodes serve. All keys can be served; 48 are missing.
+The cluster may not survive one more failure.
+The copies will be back in about 1m30s.
+Too few zones: zone east is vital.
+
+NODE  STATE    PARTITIONS  EXPECTED  KEYS  DATA  DISK FREE  REQUESTS/S  TO REPAIR      VERSION  ZONE  WEIGHT
+n1    serving  64          -         -     -     -          -           -              v2       east  1
+n3    serving  32          -         -     -     -          -           16 partitions  v2       -     2.5
+
+etcd: 1 of 2 voters are healthy (n1), n1 leads. Not healthy: the former n3.
+Ring: epoch 9, 64 partitions, 3 copies of each key.
+
+Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 1m30s to go.
+  from the former n3 to n3  32 partitions  because it is gone
+  to n3                     16 partitions  because it lacks keys; n1 is slow
+`,
+		},
+		{
+			"an outage is said once", `{"unavailable_partitions":1,"verdict":"Not all keys can be served: too few","etcd":{"trouble":"too few; no quorum"}}`,
+			"0 of 0 nodes serve. Not all keys can be served: too few.\nTrouble: no quorum.\n\n",
+		},
+		{"all is well", `{"verdict":"All keys can be served","failures_survived":2}`, "0 of 0 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\n"},
+		{"an older release is not taken at its word", `{"node":"n1"}`, "0 of 0 nodes serve. n1 reports no trouble, but its release does not count lost copies"},
+	} {
+		o, err := fetchOverview(t.Context(), client{}, fmt.Sprint("127.0.0.1:", startFakeNode(t, map[string]string{"/_cluster_status": tc.status})), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if err := o.write(&out); err != nil || !strings.HasPrefix(out.String(), tc.want) {
+			t.Errorf("%s: error %v, output:\n%s\nwant it to begin with:\n%s", tc.name, err, out.String(), tc.want)
+		}
 	}
 }
 

@@ -176,12 +176,16 @@ groups:
   - name: estorajed-alerts-nodes
     rules:
       - alert: EstorajedKeysUnavailable
-        expr: max by (job) (estorajed_ring_impaired_partitions{state="unavailable"} / on (job, instance) estorajed_ring_size_partitions) > 0
+        expr: |
+          max by (job) (
+            sum by (job, instance) (estorajed_ring_impaired_partitions{state=~"unavailable|read_only"})
+              / on (job, instance) estorajed_ring_size_partitions
+          ) > 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the keys answer 503, as most of their copies cannot be reached.'
-          description: 'So many nodes are down, or cut off from the others, that a majority of the copies cannot be reached.'
+          summary: '{{ $value | humanizePercentage }} of the keys cannot be served, as too many of their copies are missing.'
+          description: 'Too many copies are unreachable, lost, or on disks that take no writes. Writes fail, and reads may fail, too.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedkeysunavailable
           dashboard: /d/estorajed-ring?viewPanel=22
 
@@ -227,12 +231,16 @@ groups:
           dashboard: /d/estorajed-cluster?viewPanel=11
 
       - alert: EstorajedCopiesMissing
-        expr: max by (job) (estorajed_ring_impaired_partitions{state="degraded"} / on (job, instance) estorajed_ring_size_partitions) > 0
+        expr: |
+          max by (job) (
+            sum by (job, instance) (estorajed_ring_impaired_partitions{state=~"degraded|damaged"})
+              / on (job, instance) estorajed_ring_size_partitions
+          ) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the keys are missing a copy.'
-          description: 'Keys are served. One more failure may make them unavailable.'
+          description: 'A copy is unreachable, lost, damaged or still being filled. One more failure may make the keys unavailable.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesmissing
           dashboard: /d/estorajed-ring?viewPanel=22
 

@@ -102,6 +102,28 @@ tests:
         eval_time: 25m
         exp_samples: []
 
+  - name: "A lost disk is refilled for 20 minutes. Later, so many disks are full that writes have no quorum."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="degraded"}', values: '1000-50x20 0x20'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="read_only"}', values: '0x29 512x10'}
+      - {series: 'estorajed_ring_impaired_partitions{job="estorajed",instance="node_1",state="unavailable"}', values: '0x40'}
+      - {series: 'estorajed_ring_size_partitions{job="estorajed",instance="node_1"}', values: '1024x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x40'}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 18m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedCopiesMissing",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 25m
+        exp_samples: []
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 35m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedKeysUnavailable",alertstate="firing",job="estorajed",severity="page"}', value: 1}
+
   - name: "An idle standalone node."
     interval: 1m
     input_series:

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/netip"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -22,14 +23,20 @@ type Commands interface {
 	Cluster() string // returns the cluster's id, or "" if it is not known yet
 	Drain(ctx context.Context, node string) (string, error)
 	Remove(ctx context.Context, node string) (string, error)
-	Forget(ctx context.Context, node string, confirmed bool) (string, error) // a dry run unless confirmed
+	Forget(ctx context.Context, nodes []string, confirmed bool) (string, error) // a dry run unless confirmed
 	Undrain(ctx context.Context, node string) (string, error)
 	SetWeight(ctx context.Context, node string, weight float64) (string, error)    // 0 restores the node's -weight
 	Plan(ctx context.Context, change, node string, weight float64) (string, error) // previews a change
+	PlanStop(ctx context.Context, node string) (string, error)                     // an error means that the node must not be stopped
 	Pause(ctx context.Context) (string, error)
 	Resume(ctx context.Context) (string, error)
 	Cancel(ctx context.Context) (string, error)
 }
+
+// A NotYetError is a refusal that may pass by itself, so the caller may ask again.
+type NotYetError string
+
+func (e NotYetError) Error() string { return string(e) }
 
 const (
 	timeout        = 20 * time.Second // time limit for one command
@@ -80,8 +87,8 @@ func Handler(c Commands) http.Handler {
 	}
 	add("POST /_cluster/drain/{node}", nodeCommand(c.Drain))
 	add("POST /_cluster/remove/{node}", nodeCommand(c.Remove))
-	add("POST /_cluster/forget/{node}", func(r *http.Request) (string, error) {
-		return c.Forget(r.Context(), r.PathValue("node"), r.URL.Query().Get("yes") == "true")
+	add("POST /_cluster/forget/{nodes}", func(r *http.Request) (string, error) {
+		return c.Forget(r.Context(), strings.Split(r.PathValue("nodes"), ","), r.URL.Query().Get("yes") == "true")
 	})
 	add("POST /_cluster/undrain/{node}", nodeCommand(c.Undrain))
 	add("POST /_cluster/weight/{node}", func(r *http.Request) (string, error) {
@@ -91,6 +98,7 @@ func Handler(c Commands) http.Handler {
 		}
 		return c.SetWeight(r.Context(), r.PathValue("node"), weight)
 	})
+	add("POST /_cluster/plan/stop/{node}", nodeCommand(c.PlanStop))
 	add("POST /_cluster/plan/{change}/{node}", func(r *http.Request) (string, error) {
 		weight := 0.0
 		if r.PathValue("change") == "weight" {
@@ -132,8 +140,13 @@ func localOnly(next http.Handler) http.Handler {
 	})
 }
 
-// writeResult reports the outcome of a command: 202 if the change has started, 409 if it failed.
+// writeResult reports the outcome of a command: 202 if the change has started, 409 if it failed, 503 if it may
+// succeed later.
 func writeResult(w http.ResponseWriter, msg string, err error) {
+	if _, notYet := errors.AsType[NotYetError](err); notYet {
+		writeJSON(w, http.StatusServiceUnavailable, "error", err.Error())
+		return
+	}
 	if err != nil {
 		writeJSON(w, http.StatusConflict, "error", err.Error())
 		return

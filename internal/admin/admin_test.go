@@ -29,8 +29,15 @@ func (f *fakeCommands) Plan(_ context.Context, change, n string, weight float64)
 	return f.record("plan %s %s %v", change, n, weight)
 }
 func (f *fakeCommands) Cluster() string { return "ours" }
-func (f *fakeCommands) Forget(_ context.Context, n string, confirmed bool) (string, error) {
-	return f.record("forget %s %v", n, confirmed)
+func (f *fakeCommands) Forget(_ context.Context, nodes []string, confirmed bool) (string, error) {
+	return f.record("forget %s %v", strings.Join(nodes, " "), confirmed)
+}
+
+func (f *fakeCommands) PlanStop(_ context.Context, n string) (string, error) {
+	if n == "needed" {
+		return "", NotYetError("not now")
+	}
+	return f.record("may %s stop", n)
 }
 
 func (f *fakeCommands) Remove(_ context.Context, n string) (string, error) {
@@ -59,6 +66,9 @@ func TestCommandsHaveRoutes(t *testing.T) {
 		{"POST", "/_cluster/remove/node_1", "", 202, "remove node_1", `{"status":"so be it"}`},
 		{"POST", "/_cluster/forget/node_1", "", 202, "forget node_1 false", ""},
 		{"POST", "/_cluster/forget/node_1?yes=true", "", 202, "forget node_1 true", ""},
+		{"POST", "/_cluster/forget/node_1,node_2?yes=true", "", 202, "forget node_1 node_2 true", ""},
+		{"POST", "/_cluster/plan/stop/node_1", "", 202, "may node_1 stop", ""},
+		{"POST", "/_cluster/plan/stop/needed", "", 503, "", `{"error":"not now"}`},
 		{"POST", "/_cluster/undrain/node_1", "", 202, "undrain node_1", `{"status":"so be it"}`},
 		{"POST", "/_cluster/weight/node_1?weight=2.5", "", 202, "weight node_1 2.5", `{"status":"so be it"}`},
 		{"POST", "/_cluster/weight/node_1?weight=much", "", 409, "", `weight=\"much\" is not a number`},

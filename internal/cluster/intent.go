@@ -33,6 +33,7 @@ type NodeIntent struct {
 	// Start is the node's count of starts (Member.Start) at the time when the drain was requested. The next restart
 	// raises that count, which ends the drain. If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
+	Full  bool   `json:"full,omitempty"` // the node asked for the drain itself, because its disk filled up while it joined
 
 	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag
 	// FlagWeight is the value that the node's -weight flag had when Weight was set. Weight applies only while the flag

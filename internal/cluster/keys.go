@@ -27,6 +27,7 @@ const (
 	intentKey    = agreedPrefix + "wishes"    // JSON of Intent: what operators have asked for
 	formerKey    = agreedPrefix + "former"    // JSON: names of the nodes that were removed
 	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
+	namesKey     = agreedPrefix + "names"     // JSON: the names that the nodes of expelledKey had, by number
 	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after etcd was rebuilt; see rescue.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: Member.Start
@@ -123,6 +124,9 @@ func (snap keySnapshot) view() (v View, err error) {
 	}
 	if snap[expelledKey] != nil && err == nil {
 		err = snap.decode(expelledKey, &v.Expelled)
+	}
+	if snap[namesKey] != nil && err == nil {
+		err = snap.decode(namesKey, &v.Names)
 	}
 	return v, err
 }

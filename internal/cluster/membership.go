@@ -42,7 +42,8 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if member, err := findMember(ctx, etcd, view.Members[i].VoterID); err != nil || member != nil {
 		return errors.Join(errConflict, err) // wait until autopilot.go has removed the node as an etcd member
 	}
-	return c.unregister(ctx, etcd, snap, &view, intent, view.Members[i].Name)
+	// The node keeps running until it learns of its removal, so it need not be down.
+	return c.unregister(ctx, etcd, snap, view, intent, view.Members[i:i+1], nil)
 }
 
 // replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data
@@ -61,9 +62,8 @@ func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client,
 		return err
 	}
 	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), snap.unchanged(tableKey, intentKey, expelledKey)...)
-	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpPut(intentKey, mustMarshal(intent)), clientv3.OpPut(expelledKey, mustMarshal(insertSorted(view.Expelled, predecessor.Node))),
-	)...)
+	view.expel(predecessor)
+	return c.commit(ctx, etcd, conditions, append(append(changes, clientv3.OpPut(intentKey, mustMarshal(intent))), view.putExpelled()...)...)
 }
 
 // checkLeaseExpired returns errWaiting while another node with the given name holds its lease. If repeated calls keep
@@ -109,9 +109,9 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 	return loss
 }
 
-// Forget unregisters a node whose data directory is gone for good. It does so even if keys are lost, and returns that
-// loss. If confirmed is false, Forget only computes the loss, and changes nothing.
-func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring.Loss, error) {
+// Forget unregisters nodes whose data directories are gone for good: all of them, or none. It does so even if keys are
+// lost, and returns that loss. If confirmed is false, Forget only computes the loss, and changes nothing.
+func (c *Cluster) Forget(ctx context.Context, names []string, confirmed bool) (ring.Loss, error) {
 	etcd, err := c.etcdClient()
 	if err != nil {
 		return ring.Loss{}, err
@@ -124,11 +124,17 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil {
 		return ring.Loss{}, err
 	}
-	m, kv, err := snap.member(name)
-	if err != nil || kv == nil {
-		return ring.Loss{}, errors.Join(errConflict, err)
+	var members []Member
+	var nodes []ring.NodeID
+	var allDown []clientv3.Cmp
+	for _, name := range names {
+		m, kv, err := snap.member(name)
+		if err != nil || kv == nil {
+			return ring.Loss{}, errors.Join(errConflict, err)
+		}
+		members, nodes, allDown = append(members, m), append(nodes, m.Node), append(allDown, absent(alivePrefix+name))
 	}
-	table, loss := view.dropCopies(m.Node)
+	table, loss := view.dropCopies(nodes...)
 	if !confirmed {
 		return loss, nil
 	}
@@ -136,29 +142,20 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil {
 		return loss, err
 	}
-	return loss, c.unregister(ctx, etcd, snap, &view, intent, name, clientv3.OpPut(tableKey, string(value)))
+	return loss, c.unregister(ctx, etcd, snap, view, intent, members, allDown, clientv3.OpPut(tableKey, string(value)))
 }
 
-// unregister deletes a node's registration from etcd. It applies any additional changes in the same transaction.
-func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, v *View, intent Intent, name string, changes ...clientv3.Op) error {
-	delete(intent.Nodes, name)
-	former := insertSorted(v.Former, name)
-	expelled := v.Expelled
-	for _, m := range v.Members {
-		if m.Name == name {
-			expelled = insertSorted(expelled, m.Node)
-		}
+// unregister deletes the members' registrations from etcd. The given conditions and changes join the same transaction.
+func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, v View, intent Intent, members []Member, conditions []clientv3.Cmp, changes ...clientv3.Op) error {
+	conditions = append(conditions, snap.unchanged(tableKey, intentKey, formerKey, expelledKey)...)
+	for _, m := range members {
+		delete(intent.Nodes, m.Name)
+		v.Former = insertSorted(v.Former, m.Name)
+		v.expel(m)
+		conditions, changes = append(conditions, snap.keyUnchanged(memberPrefix+m.Name)), append(changes, clientv3.OpDelete(memberPrefix+m.Name))
 	}
-	conditions := append(snap.unchanged(tableKey, intentKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
-	if len(changes) == 0 {
-		// If there are no additional changes, the caller is Retire. A retiring node keeps running until it learns of
-		// its removal. So drop the last condition, which requires the node to be down.
-		conditions = conditions[:len(conditions)-1]
-	}
-	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpDelete(memberPrefix+name), clientv3.OpPut(intentKey, mustMarshal(intent)), clientv3.OpPut(formerKey, mustMarshal(former)),
-		clientv3.OpPut(expelledKey, mustMarshal(expelled)),
-	)...)
+	changes = append(changes, clientv3.OpPut(intentKey, mustMarshal(intent)), clientv3.OpPut(formerKey, mustMarshal(v.Former)))
+	return c.commit(ctx, etcd, conditions, append(changes, v.putExpelled()...)...)
 }
 
 // insertSorted returns a sorted copy of list that includes the given element and has no duplicates.

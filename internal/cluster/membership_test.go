@@ -15,7 +15,7 @@ import (
 func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	t.Parallel()
 	nodes := runCluster(t, 5)
-	if _, err := nodes[0].instance.Forget(t.Context(), "node_5", true); err == nil {
+	if _, err := nodes[0].instance.Forget(t.Context(), []string{"node_5"}, true); err == nil {
 		t.Error("a node that is alive was forgotten; want an error")
 	}
 	nodes[3].stop()
@@ -24,7 +24,7 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 		t.Helper()
 		waitUntil(t, name+" can be forgotten", func() (done bool) { // the node's lease may not have expired yet
 			var err error
-			loss, err = nodes[0].instance.Forget(t.Context(), name, confirmed)
+			loss, err = nodes[0].instance.Forget(t.Context(), []string{name}, confirmed)
 			return err == nil
 		})
 		return loss
@@ -99,6 +99,9 @@ func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 	}
 	if got := successor.self.Node; got == replaced || !slices.Contains(successor.storedView.Expelled, replaced) {
 		t.Errorf("the successor has the number %v; want a new number, and the old number %v among the expelled nodes %v", got, replaced, successor.storedView.Expelled)
+	}
+	if got, want := successor.storedView.NameOf(replaced), "the former "+successor.self.Name; got != want {
+		t.Errorf("the predecessor is called %q, want %q", got, want)
 	}
 
 	nodes[4].stop() // some partitions were on both node_4 and node_5, and have not moved since

@@ -34,15 +34,13 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	for _, m := range v.Members {
 		if slices.Contains(lost, m.Name) {
 			nodes = append(nodes, m.Node)
+			after.expel(m)
 		} else {
 			after.Members = append(after.Members, m)
 		}
 	}
 	for _, name := range lost {
 		after.Former = insertSorted(after.Former, name)
-	}
-	for _, node := range nodes {
-		after.Expelled = insertSorted(after.Expelled, node)
 	}
 	table, loss := v.dropCopies(nodes...)
 	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueGap, Sets: slices.Clone(table.Sets)}
@@ -137,9 +135,10 @@ func putView(ctx context.Context, client *clientv3.Client, name, selfID string, 
 	}
 	changes := []clientv3.Op{
 		clientv3.OpPut(settingsKey, mustMarshal(v.Settings)), clientv3.OpPut(initialKey, mustMarshal(founders)), clientv3.OpPut(tableKey, string(table)),
-		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(maxNode)+RescueGap, 10)), clientv3.OpPut(formerKey, mustMarshal(v.Former)), clientv3.OpPut(expelledKey, mustMarshal(v.Expelled)),
+		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(maxNode)+RescueGap, 10)), clientv3.OpPut(formerKey, mustMarshal(v.Former)),
 		clientv3.OpPut(rescuedKey, mustMarshal(v.Table.Epoch)),
 	}
+	changes = append(changes, v.putExpelled()...)
 	for _, m := range v.Members {
 		changes = append(changes, clientv3.OpPut(memberPrefix+m.Name, mustMarshal(m)))
 	}

@@ -2,6 +2,10 @@ package cluster
 
 import (
 	"encoding/json"
+	"maps"
+	"slices"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/ring"
 )
@@ -15,16 +19,47 @@ type View struct {
 	TableRevision int64         // etcd revision at which Table was written
 	Former        []string      // names of the nodes that were removed; -initialCluster may still list them
 	Expelled      []ring.NodeID // numbers of the nodes that were removed or replaced
+	// Names has the names that the expelled nodes had. It lacks the nodes that an older release has expelled.
+	Names map[ring.NodeID]string
 }
 
-// A viewJSON is the JSON form of a View. Other releases read it, so it must not change.
+// NameOf names a node in a message. The name of a node that is no longer a member may belong to its successor by now.
+func (v *View) NameOf(node ring.NodeID) string {
+	for _, m := range v.Members {
+		if m.Node == node {
+			return m.Name
+		}
+	}
+	switch {
+	case v.Names[node] != "":
+		return "the former " + v.Names[node]
+	case slices.Contains(v.Expelled, node):
+		return "a former node"
+	}
+	return "an unknown node"
+}
+
+// expel records that a member is gone for good. It does not modify what v shares with other views.
+func (v *View) expel(m Member) {
+	names := map[ring.NodeID]string{m.Node: m.Name}
+	maps.Copy(names, v.Names)
+	v.Expelled, v.Names = insertSorted(v.Expelled, m.Node), names
+}
+
+// putExpelled returns the changes that store the expelled nodes in etcd.
+func (v *View) putExpelled() []clientv3.Op {
+	return []clientv3.Op{clientv3.OpPut(expelledKey, mustMarshal(v.Expelled)), clientv3.OpPut(namesKey, mustMarshal(v.Names))}
+}
+
+// A viewJSON is the JSON form of a View. Other releases read it, so fields may only be added.
 type viewJSON struct {
-	Settings Settings      `json:"settings"`
-	Members  []Member      `json:"members"`
-	Table    []byte        `json:"table"` // encoded by ring.Table.Encode
-	Revision int64         `json:"table_revision"`
-	Former   []string      `json:"former,omitempty"`
-	Expelled []ring.NodeID `json:"expelled,omitempty"`
+	Settings Settings               `json:"settings"`
+	Members  []Member               `json:"members"`
+	Table    []byte                 `json:"table"` // encoded by ring.Table.Encode
+	Revision int64                  `json:"table_revision"`
+	Former   []string               `json:"former,omitempty"`
+	Expelled []ring.NodeID          `json:"expelled,omitempty"`
+	Names    map[ring.NodeID]string `json:"names,omitempty"`
 }
 
 func (v *View) MarshalJSON() ([]byte, error) {
@@ -32,7 +67,7 @@ func (v *View) MarshalJSON() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled})
+	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled, v.Names})
 }
 
 func (v *View) UnmarshalJSON(text []byte) error {
@@ -41,6 +76,6 @@ func (v *View) UnmarshalJSON(text []byte) error {
 		return err
 	}
 	table, err := ring.Decode(t.Table)
-	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled}
+	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled, t.Names}
 	return err
 }

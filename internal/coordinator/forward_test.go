@@ -95,11 +95,11 @@ func TestAWriteGoesToTheFirstLiveReplica(t *testing.T) {
 		wantRead     string
 	}{
 		{"the entry node is the first replica", 3, 0, nil, nil, "", ""},
-		{"another node is the first replica", 3, 2, nil, nil, "preferred n1", ""},
-		{"the entry node has no copy", 5, 4, nil, nil, "no_copy n1", "no_copy n1"},
-		{"the first replica is known to be down", 5, 3, []int{0}, nil, "no_copy n2", "no_copy n2"},
-		{"the first replica turns out to be down", 5, 3, nil, []int{0}, "no_copy n1, n1 to n2", "no_copy n1, n1 to n2"},
-		{"the entry node prefers itself to the second replica", 3, 2, nil, []int{0}, "preferred n1, n1 to n3", ""},
+		{"another node is the first replica", 3, 2, nil, nil, "preferred node #1", ""},
+		{"the entry node has no copy", 5, 4, nil, nil, "no_copy node #1", "no_copy node #1"},
+		{"the first replica is known to be down", 5, 3, []int{0}, nil, "no_copy node #2", "no_copy node #2"},
+		{"the first replica turns out to be down", 5, 3, nil, []int{0}, "no_copy node #1, node #1 to node #2", "no_copy node #1, node #1 to node #2"},
+		{"the entry node prefers itself to the second replica", 3, 2, nil, []int{0}, "preferred node #1, node #1 to node #3", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -270,7 +270,7 @@ func TestDamagedCopyIsReadFromAnotherReplica(t *testing.T) {
 			m.store.Damage("k")
 		}
 		var quorumErr *register.QuorumError
-		if _, _, err := m.Coordinator.Read(t.Context(), "k", true); !errors.As(err, &quorumErr) || !strings.Contains(err.Error(), "n3 has a damaged copy: damage injected by the test") {
+		if _, _, err := m.Coordinator.Read(t.Context(), "k", true); !errors.As(err, &quorumErr) || !strings.Contains(err.Error(), "node #3 has a damaged copy: damage injected by the test") {
 			t.Errorf("eventual read with all copies damaged: got %v, want a QuorumError that names the damage", err)
 		}
 		if _, _, err := m.Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorumErr) {

@@ -82,8 +82,8 @@ func TestMendNeedsMajorityOfOtherReplicas(t *testing.T) {
 // If a second damaged copy prevents the repair, the error names the node that holds it.
 func TestDamagedCopiesDoNotMendEachOther(t *testing.T) {
 	for n, want := range map[int]string{
-		2: "0 of 1 replicas answered (n2 has a damaged copy: ",
-		3: "1 of 2 replicas answered (n2 has a damaged copy: ",
+		2: "0 of 1 replicas answered (node #2 has a damaged copy: ",
+		3: "1 of 2 replicas answered (node #2 has a damaged copy: ",
 	} {
 		c := newDamagedCluster(t, n, "value")
 		c.nodes[1].store.Damage("k")

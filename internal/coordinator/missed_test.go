@@ -56,8 +56,8 @@ func TestReplicaThatMissedWriteIsReported(t *testing.T) {
 				c.nodes[0].mustPut(t, "k", "v")
 				c.nodes[1].expect(t, "k", "v")
 				time.Sleep(2 * coordinator.DefaultTimeout) // wait until the coordinator has given up on the answer
-				if got := missed.snapshot(); !slices.Equal(got, []string{"n3 k"}) {
-					t.Errorf("%q reported as missed, want n3 k", got)
+				if got := missed.snapshot(); !slices.Equal(got, []string{"node #3 k"}) {
+					t.Errorf("%q reported as missed, want node #3 k", got)
 				}
 				c.nodes[2].dropsMessages.Store(false)
 			})

@@ -36,12 +36,12 @@ func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
 	}{
 		{"a new key", func(*cluster) {}, 0, ""},
 		{"a key that was written a second ago", writeKey, time.Second, ""},
-		{"a key that was just written", writeKey, 0, "preferred n1"},
-		{"a key with a slow round under way", func(c *cluster) { promise(c, 2) }, time.Second, "preferred n1"},
-		{"a round that only the others know of", func(c *cluster) { promise(c, 0, 1) }, 0, "preferred n1"},
-		{"the first replica runs the first release", func(c *cluster) { c.nodes[0].firstRelease = true }, 0, "preferred n1"},
+		{"a key that was just written", writeKey, 0, "preferred node #1"},
+		{"a key with a slow round under way", func(c *cluster) { promise(c, 2) }, time.Second, "preferred node #1"},
+		{"a round that only the others know of", func(c *cluster) { promise(c, 0, 1) }, 0, "preferred node #1"},
+		{"the first replica runs the first release", func(c *cluster) { c.nodes[0].firstRelease = true }, 0, "preferred node #1"},
 		{"the first replica has just died", func(c *cluster) { c.nodes[0].down.Store(true) }, 0, ""},
-		{"the first replica has died, and the local round fails", func(c *cluster) { promise(c, 1); c.nodes[0].down.Store(true) }, 0, "preferred n1, n1 to n3"},
+		{"the first replica has died, and the local round fails", func(c *cluster) { promise(c, 1); c.nodes[0].down.Store(true) }, 0, "preferred node #1, node #1 to node #3"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -201,8 +201,8 @@ func TestUploadFailsUnlessMajorityStages(t *testing.T) {
 		wantErr  error
 		wantText string
 	}{
-		{"two are full", register.ErrFull, register.ErrFull, "1 of 3 replicas answered (n2 has a full disk, n3 has a full disk); nothing was written"},
-		{"two fail", errOther, errOther, "(n2 failed: something else, n3 failed: something else); nothing was written"},
+		{"two are full", register.ErrFull, register.ErrFull, "1 of 3 replicas answered (node #2 has a full disk, node #3 has a full disk); nothing was written"},
+		{"two fail", errOther, errOther, "(node #2 failed: something else, node #3 failed: something else); nothing was written"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -94,8 +94,8 @@ func TestWriteOfSlowCoordinatorIsAppliedOnce(t *testing.T) {
 			if took := time.Since(began); took < 2*time.Second || took > 3*time.Second {
 				t.Errorf("unexpected request duration %v", took)
 			}
-			if h.String() != "preferred n1, n1 to n2" {
-				t.Errorf("hops %q, want forwarding to n1 and then a takeover by n2", h.String())
+			if h.String() != "preferred node #1, node #1 to node #2" {
+				t.Errorf("hops %q, want forwarding to node #1 and then a takeover by node #2", h.String())
 			}
 			rec := c.nodes[2].expect(t, "k", "new")
 			if rec.Version != outcome.Version || rec.History[0].Operation == rec.Operation {
@@ -215,7 +215,7 @@ func TestMissingMajorityIsExplained(t *testing.T) {
 				if !errors.As(err, &quorum) || quorum.RetryAfter == 0 {
 					t.Fatalf("from n%d: %v", entry+1, err)
 				}
-				const want = "no quorum for partition 0: 1 of 3 replicas answered (n2 down for 40s, n3 down for 40s); nothing was written"
+				const want = "no quorum for partition 0: 1 of 3 replicas answered (node #2 down for 40s, node #3 down for 40s); nothing was written"
 				if err.Error() != want {
 					t.Errorf("from n%d: %v\nwant: %v", entry+1, err, want)
 				}

@@ -48,7 +48,7 @@ func (n *Node) initObserver() {
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod,
 	})}
-	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Impaired: n.impaired, CertExpiry: n.certificateExpires, TokensRefused: n.config.Tokens.Refused})
+	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Verdict: n.assessment, CertExpiry: n.certificateExpires, TokensRefused: n.config.Tokens.Refused})
 }
 
 // newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still
@@ -116,7 +116,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID,
 		Local: o.Local(localHandler{p.replica, p.coord, n}),
 		// The other nodes.
-		Address: n.peerAddress, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
+		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
@@ -154,10 +154,10 @@ func (n *Node) incarnationOf(id ring.NodeID) uint64 {
 }
 
 func (n *Node) nameOf(id ring.NodeID) string {
-	if m, known := n.member(id); known {
-		return m.Name
+	if view := n.view.Load(); view != nil {
+		return view.NameOf(id)
 	}
-	return fmt.Sprintf("node number %d", id)
+	return id.String()
 }
 
 // connectionsMax is how many connections may be open at the same time, if there are enough file descriptors.

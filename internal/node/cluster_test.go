@@ -96,7 +96,7 @@ func TestThreeNodesFormOneStore(t *testing.T) {
 		n.waitReady()
 	}
 	nodes[2].waitForDiscovery(nodes...)
-	nodes[2].expect("GET", "/metrics", "", 200, `estorajed_ring_impaired_partitions{state="degraded"} 0`)
+	nodes[2].eventually("/metrics", 200, `estorajed_ring_impaired_partitions{state="degraded"} 0`)
 	nodes[2].expect("GET", "/metrics", "", 200, `estorajed_ring_expected_partitions{role="primary"} 5.3333`)
 	for i, n := range nodes {
 		n.expect("PUT", fmt.Sprintf("/k%d", i), fmt.Sprintf("v%d", i), 201, "")

@@ -82,7 +82,7 @@ func requestDrain(intent *cluster.Intent, members []cluster.Member, node string,
 		return fmt.Errorf("%s is being removed, so it is already being drained; 'estorajed undrain %s' cancels the removal; nothing was changed", node, node)
 	}
 	if !intent.IsDraining(m) || incarnation == 0 { // a temporary drain must not replace a permanent one
-		nodeIntent.Drain, nodeIntent.Start = true, incarnation
+		nodeIntent.Drain, nodeIntent.Start, nodeIntent.Full = true, incarnation, false
 	}
 	intent.Nodes[node] = nodeIntent
 	return cmp.Or(checkMoveSupport(members), checkEnoughHolders(before, intent.RingMembers(members), replicas))
@@ -155,44 +155,6 @@ func requestRemoval(intent *cluster.Intent, members []cluster.Member, node strin
 	return copies, checkMoveSupport(others)
 }
 
-// Forget ends the membership of a node whose disk is lost. If confirmed is false, it only reports what would be lost.
-func (c commands) Forget(ctx context.Context, node string, confirmed bool) (string, error) {
-	if c.parts.Load() == nil {
-		return "", errors.New("the node does not know its cluster yet; nothing was changed")
-	}
-	view := c.view.Load()
-	_, m, err := nodeIntentFor(&cluster.Intent{}, view.Members, node)
-	if err != nil {
-		return "", err
-	}
-	if !c.isLost(m.Node) {
-		return "", fmt.Errorf("%s was reachable in the last %v: 'estorajed forget' is only for a node whose data directory is gone for good; nothing was changed", node, lostAfter)
-	}
-	loss, err := c.cluster.Forget(ctx, node, confirmed)
-	switch {
-	case err != nil:
-		return "", err
-	case !confirmed:
-		return "", fmt.Errorf("nothing was changed yet; without %s: %s%s; to accept this outcome and abandon the node's data directory, run: estorajed forget %s -yes", node, loss, c.lossWithOthers(view, m.Node), node)
-	}
-	c.logger.Warn("a node was removed from the cluster by 'estorajed forget'", "node", node, "lost", loss.String())
-	return fmt.Sprintf("%s is no longer a member; %s%s", node, loss, c.progressHint()), nil
-}
-
-// lossWithOthers describes what would be lost if the disks of the other unreachable nodes were gone, too.
-func (c commands) lossWithOthers(view *cluster.View, node ring.NodeID) string {
-	nodes, names := []ring.NodeID{node}, []string(nil)
-	for _, m := range view.Members {
-		if m.Node != node && c.isLost(m.Node) {
-			nodes, names = append(nodes, m.Node), append(names, m.Name)
-		}
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("; and if the disk of %s is gone, too: %s", strings.Join(names, ", "), view.Loss(nodes...))
-}
-
 func (c commands) Undrain(ctx context.Context, node string) (string, error) {
 	err := c.updateIntent(ctx, "undrain "+node, func(intent *cluster.Intent, members []cluster.Member) error {
 		return requestUndrain(intent, members, node)
@@ -208,7 +170,7 @@ func requestUndrain(intent *cluster.Intent, members []cluster.Member, node strin
 	if !intent.IsDraining(m) {
 		return fmt.Errorf("%s is not drained; nothing was changed", node)
 	}
-	nodeIntent.Drain, nodeIntent.Start, nodeIntent.Remove = false, 0, false
+	nodeIntent.Drain, nodeIntent.Start, nodeIntent.Remove, nodeIntent.Full = false, 0, false, false
 	intent.Nodes[node] = nodeIntent
 	return nil
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"maps"
 	"math"
 	"strings"
@@ -85,15 +86,15 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 	sizeOf := func(part int) journal.Tally { // this node does not hold the third partition
 		return [...]journal.Tally{{Keys: 3000, Bytes: 3e6}, {Keys: 6000, Bytes: 9e6}, {}, {Keys: 3000, Bytes: 3e6}}[part]
 	}
-	f := newForecast(current, target, 1, func(n ring.NodeID) bool { return n != 3 }, sizeOf)
+	f := newForecast(current, target, 1, newVerdict(nil, 3, testReports("++-+")).conditions, sizeOf)
 	if f.copies != 4 || f.minCopies != 2 || f.incoming[4].Keys != 9000 || f.incoming[1].Keys != 4000 || f.incoming[2].Bytes != 3e6 {
 		t.Errorf("forecast %+v; want copies 4, minCopies 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
 	}
-	text := f.text(func(n ring.NodeID) string { return "node_" + n.String()[1:] })
+	text := f.text(func(n ring.NodeID) string { return fmt.Sprint("node_", uint32(n)) })
 	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 6s when idle and up to 1m40s under load; each key keeps 2 or more reachable copies"; !strings.HasPrefix(text, want) {
 		t.Errorf("%s\nwant %s", text, want)
 	}
-	if f = newForecast(current, current, 1, func(ring.NodeID) bool { return true }, sizeOf); f.text(nil) != "make no copies, and each key keeps 3 or more reachable copies" {
+	if f = newForecast(current, current, 1, newVerdict(nil, 3, testReports("++++")).conditions, sizeOf); f.text(nil) != "make no copies, and each key keeps 3 or more reachable copies" {
 		t.Errorf("forecast for an unchanged table: %s; want no copies made", f.text(nil))
 	}
 }

@@ -33,7 +33,7 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 	case "weight":
 		_, err = requestWeight(&intent, view.Members, node, weight)
 	default:
-		err = fmt.Errorf("%.64q cannot be planned: use drain, undrain, remove or weight", change)
+		err = fmt.Errorf("%.64q cannot be planned: use stop, drain, undrain, remove or weight", change)
 	}
 	if err != nil {
 		return "", err
@@ -48,12 +48,8 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 	if err != nil {
 		return "", err
 	}
-	up := map[ring.NodeID]bool{c.identity.Node: true}
-	for _, p := range c.parts.Load().peers.Status() {
-		up[p.Node] = p.Up
-	}
-	f := newForecast(view.Table, target, c.identity.Node, func(n ring.NodeID) bool { return up[n] }, c.parts.Load().store.Tally)
-	return fmt.Sprintf("%s %s would %s; nothing was changed", change, node, f.text(c.nameOf)), nil
+	f := newForecast(view.Table, target, c.identity.Node, c.verdict().conditions, c.parts.Load().store.Tally)
+	return joinNonEmpty(fmt.Sprintf("%s %s would %s", change, node, f.text(c.nameOf)), zoneRisk(target, view.Members), "nothing was changed"), nil
 }
 
 // A forecast estimates the cost of a change to the ring.
@@ -66,7 +62,7 @@ type forecast struct {
 	partitions int                           // number of partitions in the ring
 }
 
-func newForecast(current, target *ring.Table, self ring.NodeID, up func(ring.NodeID) bool, sizeOf func(part int) journal.Tally) forecast {
+func newForecast(current, target *ring.Table, self ring.NodeID, nodes map[ring.NodeID]ring.Condition, sizeOf func(part int) journal.Tally) forecast {
 	f := forecast{incoming: map[ring.NodeID]journal.Tally{}, moves: map[ring.NodeID]int{}, minCopies: ring.ReplicasMax, partitions: len(current.Sets)}
 	var average journal.Tally
 	numHeld := int64(0)
@@ -81,8 +77,7 @@ func newForecast(current, target *ring.Table, self ring.NodeID, up func(ring.Nod
 	}
 	for part, s := range current.Sets {
 		next := target.Sets[part].Current
-		reachable := slices.DeleteFunc(slices.Clone(s.Current), func(n ring.NodeID) bool { return !up(n) })
-		f.minCopies = min(f.minCopies, len(reachable), len(next))
+		f.minCopies = min(f.minCopies, current.Redundancy(part, nodes, 0).Complete, len(next))
 		if ring.SameNodes(next, s.Current) {
 			continue
 		}

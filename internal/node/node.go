@@ -18,7 +18,8 @@
 // their journal position, to each other. A starting node checks that its directory shows at least the progress that its
 // peers remember (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
-// commands.go carries out the operator's commands, and status.go answers /_cluster_status.
+// commands.go carries out the operator's commands, verdict.go judges the cluster, and status.go answers
+// /_cluster_status.
 package node
 
 import (
@@ -116,7 +117,8 @@ type Node struct {
 	haltCtx         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
 	tables          tableState
-	impairedCache   impairedCache
+	verdictCache    verdictCache
+	fullDetector    fullDetector
 	removalReported atomic.Bool // another node has said that this one was removed
 	leaving         atomic.Bool // true while handOffPartitions waits for partitions to move to other nodes
 }

@@ -30,10 +30,7 @@ func (l localHandler) Get(ctx context.Context, k key.Key) (register.Record, io.R
 	return l.coord.Get(ctx, k)
 }
 
-func (l localHandler) State() peer.State {
-	name, ready := l.node.reportedState()
-	return peer.State{Name: name, Ready: ready, Epoch: l.node.table().Epoch, Clock: l.Replica.Status().Clock}
-}
+func (l localHandler) State() peer.State { return l.node.report() }
 
 func (l localHandler) Table() []byte {
 	b, err := l.node.table().Encode()

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -20,10 +21,7 @@ func (n *Node) newRebalancer() *rebalance.Rebalancer {
 // this node cannot publish a table then.
 func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 	view, intent := n.view.Load(), n.cluster.Intent()
-	up := map[ring.NodeID]bool{n.identity.Node: n.ready() == nil}
-	for _, p := range n.parts.Load().peers.Status() {
-		up[p.Node] = p.Up && p.Ready
-	}
+	reports := n.reports(view)
 	v = rebalance.View{
 		Table: view.Table, Replicas: view.Settings.Replicas,
 		Paused: intent.Hold == cluster.Paused, Canceled: intent.Hold == cluster.Canceled,
@@ -33,7 +31,8 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 		// Normally, all moves are blocked while any member runs a release that cannot move partitions. Make an
 		// exception for a dead node that is being removed, because it cannot be upgraded.
 		lost := intent.Nodes[member.Name].Remove && n.isLost(m.ID)
-		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], SupportsMoves: member.SupportsMoves || lost})
+		r := reports[m.ID]
+		v.Members = append(v.Members, rebalance.Member{Member: m, Up: r.Ready, SupportsMoves: member.SupportsMoves || lost, Full: r.Full, Incomplete: r.Incomplete})
 	}
 	return v, n.cluster.Status().Connected
 }
@@ -96,6 +95,52 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// giveBackIfFull drains this node if its disk fills up while it takes its first share of the partitions. The copies
+// that it has taken so far would refuse writes, so the cluster would be weaker than before the node joined. The drain
+// ends when the node restarts, or with 'estorajed undrain'.
+//
+// A node that already has its share keeps it. Draining that node could fill the other disks, too.
+func (n *Node) giveBackIfFull(ctx context.Context) error {
+	tick := time.NewTicker(drainPollInterval)
+	defer tick.Stop()
+	self := n.identity
+	for joining := false; ; {
+		holdsAny := slices.ContainsFunc(n.table().Sets, func(s ring.Set) bool { return slices.Contains(s.Current, self.Node) })
+		status := n.parts.Load().rebalancer.Status()
+		receives := slices.ContainsFunc(status.Transfers, func(t rebalance.Transfer) bool { return t.To == self.Node })
+		joining = !holdsAny || joining && (receives || status.Plan == nil)
+		if joining && receives && n.diskFull() && n.requestGiveBack(ctx) == nil {
+			n.logger.Warn("the disk is full, so this new node gives its partitions back; give it a larger disk or a lower -weight, and restart it")
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+	}
+}
+
+// requestGiveBack fails if this node is draining already, or if the other nodes are too few to take its partitions.
+func (n *Node) requestGiveBack(ctx context.Context) error {
+	name, view := n.identity.Name, n.view.Load()
+	request := func(intent *cluster.Intent, members []cluster.Member) error {
+		if _, m, err := nodeIntentFor(intent, members, name); err != nil || intent.IsDraining(m) {
+			return cmp.Or(err, errors.New("the node is draining already"))
+		}
+		if err := requestDrain(intent, members, name, n.identity.Start, view.Settings.Replicas); err != nil {
+			return err
+		}
+		nodeIntent := intent.Nodes[name]
+		nodeIntent.Full = true
+		intent.Nodes[name] = nodeIntent
+		return nil
+	}
+	if err := request(new(n.cluster.Intent().Clone()), view.Members); err != nil {
+		return err // known without asking etcd
+	}
+	return n.cluster.UpdateIntent(ctx, request)
 }
 
 // Timing of -drain-on-stop.

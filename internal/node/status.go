@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,37 +15,37 @@ import (
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A Status is the response body of /_cluster_status: the cluster as this node sees it.
 type Status struct {
-	Cluster     string     `json:"cluster"`
-	Node        string     `json:"node"` // the node that answers
-	Epoch       uint64     `json:"epoch"`
-	Partitions  int        `json:"partitions"`
-	Replicas    int        `json:"replicas"`               // number of copies of the least replicated partition
-	Degraded    int        `json:"degraded_partitions"`    // partitions with only a minority of replicas unreachable
-	Unavailable int        `json:"unavailable_partitions"` // partitions without a reachable majority of replicas
-	Waiting     string     `json:"waiting,omitempty"`
-	Members     []Member   `json:"members"`
-	Moves       []string   `json:"moves"` // one line per moving partition: reason, age, and what it waits for
-	Rebalance   *Rebalance `json:"rebalance,omitempty"`
-	Etcd        Etcd       `json:"etcd"`
-	Repair      *Repair    `json:"repair,omitempty"` // the answering node's repair state
-	Tokens      string     `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
-}
+	Cluster        string `json:"cluster"`
+	Node           string `json:"node"` // the node that answers
+	Epoch          uint64 `json:"epoch"`
+	Partitions     int    `json:"partitions"`
+	Replicas       int    `json:"replicas"`            // number of copies of the least replicated partition
+	WantedReplicas int    `json:"configured_replicas"` // the setting -replicas
 
-// Rebalance is the progress of moving partitions between nodes.
-type Rebalance struct {
-	Decider         string  `json:"decides"`                    // the node that starts and completes moves
-	Hold            string  `json:"hold,omitempty"`             // "paused", "canceled", or empty
-	Left            int     `json:"partitions_left"`            // partitions that still have to move
-	Done            int     `json:"partitions_done"`            // partitions moved since this rebalancing began
-	ExpectedSeconds float64 `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
-	WaitReason      string  `json:"waits,omitempty"`            // why no new move can start right now
+	// The verdict; see ring.Health. Each partition is counted under its worst state.
+	Verdict     string `json:"verdict"` // one sentence
+	Degraded    int    `json:"degraded_partitions"`
+	Damaged     int    `json:"damaged_partitions"`
+	ReadOnly    int    `json:"read_only_partitions"`
+	Unavailable int    `json:"unavailable_partitions"`
+	Complete    int    `json:"complete_copies"`     // reachable complete copies of the worst partition
+	Survives    int    `json:"failures_survived"`   // further nodes that may fail, whichever they are
+	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
+	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
+
+	Waiting   string     `json:"waiting,omitempty"`
+	Members   []Member   `json:"members"`
+	Moves     []string   `json:"moves"` // one line per moving partition, and one per node that is filling its copies
+	Rebalance *Rebalance `json:"rebalance,omitempty"`
+	Etcd      Etcd       `json:"etcd"`
+	Repair    *Repair    `json:"repair,omitempty"` // the answering node's repair state
+	Tokens    string     `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
 }
 
 // Repair says how a node's copies compare with those of the others.
@@ -82,6 +81,7 @@ type Voter struct {
 	Name    string `json:"name"`
 	Healthy bool   `json:"healthy"`
 	Leader  bool   `json:"leader,omitempty"`
+	Former  bool   `json:"former,omitempty"` // the node is gone for good; a successor may have its name
 }
 
 // A Member describes one node in a Status. Expected, Storage and Requests are set only for the answering node.
@@ -92,18 +92,21 @@ type Member struct {
 	Reason      string  `json:"reason,omitempty"` // why it is not ready
 	DownSeconds float64 `json:"down_seconds,omitempty"`
 	Weight      float64 `json:"weight"`
-	Drained     bool    `json:"drained,omitempty"` // a drain or a removal is in effect
-	Leaving     bool    `json:"leaves,omitempty"`  // the node is being removed from the cluster
+	Drained     bool    `json:"drained,omitempty"`   // a drain or a removal is in effect
+	Leaving     bool    `json:"leaves,omitempty"`    // the node is being removed from the cluster
+	Full        bool    `json:"full,omitempty"`      // its disk refuses writes for lack of space
+	GaveBack    bool    `json:"gave_back,omitempty"` // it is drained because its disk filled up while it joined
 	Zone        string  `json:"zone,omitempty"`
 	Version     string  `json:"version"`
 	Start       uint64  `json:"start"`           // how often the node has started on its current data directory
 	Epoch       uint64  `json:"epoch,omitempty"` // epoch of the node's ring table
 
-	Partitions int      `json:"partitions"`                    // partitions that the node holds
-	Primary    int      `json:"primary"`                       // partitions whose first replica is this node
-	Expected   float64  `json:"expected_partitions,omitempty"` // the node's fair share of partitions
-	Storage    *Storage `json:"storage,omitempty"`             // the node's disk
-	Requests   uint64   `json:"requests_total,omitempty"`      // requests for keys since startup
+	Partitions int      `json:"partitions"`                      // partitions that the node holds
+	Incomplete int      `json:"incomplete_partitions,omitempty"` // those of them that it is still filling
+	Primary    int      `json:"primary"`                         // partitions whose first replica is this node
+	Expected   float64  `json:"expected_partitions,omitempty"`   // the node's fair share of partitions
+	Storage    *Storage `json:"storage,omitempty"`               // the node's disk
+	Requests   uint64   `json:"requests_total,omitempty"`        // requests for keys since startup
 }
 
 // Storage is the state of a node's disk.
@@ -203,18 +206,46 @@ func (n *Node) copies(ctx context.Context, k key.Key) []api.Copy {
 }
 
 func (n *Node) status() Status {
-	view, parts := n.view.Load(), n.parts.Load()
-	s := Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []Member{}, Moves: []string{}, Etcd: etcdStatus(n.cluster.Status())}
-	s.Etcd.Problem = n.problem()
-	if view == nil || parts == nil {
-		s.Waiting = n.waitReason()
+	s := Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []Member{}, Moves: []string{}}
+	parts := n.parts.Load()
+	if parts == nil {
+		s.Etcd, s.Waiting = n.etcdStatus(nil, nil), n.waitReason()
+		s.Etcd.Problem, s.Verdict = n.nodeProblem(false), notServing+s.Waiting
 		s.Members = append(s.Members, n.memberStatus(n.initialMember))
 		return s
 	}
-	s.Cluster, s.Epoch, s.Partitions, s.Replicas = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets), minReplicaCount(view.Table)
-	s.Degraded, s.Unavailable = n.impaired()
+	v, moves := n.verdict(), parts.rebalancer.Status()
+	view, reports := v.view, n.reports(v.view)
+	s.Cluster, s.Epoch, s.Partitions = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets)
+	s.Replicas, s.WantedReplicas = minReplicaCount(view.Table), view.Settings.Replicas
+	s.Etcd, s.Repair, s.ZoneRisk = n.etcdStatus(view, reports), n.repairStatus(parts), zoneRisk(moves.Plan, view.Members)
+	s.describeMoves(moves, view.NameOf)
+	if n.serving() {
+		s.setCounts(v.Assessment)
+		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), outlook(v, moves), n.nodeProblem(v.Served())
+		if !v.Served() { // programs written for earlier releases look for an outage here
+			s.Etcd.Problem = joinNonEmpty(v.trouble(), s.Etcd.Problem)
+		}
+	} else {
+		a, _ := n.assessment()
+		s.setCounts(a)
+		s.Waiting, s.Etcd.Problem = n.waitReason(), n.nodeProblem(false)
+		s.Verdict = notServing + s.Waiting
+	}
+	s.Members = n.memberStatuses(view, reports)
+	return s
+}
+
+const notServing = "This node serves no keys yet: "
+
+func (s *Status) setCounts(a ring.Assessment) {
+	s.Degraded, s.Damaged, s.ReadOnly, s.Unavailable = a.Count[ring.Degraded], a.Count[ring.Damaged], a.Count[ring.ReadOnly], a.Count[ring.Unavailable]
+	s.Complete, s.Survives = a.Complete, max(a.Spare, 0)
+}
+
+func (n *Node) memberStatuses(view *cluster.View, reports map[ring.NodeID]peer.State) (list []Member) {
 	peers := map[ring.NodeID]peer.Status{}
-	for _, p := range parts.peers.Status() {
+	for _, p := range n.parts.Load().peers.Status() {
 		peers[p.Node] = p
 	}
 	intent := n.cluster.Intent()
@@ -225,36 +256,12 @@ func (n *Node) status() Status {
 			member.applyPeerStatus(peers[m.Node])
 		}
 		member.Partitions, member.Primary = held[m.Node], primary[m.Node]
+		member.Incomplete, member.Full = reports[m.Node].Incomplete.Len(), reports[m.Node].Full
 		member.Weight, member.Drained, member.Leaving = intent.Weight(m), intent.IsDraining(m), intent.Nodes[m.Name].Remove
-		s.Members = append(s.Members, member)
+		member.GaveBack = member.Drained && intent.Nodes[m.Name].Full
+		list = append(list, member)
 	}
-	s.Repair = n.repairStatus(parts)
-	s.describeMoves(parts.rebalancer.Status(), n.nameOf)
-	return s
-}
-
-func (s *Status) describeMoves(status rebalance.Status, name func(ring.NodeID) string) {
-	s.Rebalance = &Rebalance{Left: status.Left, Done: status.Done, ExpectedSeconds: status.TimeLeft.Round(time.Second).Seconds(), WaitReason: status.WaitReason}
-	if status.Decider != 0 {
-		s.Rebalance.Decider = name(status.Decider)
-	}
-	switch {
-	case status.Paused:
-		s.Rebalance.Hold = string(cluster.Paused)
-	case status.Canceled:
-		s.Rebalance.Hold = string(cluster.Canceled)
-	}
-	joinNames := func(nodes []ring.NodeID) string {
-		var names []string
-		for _, n := range nodes {
-			names = append(names, name(n))
-		}
-		return strings.Join(names, ", ")
-	}
-	for _, m := range status.Moves {
-		s.Moves = append(s.Moves, fmt.Sprintf("partition %d moves from %s to %s, because %s; for %v; %s",
-			m.Partition, joinNames(m.Set.Current), joinNames(m.Set.Next), m.Reason, m.Age.Round(time.Second), m.WaitReason))
-	}
+	return list
 }
 
 func (n *Node) repairStatus(parts *parts) *Repair {
@@ -270,10 +277,21 @@ func (n *Node) repairStatus(parts *parts) *Repair {
 	return s
 }
 
-func etcdStatus(status cluster.Status) Etcd {
+// etcdStatus describes etcd. reports has the members that are up; it and view are nil while the cluster is forming.
+// Heartbeats miss a dead voter sooner than the polls of its etcd do.
+func (n *Node) etcdStatus(view *cluster.View, reports map[ring.NodeID]peer.State) Etcd {
+	status := n.cluster.Status()
 	e := Etcd{IsVoter: status.IsVoter, HasLeader: status.HasLeader, Connected: status.Connected, Voters: []Voter{}, Revision: status.Revision, Bytes: status.Size}
 	for _, v := range status.Voters {
-		e.Voters = append(e.Voters, Voter{Name: v.Name, Healthy: v.Healthy, Leader: v.Leader})
+		voter := Voter{Name: v.Name, Healthy: v.Healthy}
+		if view != nil && n.serving() {
+			_, m, err := nodeIntentFor(&cluster.Intent{}, view.Members, v.Name)
+			_, up := reports[m.Node]
+			voter.Healthy = v.Healthy && up
+			voter.Former = !voter.Healthy && (err != nil || !m.Votes())
+		}
+		voter.Leader = v.Leader && voter.Healthy
+		e.Voters = append(e.Voters, voter)
 	}
 	return e
 }

@@ -204,6 +204,7 @@ type families struct {
 	RingPartitions       telemetry.ScrapedGauge // role
 	RingExpected         telemetry.ScrapedGauge // role
 	RingImpaired         telemetry.ScrapedGauge // state
+	RingSpare            telemetry.ScrapedGauge
 	RingMisplaced        telemetry.ScrapedGauge
 	RingMoving           telemetry.ScrapedGauge
 	RingMoves            telemetry.ScrapedCounter // result

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/hex"
 	"encoding/json"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net/http"
@@ -84,7 +85,7 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 		},
 		Cluster:       func() cluster.Status { return cluster.Status{} },
 		Node:          func() (string, bool) { return "serving", true },
-		Impaired:      func() (int, int) { return 0, 0 },
+		Verdict:       func() (ring.Assessment, bool) { return ring.Assessment{}, true },
 		TokensRefused: func() bool { return false },
 		CertExpiry:    func() time.Time { return time.Time{} },
 		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },
@@ -115,6 +116,7 @@ func (s *testNode) newObserver(t *testing.T, endpoint string, sampleFraction flo
 	}
 	t.Cleanup(func() { s.flush(t) })
 	return observe.New(observe.Config{
+		NameOf:  nameOf,
 		Metrics: s.metrics, Tracer: s.tracer, Logger: logger, Quick: s.quick, Hash: func(k key.Key) uint64 { return key.Hash(k, 7) },
 	})
 }
@@ -339,3 +341,5 @@ func spanAttribute(span *otlp.Span, name string) string {
 	}
 	return ""
 }
+
+func nameOf(node ring.NodeID) string { return fmt.Sprint("n", uint32(node)) }

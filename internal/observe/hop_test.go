@@ -22,7 +22,7 @@ func TestRequestKnowsItsCoordinator(t *testing.T) {
 	}
 	o := observe.New(observe.Config{
 		Metrics: m, Tracer: tracer, Logger: nullLogger(), Hash: func(key.Key) uint64 { return 1 },
-		Name: "node_n1", NameOf: func(node ring.NodeID) string { return "node_" + node.String() },
+		Name: "node_n1", NameOf: func(node ring.NodeID) string { return "node_" + nameOf(node) },
 	})
 	events, keys := o.CoordinatorEvents(1), o.Keys(&fakePart{})
 	for _, tc := range []struct {

@@ -122,10 +122,12 @@ const (
 	RoleReplica
 )
 
-// Values of the "state" label of partitions that have a replica down.
+// Values of the "state" label of partitions that are missing a copy; see ring.Health.
 const (
 	ImpairedDegraded = iota
 	ImpairedUnavailable
+	ImpairedReadOnly
+	ImpairedDamaged
 )
 
 // Values of the "result" label: how the move of a partition to other nodes ended.
@@ -238,7 +240,7 @@ var (
 	DetectedBy  = label("detected_by", []string{store.FoundByRead, "recovery", store.FoundByScrub})
 	Roles       = label("role", []string{RolePrimary: "primary", RoleReplica: "replica"})
 	MoveResults = label("result", []string{MoveCompleted: "completed", MoveRolledBack: "taken_back"})
-	Impairments = label("state", []string{ImpairedDegraded: "degraded", ImpairedUnavailable: "unavailable"})
+	Impairments = label("state", []string{ImpairedDegraded: "degraded", ImpairedUnavailable: "unavailable", ImpairedReadOnly: "read_only", ImpairedDamaged: "damaged"})
 	Nodes       = label("peer", nil)
 	Directions  = label("direction", []string{DirectionIn: "in", DirectionOut: "out"})
 	Messages    = label("kind", messageKinds())

@@ -94,7 +94,7 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 	rec := register.Record{Kind: register.Data, Version: register.Stamp{Time: 7, Node: 1}, Value: register.Value{Length: 5}}
 	order := register.Order{Assignment: register.Assignment{Operation: register.Stamp{Time: 9, Node: 2}}, Value: rec.Value}
 	for _, endpoint := range []string{"", newSink(t).url} {
-		for _, err := range []error{nil, register.ErrFull, &peer.DownError{Node: 2, Cause: errors.New("gone"), Unsent: true}} {
+		for _, err := range []error{nil, register.ErrFull, &peer.DownError{Node: "n2", Cause: errors.New("gone"), Unsent: true}} {
 			t.Run(fmt.Sprintf("%v kept %v", err, endpoint != ""), func(t *testing.T) {
 				s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{})}
 				o := s.newObserver(t, endpoint, 1)
@@ -167,7 +167,7 @@ func connectPeers(t *testing.T, o *observe.Observer, local *fakeLocal) (coordina
 	}
 	config := func(id ring.NodeID) peer.Config {
 		return peer.Config{
-			Cluster: "c", Node: id, Name: id.String(), Start: 1, Local: o.Local(local), Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
+			Cluster: "c", Node: id, Name: nameOf(id), Start: 1, Local: o.Local(local), Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
 			Address: func(ring.NodeID) (string, bool) { return l.Addr().String(), true },
 		}
 	}

@@ -295,8 +295,13 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_impaired_partitions", Unit: "partitions", Labels: []telemetry.Label{Impairments}, Essential: true, Target: &f.RingImpaired,
-			Help: "Partitions of the whole ring that have a replica down, as seen by this node.",
-			Use:  "The state 'degraded' means that a majority of the replicas is still up. 'unavailable' means that it is not, so the keys cannot be read or written. Start the nodes that are down.",
+			Help: "Partitions of the whole ring that are missing a complete copy, as seen by this node. A copy that is unreachable, lost, still being filled, damaged or read-only counts as missing.",
+			Use:  "Each partition counts under its worst state. 'degraded': all keys are served. 'damaged': the damaged keys cannot be read. 'read_only': writes have no quorum. 'unavailable': reads have none either. 'estorajed status' says why.",
+		},
+		{
+			Name: "ring_spare_copies", Unit: "copies", Target: &f.RingSpare,
+			Help: "Complete copies beyond a majority that the worst partition has, as seen by this node.",
+			Use:  "So many more nodes may fail, whichever they are. At 0, stop no node without asking 'estorajed plan stop'.",
 		},
 	}
 }
@@ -325,8 +330,8 @@ func (f *families) rebalance() []telemetry.Metric {
 		},
 		{
 			Name: "ring_moves_expected_seconds", Unit: "seconds", Target: &f.RingMovesEnd,
-			Help: "Estimated time until all partitions are on their target nodes; 0 if nothing has to move or there is no estimate.",
-			Use:  "Shows how soon a draining node can be stopped.",
+			Help: "Estimated time until all partitions are on their target nodes and their copies are complete; 0 if nothing is left to do or there is no estimate.",
+			Use:  "Shows how soon a draining node can be stopped, or how soon the copies of a lost disk are back.",
 		},
 		{
 			Name: "ring_moves_held", Unit: "0 or 1", Target: &f.RingHeld,

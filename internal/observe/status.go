@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -24,10 +25,10 @@ type Status struct {
 	Repair        func() repair.Status
 	Cluster       func() cluster.Status
 	Rebalancer    func() rebalance.Status
-	Node          func() (state string, ready bool)  // state is one of States.Values
-	CertExpiry    func() time.Time                   // when the node's TLS certificate expires; zero without TLS
-	Impaired      func() (degraded, unavailable int) // partitions with a replica down; see ring.Table.Impaired
-	TokensRefused func() (refused bool)              // whether the current file of access tokens is invalid
+	Node          func() (state string, ready bool)      // state is one of States.Values
+	CertExpiry    func() time.Time                       // when the node's TLS certificate expires; zero without TLS
+	Verdict       func() (a ring.Assessment, known bool) // known is false while the node starts
+	TokensRefused func() (refused bool)                  // whether the current file of access tokens is invalid
 }
 
 // RegisterStatus registers the given functions to be called on every scrape of /metrics.
@@ -66,7 +67,7 @@ func (o *Observer) RegisterStatus(parts Status) {
 	if read := parts.Rebalancer; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
 			v := read()
-			s.Gauge(m.RingMisplaced, float64(v.Left))
+			s.Gauge(m.RingMisplaced, float64(v.Misplaced))
 			s.Gauge(m.RingMoving, float64(len(v.Moves)))
 			s.Counter(m.RingMoves, float64(v.Completed), MoveCompleted)
 			s.Counter(m.RingMoves, float64(v.RolledBack), MoveRolledBack)
@@ -75,11 +76,16 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Flag(m.RingHeld, v.Paused || v.Canceled)
 		})
 	}
-	if read := parts.Impaired; read != nil {
+	if read := parts.Verdict; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
-			degraded, unavailable := read()
-			s.Gauge(m.RingImpaired, float64(degraded), ImpairedDegraded)
-			s.Gauge(m.RingImpaired, float64(unavailable), ImpairedUnavailable)
+			a, known := read()
+			s.Gauge(m.RingImpaired, float64(a.Count[ring.Degraded]), ImpairedDegraded)
+			s.Gauge(m.RingImpaired, float64(a.Count[ring.Damaged]), ImpairedDamaged)
+			s.Gauge(m.RingImpaired, float64(a.Count[ring.ReadOnly]), ImpairedReadOnly)
+			s.Gauge(m.RingImpaired, float64(a.Count[ring.Unavailable]), ImpairedUnavailable)
+			if known {
+				s.Gauge(m.RingSpare, float64(max(a.Spare, 0)))
+			}
 		})
 	}
 	if read := parts.TokensRefused; read != nil {

@@ -102,7 +102,7 @@ func (s *session) registerCall(c *call) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.endState; e != nil {
-		return &DownError{Node: s.peer.node, Since: e.since, Cause: e.cause, Unsent: true}
+		return &DownError{Node: s.peer.name(), Since: e.since, Cause: e.cause, Unsent: true}
 	}
 	if len(s.calls) >= pendingMax {
 		return register.ErrOverload

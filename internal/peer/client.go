@@ -20,7 +20,7 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 	}
 	st := p.link.Load()
 	if st.session == nil {
-		return nil, false, st.downError(p.node)
+		return nil, false, st.downError(p.name())
 	}
 	e.Traceparent = p.peers.inject(ctx)
 	return st.session.do(ctx, e).unpack()
@@ -51,7 +51,7 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 func (p *Peer) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) (cancel func()) {
 	phase, st := m.Phase, p.link.Load()
 	if st.session == nil {
-		done(p.askResult(phase, nil, false, st.downError(p.node)))
+		done(p.askResult(phase, nil, false, st.downError(p.name())))
 		return func() {}
 	}
 	e := askEnvelope(k, &m)
@@ -78,7 +78,7 @@ func (p *Peer) askResult(phase register.Phase, answer *wire.Envelope, sent bool,
 		if phase == register.Accept && !sent {
 			err = &register.NotWrittenError{Cause: err}
 		}
-		return register.Answer{}, fmt.Errorf("%v at %v: %w", phase, p.node, err)
+		return register.Answer{}, fmt.Errorf("%v at %v: %w", phase, p.name(), err)
 	}
 	a, err := decodeAnswer(answer.GetAnswer())
 	if err == nil && !a.Reply.Answers(phase) {
@@ -92,8 +92,8 @@ func (p *Peer) askResult(phase register.Phase, answer *wire.Envelope, sent bool,
 
 // reportMalformed reports an undecodable answer to Events.Refused, and returns err with the peer's ID added.
 func (p *Peer) reportMalformed(err error) error {
-	p.peers.reportRefusal(&refusal{ReasonMalformed, err.Error()}, p.node.String())
-	return fmt.Errorf("invalid answer from %v: %w", p.node, err)
+	p.peers.reportRefusal(&refusal{ReasonMalformed, err.Error()}, p.name())
+	return fmt.Errorf("invalid answer from %v: %w", p.name(), err)
 }
 
 // Read returns the peer's local record of k and, if the record is Present, a reader for the value. The caller must
@@ -110,7 +110,7 @@ func (p *Peer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeek
 func (p *Peer) readRecord(ctx context.Context, k key.Key, kind wire.Kind) (register.Record, io.ReadSeekCloser, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: kind, Key: []byte(k)})
 	if err != nil {
-		return register.Record{}, nil, fmt.Errorf("read at %v: %w", p.node, err)
+		return register.Record{}, nil, fmt.Errorf("read at %v: %w", p.name(), err)
 	}
 	if answer.GetCopy().GetLong() {
 		return p.fetch(ctx, k, kind == wire.Kind_GET)
@@ -158,11 +158,11 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 	case err == nil:
 		return decodeReport(answer.GetReport()), nil
 	case sent:
-		return register.Report{}, fmt.Errorf("forwarding a write to %v: %w", p.node, err)
+		return register.Report{}, fmt.Errorf("forwarding a write to %v: %w", p.name(), err)
 	case ctx.Err() != nil:
 		err = &notStartedError{err}
 	}
-	return register.Report{Err: fmt.Errorf("forwarding a write to %v: %w", p.node, err)}, nil
+	return register.Report{Err: fmt.Errorf("forwarding a write to %v: %w", p.name(), err)}, nil
 }
 
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
@@ -180,7 +180,7 @@ func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire
 func (p *Peer) Table(ctx context.Context) ([]byte, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_TABLE})
 	if err != nil {
-		return nil, fmt.Errorf("ring table of %v: %w", p.node, err)
+		return nil, fmt.Errorf("ring table of %v: %w", p.name(), err)
 	}
 	return answer.GetTable(), nil
 }

@@ -91,10 +91,10 @@ func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 		err = p.peers.admit(h)
 	}
 	if node := ring.NodeID(h.GetNode()); err == nil && node != p.node {
-		err = &refusal{ReasonAddressee, "the address of " + p.node.String() + " leads to " + node.String() + " instead"}
+		err = &refusal{ReasonAddressee, "the address of " + p.name() + " leads to " + p.peers.nameOf(node) + " instead"}
 	}
 	if err != nil {
-		p.peers.reportRefusal(err, p.node.String())
+		p.peers.reportRefusal(err, p.name())
 	}
 	return h, err
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A fault is an error encoded for the wire. The errors listed in sentinels and encodePart survive encoding, so
@@ -172,7 +171,7 @@ func (e *remoteError) Unwrap() []error { return e.causes }
 // A DownError says that a node did not answer because it was down, or went down during the request. If the request
 // certainly never left this process, the error also matches register.ErrUnreachable.
 type DownError struct {
-	Node   ring.NodeID
+	Node   string    // its name
 	Since  time.Time // when the link to the node was lost; if there never was one, when dialing began
 	Cause  error
 	Unsent bool // the request certainly never left this process

@@ -112,7 +112,7 @@ func checkSameError[E error](t *testing.T, got, want error) {
 }
 
 func TestUnreachableThirdNodeIsNotUnreachablePeer(t *testing.T) {
-	remoteErr := &register.QuorumError{Replicas: 3, Cause: &DownError{Node: 3, Cause: io.EOF, Unsent: true}}
+	remoteErr := &register.QuorumError{Replicas: 3, Cause: &DownError{Node: "c", Cause: io.EOF, Unsent: true}}
 	if got := roundTripFault(t, remoteErr); errors.Is(got, register.ErrUnreachable) {
 		t.Errorf("%v counts as unreachable", got)
 	}

@@ -20,7 +20,7 @@ import (
 func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register.Record, io.ReadSeekCloser, error) {
 	s, err := p.beginTransfer()
 	if err != nil {
-		return register.Record{}, nil, fmt.Errorf("fetch from %v: %w", p.node, err)
+		return register.Record{}, nil, fmt.Errorf("fetch from %v: %w", p.name(), err)
 	}
 	f := &fetchReader{session: s}
 	var cancel context.CancelCauseFunc
@@ -35,7 +35,7 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	}
 	if err != nil {
 		f.cancel()
-		return register.Record{}, nil, fmt.Errorf("fetch from %v: %w", p.node, err)
+		return register.Record{}, nil, fmt.Errorf("fetch from %v: %w", p.name(), err)
 	}
 	p.peers.config.Events.reportMessage(KindFetch, false)
 	if !rec.Present() {
@@ -100,7 +100,7 @@ func (f *fetchReader) Read(b []byte) (int, error) {
 	}
 	for len(f.rest) == 0 {
 		if err := f.receivePiece(); err != nil {
-			f.err = fmt.Errorf("reading a value from %v, at byte %d of %d: %w", f.session.peer.node, f.offset, f.length, err)
+			f.err = fmt.Errorf("reading a value from %v, at byte %d of %d: %w", f.session.peer.name(), f.offset, f.length, err)
 			return 0, f.err
 		}
 	}

@@ -95,16 +95,16 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 	_, member := p.config.Address(node)
 	switch {
 	case h.GetVersion() != Version:
-		return &refusal{ReasonVersion, fmt.Sprintf("the sender speaks version %d of the wire protocol, but %v speaks %d", h.GetVersion(), p.config.Node, Version)}
+		return &refusal{ReasonVersion, fmt.Sprintf("the sender speaks version %d of the wire protocol, but %v speaks %d", h.GetVersion(), p.config.Name, Version)}
 	case h.GetCluster() != p.config.Cluster:
 		if ring.NodeID(h.GetTo()) == p.config.Node && p.config.OnWrongCluster != nil {
 			p.config.OnWrongCluster(h.GetName())
 		}
-		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", truncateName(h.GetCluster()), p.config.Node, p.config.Cluster)}
+		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", truncateName(h.GetCluster()), p.config.Name, p.config.Cluster)}
 	case !member && p.config.Expelled != nil && p.config.Expelled(node):
-		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", node)}
+		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", p.nameOf(node))}
 	case node == p.config.Node || !member && (p.config.HasLeft == nil || !p.config.HasLeft(node)):
-		return &refusal{ReasonNode, fmt.Sprintf("%v does not recognize %v as one of its peers", p.config.Node, node)}
+		return &refusal{ReasonNode, fmt.Sprintf("%v does not recognize %v as one of its peers", p.config.Name, truncateName(h.GetName()))}
 	}
 	return nil
 }
@@ -136,10 +136,10 @@ func (p *Peers) admit(h *wire.Hello) error {
 // must equal Config.Start.
 func (p *Peers) checkRecipient(h *wire.Hello) error {
 	if to := ring.NodeID(h.GetTo()); to != p.config.Node {
-		return &refusal{ReasonAddressee, fmt.Sprintf("the caller has the wrong address for %v: it reached %v instead", to, p.config.Node)}
+		return &refusal{ReasonAddressee, fmt.Sprintf("the caller has the wrong address for %v: it reached %v instead", p.nameOf(to), p.config.Name)}
 	}
 	if wantStart := h.GetToStart(); wantStart != 0 && wantStart != p.config.Start {
-		return &refusal{ReasonIncarnation, fmt.Sprintf("the caller expects %v to have start number %d, but the actual start number is %d", p.config.Node, wantStart, p.config.Start)}
+		return &refusal{ReasonIncarnation, fmt.Sprintf("the caller expects %v to have start number %d, but the actual start number is %d", p.config.Name, wantStart, p.config.Start)}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // sentTimes is a ring buffer of the send times of recent heartbeats, in Unix nanoseconds. It is indexed by the
@@ -92,26 +93,38 @@ const rttSmoothing = 4
 
 // recordPeerState records the state that the other node reports.
 func (s *session) recordPeerState(state *wire.State) {
-	s.ready.Store(state.GetReady())
-	s.stateName.Store(state.GetName())
-	s.epoch.Store(state.GetEpoch())
+	reported := &State{
+		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), Name: state.GetName(),
+		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
+	}
+	for _, node := range state.GetUnreachable() {
+		reported.Unreachable = append(reported.Unreachable, ring.NodeID(node))
+	}
+	s.reported.Store(reported)
 	s.peer.peers.recordProgress(s.peer.node, state.GetMark(), state.GetEpoch())
 	if onState := s.peer.peers.config.OnPeerState; onState != nil && state != nil {
-		peerState := s.state()
-		peerState.Clock = register.Time(state.GetClock())
-		onState(peerState)
+		onState(*reported)
 	}
 }
 
 func (s *session) state() State {
-	name, _ := s.stateName.Load().(string)
-	return State{Ready: s.ready.Load(), Epoch: s.epoch.Load(), Name: name}
+	if reported := s.reported.Load(); reported != nil {
+		return *reported
+	}
+	return State{}
 }
 
 // state returns the state that this node reports to its peers.
 func (p *Peers) state() *wire.State {
 	s := p.config.Local.State()
-	return &wire.State{Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn()}
+	state := &wire.State{
+		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn(),
+		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
+	}
+	for _, node := range s.Unreachable {
+		state.Unreachable = append(state.Unreachable, uint32(node))
+	}
+	return state
 }
 
 // Pulse answers another node's heartbeats until that node closes the stream. Pulse need not watch for this node's

@@ -48,7 +48,7 @@ func (p *Peer) Digests(ctx context.Context, req inventory.DigestRequest) (all in
 func (p *Peer) requestDigests(ctx context.Context, req inventory.DigestRequest) (inventory.Digests, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeDigestRequest(&req)})
 	if err != nil {
-		return inventory.Digests{}, fmt.Errorf("requesting digests from %v: %w", p.node, err)
+		return inventory.Digests{}, fmt.Errorf("requesting digests from %v: %w", p.name(), err)
 	}
 	d, err := decodeDigests(answer.GetDigests())
 	if err != nil {
@@ -61,7 +61,7 @@ func (p *Peer) requestDigests(ctx context.Context, req inventory.DigestRequest) 
 func (p *Peer) List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_LIST, Listing: encodeListRequest(&l)})
 	if err != nil {
-		return inventory.Entries{}, fmt.Errorf("listing keys at %v: %w", p.node, err)
+		return inventory.Entries{}, fmt.Errorf("listing keys at %v: %w", p.name(), err)
 	}
 	e, err := decodeEntries(answer.GetEntries())
 	if err != nil {

@@ -123,7 +123,7 @@ func (op *inboundOperation) do() (*wire.Envelope, error) {
 		return op.list()
 	case wire.Kind_ASK, wire.Kind_READ, wire.Kind_CARRY, wire.Kind_GET:
 	default:
-		return nil, fmt.Errorf("operation kind %d is not supported by %v", e.GetKind(), op.peers.config.Node)
+		return nil, fmt.Errorf("operation kind %d is not supported by %v", e.GetKind(), op.peers.config.Name)
 	}
 	k, err := decodeKey(e.GetKey())
 	if err != nil {
@@ -170,7 +170,7 @@ func (op *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSee
 		return &wire.Envelope{Copy: &wire.Copy{Record: encodeRecord(&rec)}}, nil
 	}
 	if body == nil {
-		return nil, fmt.Errorf("%v returned a record without its value", op.peers.config.Node)
+		return nil, fmt.Errorf("%v returned a record without its value", op.peers.config.Name)
 	}
 	_, queuedBytes := op.outbox.queued()
 	if rec.Value.Length > register.InlineMax || queuedBytes > answerBytesMax {
@@ -179,7 +179,7 @@ func (op *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSee
 	if rec.Value.Inline == nil {
 		rec.Value.Inline = make([]byte, rec.Value.Length)
 		if _, err := io.ReadFull(body, rec.Value.Inline); err != nil {
-			return nil, fmt.Errorf("read the value on %v: %w", op.peers.config.Node, err)
+			return nil, fmt.Errorf("read the value on %v: %w", op.peers.config.Name, err)
 		}
 	}
 	rec.Value.Stage = register.Stamp{}

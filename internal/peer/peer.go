@@ -62,6 +62,11 @@ type State struct {
 	Epoch uint64        // epoch of the node's ring table
 	Clock register.Time // time of the node's hybrid logical clock
 	Name  string        // human-readable name of the state
+
+	Full        bool            // the node's disk has no room for writes
+	Incomplete  ring.Partitions // see ring.Condition
+	Damaged     ring.Partitions // see ring.Condition
+	Unreachable []ring.NodeID   // the members that the node cannot reach
 }
 
 // Local serves requests from other nodes. It is safe for concurrent use.
@@ -102,6 +107,7 @@ type Config struct {
 	// Address returns a member's peer address. It is called for every incoming and outgoing connection.
 	Address func(node ring.NodeID) (hostPort string, known bool)
 	Dial    func(ctx context.Context, address string) (net.Conn, error) // defaults to TCP
+	NameOf  func(node ring.NodeID) string                               // names a node in errors; may be nil
 	// HasLeft reports whether node has just left the cluster. Its requests are then still accepted. May be nil.
 	HasLeft func(node ring.NodeID) bool
 	// Expelled reports whether node was removed from the cluster for good. May be nil.
@@ -171,6 +177,13 @@ func (p *Peers) lsn() uint64 {
 	return p.config.LSN()
 }
 
+func (p *Peers) nameOf(node ring.NodeID) string {
+	if p.config.NameOf == nil {
+		return node.String()
+	}
+	return p.config.NameOf(node)
+}
+
 // To returns the client for another node, or nil if the ID is this node's own or belongs to no known member. The first
 // call for a node starts a loop that stays connected to that node until Close.
 func (p *Peers) To(node ring.NodeID) *Peer {
@@ -234,6 +247,7 @@ type Status struct {
 	Streams int           // long values in transfer
 	Since   time.Time     // when Up last changed
 	Cause   error         // why the peer is down
+	Report  State         // all that the peer last said of itself; zero while it is down
 }
 
 // Status describes every peer that Peers.To has returned, sorted by node number.
@@ -301,9 +315,11 @@ func (p *Peer) KeepsLineage() bool {
 }
 
 // downError returns the error for an operation that was not sent because there is no session.
-func (st *linkState) downError(node ring.NodeID) *DownError {
-	return &DownError{Node: node, Since: st.since, Cause: st.cause, Unsent: true}
+func (st *linkState) downError(name string) *DownError {
+	return &DownError{Node: name, Since: st.since, Cause: st.cause, Unsent: true}
 }
+
+func (p *Peer) name() string { return p.peers.nameOf(p.node) }
 
 func (p *Peer) status() Status {
 	st := p.link.Load()
@@ -313,6 +329,7 @@ func (p *Peer) status() Status {
 	if sess := st.session; sess != nil {
 		state := sess.state()
 		s.Up, s.Ready, s.State, s.Epoch, s.RTT = true, state.Ready, state.Name, state.Epoch, time.Duration(sess.rtt.Load())
+		s.Report = state
 		s.Queue, _ = sess.outbox.queued()
 		s.Pending, s.Streams = sess.countInFlight()
 	}

@@ -67,7 +67,7 @@ func (s *server) registerStream(rs *requestStream) {
 	defer p.mu.Unlock()
 	for other := range p.requestStreams {
 		if other.hello.GetNode() == rs.hello.GetNode() && other.hello.GetStart() < rs.hello.GetStart() {
-			other.abort(&refusal{ReasonStale, ring.NodeID(rs.hello.GetNode()).String() + " has restarted"})
+			other.abort(&refusal{ReasonStale, truncateName(rs.hello.GetName()) + " has restarted"})
 		}
 	}
 	p.requestStreams[rs] = true

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -107,7 +108,10 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	}
 	if info.FullMethod == wire.Peer_Talk_FullMethodName {
 		answer := s.peers.handshake(0, 0)
-		answer.State = s.peers.state()
+		if answer.State = s.peers.state(); proto.Size(answer) > handshakeMax/2 {
+			// The lists of a large ring do not fit. The first heartbeat follows at once, and brings them.
+			answer.State.Incomplete, answer.State.Damaged, answer.State.Unreachable = nil, nil, nil
+		}
 		if err := stream.SendHeader(encodeHandshake(answer)); err != nil {
 			return err
 		}
@@ -118,7 +122,7 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	} else if code == codes.Internal {
 		s.peers.reportRefusal(&refusal{ReasonMalformed, stripGRPC(err).Error()}, remoteAddr(stream.Context()))
 	} else if r, ok := errors.AsType[*refusal](err); ok {
-		s.peers.reportRefusal(r, ring.NodeID(h.GetNode()).String())
+		s.peers.reportRefusal(r, s.peers.nameOf(ring.NodeID(h.GetNode())))
 	}
 	return err
 }

@@ -30,12 +30,10 @@ type session struct {
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when the session has ended
 
-	rtt       atomic.Int64 // smoothed round-trip time of heartbeats, in nanoseconds
-	ready     atomic.Bool
-	stateName atomic.Value // string: the peer's State.Name
-	epoch     atomic.Uint64
-	received  atomic.Bool // a message has arrived since the last check for silence
-	sentAt    sentTimes
+	rtt      atomic.Int64          // smoothed round-trip time of heartbeats, in nanoseconds
+	reported atomic.Pointer[State] // what the peer last said of itself
+	received atomic.Bool           // a message has arrived since the last check for silence
+	sentAt   sentTimes
 
 	transfersDone chan struct{} // signaled when the last transfer of a long value ends; capacity 1
 
@@ -137,7 +135,7 @@ func (s *session) awaitTransfers() {
 func (p *Peer) beginTransfer() (*session, error) {
 	st := p.link.Load()
 	if st.session == nil {
-		return nil, st.downError(p.node)
+		return nil, st.downError(p.name())
 	}
 	s := st.session
 	s.mu.Lock()
@@ -148,7 +146,7 @@ func (p *Peer) beginTransfer() (*session, error) {
 	s.mu.Unlock()
 	switch {
 	case e != nil:
-		return nil, &DownError{Node: p.node, Since: e.since, Cause: e.cause, Unsent: true}
+		return nil, &DownError{Node: p.name(), Since: e.since, Cause: e.cause, Unsent: true}
 	case full:
 		p.peers.config.Events.reportOverload(p.node)
 		return nil, register.ErrOverload
@@ -208,7 +206,7 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 		// Store the link state while holding the lock. After the unlock, another goroutine may see that this session
 		// has ended and open a new session. A Store call after the unlock could overwrite the new session's link state.
 		p.link.Store(&linkState{
-			since: s.endState.since, cause: cause, start: s.handshake.GetStart(), release: s.handshake.GetRelease(), epoch: s.epoch.Load(),
+			since: s.endState.since, cause: cause, start: s.handshake.GetStart(), release: s.handshake.GetRelease(), epoch: s.state().Epoch,
 		})
 	}
 	s.mu.Unlock()
@@ -250,7 +248,7 @@ func (s *session) failCalls(includeSent bool) {
 func (s *session) downError(unsent bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &DownError{Node: s.peer.node, Since: s.endState.since, Cause: s.endState.cause, Unsent: unsent}
+	return &DownError{Node: s.peer.name(), Since: s.endState.since, Cause: s.endState.cause, Unsent: unsent}
 }
 
 // ended reports whether the session takes no more calls. After retire, this is true even before s.done is closed.

@@ -76,7 +76,7 @@ func checkLost(t *testing.T, errs <-chan error) {
 		select {
 		case err := <-errs:
 			down, ok := errors.AsType[*DownError](err)
-			if !ok || down.Node != 2 || down.Cause == nil || down.Since.IsZero() {
+			if !ok || down.Node != ring.NodeID(2).String() || down.Cause == nil || down.Since.IsZero() {
 				t.Errorf("got error %v, want a DownError for node 2 with a cause and a time", err)
 			}
 			if _, nothing := errors.AsType[*register.NotWrittenError](err); nothing || errors.Is(err, register.ErrUnreachable) {
@@ -95,7 +95,7 @@ func checkUnreachable(t *testing.T, peer *Peer) {
 	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Ask returned %v, want a DownError for an unsent request", err)
 	}
-	if down, ok := errors.AsType[*DownError](err); !ok || down.Node != peer.Node() || down.Cause == nil {
+	if down, ok := errors.AsType[*DownError](err); !ok || down.Node != peer.name() || down.Cause == nil {
 		t.Errorf("Ask returned %v, want a DownError for an unsent request", err)
 	}
 	if _, _, err := peer.Read(t.Context(), "k"); !errors.Is(err, register.ErrUnreachable) {

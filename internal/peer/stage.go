@@ -22,7 +22,7 @@ import (
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	s, err := p.beginTransfer()
 	if err != nil {
-		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.node, err)
+		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.name(), err)
 	}
 	defer s.endTransfer()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -31,7 +31,7 @@ func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, siz
 	p.peers.config.Events.reportMessage(KindStage, true)
 	v, err := u.run(id, body, size)
 	if err != nil {
-		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.node, err)
+		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.name(), err)
 	}
 	p.peers.config.Events.reportMessage(KindStage, false)
 	return v, nil

@@ -43,7 +43,7 @@ func (s *session) transferError(ctx context.Context, err error) error {
 		return s.downError(false)
 	}
 	if status.Code(err) == codes.Unavailable { // the session will see the same failure soon
-		return &DownError{Node: s.peer.node, Since: time.Now(), Cause: stripGRPC(err)}
+		return &DownError{Node: s.peer.name(), Since: time.Now(), Cause: stripGRPC(err)}
 	}
 	return stripGRPC(err)
 }

@@ -51,37 +51,3 @@ func MinDuration(moves, partitions int) time.Duration {
 	// Each batch of moves takes two tables: one starts it, and another ends it.
 	return time.Duration(moves/maxConcurrentMoves+1) * 2 * publishInterval(partitions)
 }
-
-// A progressTracker tracks the progress of a rebalancing.
-type progressTracker struct {
-	remaining  int       // partitions that are not where they should be
-	peak       int       // the highest value that 'remaining' has reached; reset when 'remaining' is 0
-	began      time.Time // when peak was reached; shifted later by the time spent on hold
-	lastChange time.Time // when the ring table last changed, or when remaining was last 0
-	completed  uint64    // number of completed moves
-	rolledBack uint64
-	lastUpdate time.Time
-}
-
-func (t *progressTracker) update(remaining int, onHold bool, now time.Time) {
-	if onHold {
-		t.began = t.began.Add(now.Sub(t.lastUpdate)) // the estimate ignores the time while moves are paused or canceled
-	}
-	t.lastUpdate = now
-	if remaining == 0 {
-		t.lastChange, t.peak = now, 0
-	}
-	if remaining > t.peak {
-		t.peak, t.began = remaining, now
-	}
-	t.remaining = remaining
-}
-
-// estimateRemaining estimates the remaining time from the pace so far. It returns 0 if there is no progress to estimate
-// from.
-func (t *progressTracker) estimateRemaining(now time.Time) time.Duration {
-	if t.peak == t.remaining {
-		return 0
-	}
-	return now.Sub(t.began) / time.Duration(t.peak-t.remaining) * time.Duration(t.remaining)
-}

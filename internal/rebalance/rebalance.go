@@ -28,6 +28,9 @@ const (
 	askTimeout         = 2 * time.Second  // timeout for collecting the progress of moves
 	maxConcurrentMoves = 64               // maximum number of concurrent moves per node
 	goneAfter          = 30 * time.Second // moves stop waiting for a node that has been down this long
+	// A node whose disk was full gets no partitions for fullRetryDelay. Rolling its moves back has freed some space, but
+	// the same moves would fill it again.
+	fullRetryDelay = 5 * time.Minute
 	// After each failoverInterval without a new table, the live node with the next higher number starts deciding too.
 	failoverInterval = 30 * time.Second
 	// A ring with more than largeRingSize partitions has large tables. etcd keeps every table for an hour, so large
@@ -49,8 +52,10 @@ type View struct {
 // A Member is a node as the Rebalancer sees it.
 type Member struct {
 	ring.Member
-	Up            bool // the node is ready to serve
-	SupportsMoves bool // the node's release can move partitions
+	Up            bool            // the node is ready to serve
+	SupportsMoves bool            // the node's release can move partitions
+	Full          bool            // the node's disk refuses writes
+	Incomplete    ring.Partitions // the copies that the node is still filling
 
 	missing bool // the node has been down for Config.ReplaceAfter, so others take over its copies
 }
@@ -80,14 +85,19 @@ type Rebalancer struct {
 	plan plan
 	// lastUp records when each node was last up. For a node that has never been up, it records when the node first
 	// appeared in the view.
-	lastUp         map[ring.NodeID]time.Time
-	moves          map[int]*move // by partition
-	tracker        progressTracker
-	publishedEpoch uint64        // epoch of the latest table that this node has published
-	lastViewAt     time.Time     // when Config.View last succeeded; only step uses it
-	lastPublish    time.Time     // when this node last published a table; only step uses it
-	offline        time.Duration // how long etcd has been unreachable; 0 while connected
-	deciding       bool          // this node was a deciding node in the latest step
+	lastUp                map[ring.NodeID]time.Time
+	lastFull              map[ring.NodeID]time.Time // when each node's disk was last full during a move to it
+	moves                 map[int]*move             // by partition
+	backlog               backlog
+	tracker               progressTracker
+	lastStep              time.Time     // when backlog was computed
+	lastChange            time.Time     // when the ring table last changed, or when no partition was misplaced
+	completed, rolledBack uint64        // moves that have ended
+	publishedEpoch        uint64        // epoch of the latest table that this node has published
+	lastViewAt            time.Time     // when Config.View last succeeded; only step uses it
+	lastPublish           time.Time     // when this node last published a table; only step uses it
+	offline               time.Duration // how long etcd has been unreachable; 0 while connected
+	deciding              bool          // this node was a deciding node in the latest step
 
 	// The fields below are updated only while this node is the deciding node.
 	obstacles  map[ring.NodeID]string // why each node cannot finish copying; "" if it is not blocked
@@ -109,7 +119,10 @@ type move struct {
 
 // New makes a Rebalancer; it starts nothing.
 func New(config Config) *Rebalancer {
-	return &Rebalancer{config: config, lastUp: map[ring.NodeID]time.Time{}, moves: map[int]*move{}, obstacles: map[ring.NodeID]string{}}
+	return &Rebalancer{
+		config: config, lastUp: map[ring.NodeID]time.Time{}, lastFull: map[ring.NodeID]time.Time{},
+		moves: map[int]*move{}, obstacles: map[ring.NodeID]string{},
+	}
 }
 
 // Run calls step once per stepInterval, until ctx ends.
@@ -167,26 +180,31 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 // replaceMissing marks a node as draining once it has been down for ReplaceAfter. The plan then moves its partitions to
 // other nodes. No node is marked if fewer than v.Replicas nodes would remain to hold the copies.
 func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
-	if r.config.ReplaceAfter == 0 {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	downFor := func(m Member, d time.Duration) bool {
-		since, known := r.lastUp[m.ID]
-		return known && !m.Up && now.Sub(since) > d
+	for i := range v.Members {
+		if wait, ok := r.replaceIn(v, v.Members[i], now); ok && wait < 0 {
+			v.Members[i].State, v.Members[i].missing = ring.Draining, true
+		}
+	}
+}
+
+// replaceIn returns how long it is until other nodes take over the copies of a node that is down. ok is false if they
+// will not. The caller holds mu.
+func (r *Rebalancer) replaceIn(v *View, down Member, now time.Time) (wait time.Duration, ok bool) {
+	since, known := r.lastUp[down.ID]
+	if r.config.ReplaceAfter == 0 || !known || down.Up || down.State != ring.Active {
+		return 0, false
 	}
 	holders := 0
 	for _, m := range v.Members {
-		if m.State == ring.Active && m.Weight > 0 && !downFor(m, min(goneAfter, r.config.ReplaceAfter)) {
+		lastUp, known := r.lastUp[m.ID]
+		gone := known && !m.Up && now.Sub(lastUp) > min(goneAfter, r.config.ReplaceAfter)
+		if m.State == ring.Active && m.Weight > 0 && m.ID != down.ID && !gone {
 			holders++
 		}
 	}
-	for i := range v.Members {
-		if m := &v.Members[i]; m.State == ring.Active && downFor(*m, r.config.ReplaceAfter) && holders >= v.Replicas {
-			m.State, m.missing = ring.Draining, true
-		}
-	}
+	return r.config.ReplaceAfter - now.Sub(since), holders >= v.Replicas
 }
 
 // Missing reports whether a node has been down for so long that other nodes take over its copies.
@@ -212,7 +230,28 @@ func (r *Rebalancer) recordView(v View, now time.Time) {
 	}
 	r.recordTable(v.Table, now)
 	r.view = v
-	r.tracker.update(r.countRemaining(), v.Paused || v.Canceled, now)
+	for _, m := range v.Members {
+		if m.Full && slices.ContainsFunc(v.Table.Sets, func(s ring.Set) bool { return s.Joins(m.ID) }) {
+			r.lastFull[m.ID] = now
+		}
+	}
+	r.recordBacklog(now)
+}
+
+// recordBacklog notes what is left to do. The caller holds mu.
+func (r *Rebalancer) recordBacklog(now time.Time) {
+	r.backlog, r.lastStep = newBacklog(&r.view, r.plan.table), now
+	if r.backlog.misplaced == 0 {
+		r.lastChange = now
+	}
+	stalled := len(r.moves) == 0 && r.backlog.left == r.backlog.misplaced && r.blockedReason(now) != ""
+	r.tracker.update(r.backlog.left, stalled, now)
+}
+
+// isFull reports whether a node has no room for more partitions. The caller holds mu.
+func (r *Rebalancer) isFull(node ring.NodeID, now time.Time) bool {
+	since, known := r.lastFull[node]
+	return r.member(node).Full || known && now.Sub(since) < fullRetryDelay
 }
 
 // recordOffline keeps the status current while etcd is unreachable. Peers may still supply newer tables.
@@ -224,13 +263,13 @@ func (r *Rebalancer) recordOffline(t *ring.Table, now time.Time) {
 	}
 	r.offline, r.deciding = now.Sub(r.lastViewAt), false
 	r.recordTable(t, now)
-	r.tracker.update(r.countRemaining(), r.view.Paused || r.view.Canceled, now)
+	r.recordBacklog(now)
 }
 
 // recordTable makes t the current table. The caller holds mu.
 func (r *Rebalancer) recordTable(t *ring.Table, now time.Time) {
 	if r.view.Table == nil || r.view.Table.Epoch != t.Epoch {
-		r.tracker.lastChange, r.publishErr = now, nil
+		r.lastChange, r.publishErr = now, nil
 		r.trackMoves(t, now)
 	}
 	r.view.Table = t
@@ -244,9 +283,9 @@ func (r *Rebalancer) trackMoves(t *ring.Table, now time.Time) {
 			continue
 		}
 		if ring.SameNodes(s.Current, m.set.Next) {
-			r.tracker.completed++
+			r.completed++
 		} else {
-			r.tracker.rolledBack++
+			r.rolledBack++
 		}
 		delete(r.moves, part)
 	}
@@ -273,23 +312,10 @@ func (r *Rebalancer) target() *ring.Table {
 	return frozen
 }
 
-// countRemaining counts the partitions that are not yet where they should be. The caller holds mu.
-func (r *Rebalancer) countRemaining() (n int) {
-	if r.plan.table == nil {
-		return 0
-	}
-	for part, s := range r.view.Table.Sets {
-		if len(s.Next) > 0 || !ring.SameNodes(s.Current, r.plan.table.Sets[part].Current) {
-			n++
-		}
-	}
-	return n
-}
-
 // isDeciding reports whether this node publishes tables. A node that published the latest table keeps deciding while
 // partitions are left to move. The caller holds mu.
 func (r *Rebalancer) isDeciding(now time.Time) bool {
-	if r.publishedEpoch == r.view.Table.Epoch && r.tracker.remaining > 0 {
+	if r.publishedEpoch == r.view.Table.Epoch && r.backlog.misplaced > 0 {
 		return true
 	}
 	for _, m := range r.view.Members {
@@ -298,7 +324,7 @@ func (r *Rebalancer) isDeciding(now time.Time) bool {
 		}
 		if m.Up {
 			now = now.Add(-failoverInterval)
-			if r.tracker.remaining == 0 || now.Before(r.tracker.lastChange) {
+			if r.backlog.misplaced == 0 || now.Before(r.lastChange) {
 				return false
 			}
 		}
@@ -307,7 +333,7 @@ func (r *Rebalancer) isDeciding(now time.Time) bool {
 }
 
 // collectProgress requests a progress report from every live node that is a future holder (Set.Next) of a moving
-// partition.
+// partition, or that is still filling its copies.
 func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time) *ring.Progress {
 	nextHolders := map[ring.NodeID]bool{}
 	for _, s := range v.Table.Sets {
@@ -316,15 +342,18 @@ func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time)
 		}
 	}
 	// These maps list only members. The copies of a node that is no longer a member count as permanently lost.
-	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
+	up, recentlyUp, full := map[ring.NodeID]bool{}, map[ring.NodeID]bool{}, map[ring.NodeID]bool{}
 	r.mu.Lock()
 	for _, m := range v.Members {
 		up[m.ID], recentlyUp[m.ID] = m.Up, now.Sub(r.lastUp[m.ID]) <= goneAfter
+		if full[m.ID] = r.isFull(m.ID, now); m.Incomplete != "" {
+			nextHolders[m.ID] = true
+		}
 	}
 	r.mu.Unlock()
 	progress := &ring.Progress{
 		Up: func(n ring.NodeID) bool { return up[n] }, Gone: func(n ring.NodeID) bool { return !recentlyUp[n] },
-		Lost: func(n ring.NodeID) bool { _, member := recentlyUp[n]; return !member },
+		Lost: func(n ring.NodeID) bool { _, member := recentlyUp[n]; return !member }, Full: func(n ring.NodeID) bool { return full[n] },
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

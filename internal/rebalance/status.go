@@ -16,14 +16,18 @@ type Status struct {
 	Decider    ring.NodeID
 	Paused     bool
 	Canceled   bool
-	Left       int           // partitions that are not yet where they should be, including those now moving
-	Done       int           // partitions that have finished moving since Left was last 0
-	TimeLeft   time.Duration // estimated time until all partitions are in place; 0 if unknown
-	WaitReason string        // why new moves cannot start; "" if they are not blocked
-	Moves      []Move        // moves in progress, sorted by partition
-	Completed  uint64        // moves completed since this node started
-	RolledBack uint64        // moves rolled back since this node started
-	Offline    time.Duration // how long etcd has been unreachable from this node; 0 while connected
+	Plan       *ring.Table                   // where the partitions should be; nil if the members allow no placement
+	Misplaced  int                           // partitions that are not yet where they should be, including those now moving
+	Left       int                           // the misplaced partitions, and those with a copy that is still being filled
+	Done       int                           // partitions that were finished since Left was last 0
+	TimeLeft   time.Duration                 // estimated time until Left is 0, at the measured pace; 0 if unknown
+	WaitReason string                        // why new moves cannot start; "" if they are not blocked
+	Moves      []Move                        // moves in progress, sorted by partition
+	Transfers  []Transfer                    // the work that is left, the largest first
+	ReplaceIn  map[ring.NodeID]time.Duration // for nodes that are down: the time until others take over their copies
+	Completed  uint64                        // moves completed since this node started
+	RolledBack uint64                        // moves rolled back since this node started
+	Offline    time.Duration                 // how long etcd has been unreachable from this node; 0 while connected
 }
 
 // Oldest is the age of the oldest move; 0 if there is none.
@@ -43,28 +47,47 @@ type Move struct {
 	WaitReason string        // what the move is waiting for
 }
 
+// A Transfer sums up the partitions that one node has yet to take over from another, begun or not.
+type Transfer struct {
+	From, To   ring.NodeID // either is 0 if the partitions gain or lose a copy
+	InPlace    bool        // To already holds the partitions, and is filling its copies; From is 0
+	Partitions int
+	Reason     string
+	WaitReason string // why To makes no progress; "" if nothing is known to hinder it
+}
+
 // Status returns the current status.
 func (r *Rebalancer) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, v := time.Now(), &r.view
+	now, v := r.lastStep, &r.view
 	if v.Table == nil {
 		return Status{}
 	}
 	s := Status{
-		Paused: v.Paused, Canceled: v.Canceled, Left: r.tracker.remaining, Done: r.tracker.peak - r.tracker.remaining, TimeLeft: r.tracker.estimateRemaining(now),
-		WaitReason: r.blockedReason(), Completed: r.tracker.completed, RolledBack: r.tracker.rolledBack, Offline: r.offline,
+		Paused: v.Paused, Canceled: v.Canceled, Plan: r.plan.table, Misplaced: r.backlog.misplaced, Left: r.backlog.left,
+		Done: r.tracker.done, TimeLeft: r.tracker.timeLeft(now), WaitReason: r.blockedReason(now),
+		Completed: r.completed, RolledBack: r.rolledBack, Offline: r.offline, ReplaceIn: map[ring.NodeID]time.Duration{},
 	}
 	if r.deciding {
 		s.Decider = r.config.Node
 	} else if first := slices.IndexFunc(v.Members, func(m Member) bool { return m.Up }); first >= 0 {
 		s.Decider = v.Members[first].ID
 	}
-	if s.WaitReason != "" && len(r.moves) == 0 {
-		s.TimeLeft = 0 // no estimate while moves are blocked
+	for _, m := range v.Members {
+		if wait, ok := r.replaceIn(v, m, now); ok {
+			s.ReplaceIn[m.ID] = max(wait, 0)
+		}
+	}
+	for _, p := range r.backlog.sortedPairs() {
+		t := Transfer{From: p.from, To: p.to, Partitions: r.backlog.pairs[p], Reason: r.moveReason(p.from), WaitReason: r.obstacle(p.to, now)}
+		if p.from == p.to {
+			t.From, t.InPlace, t.Reason = 0, true, "its copies are incomplete"
+		}
+		s.Transfers = append(s.Transfers, t)
 	}
 	for part, m := range r.moves {
-		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.moveReason(m.set), Age: now.Sub(m.since), WaitReason: r.moveWaitReason(part, m, now)})
+		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.moveReason(ring.Without(m.set.Current, m.set.Next)...), Age: now.Sub(m.since), WaitReason: r.moveWaitReason(part, m, now)})
 	}
 	slices.SortFunc(s.Moves, func(a, b Move) int { return a.Partition - b.Partition })
 	return s
@@ -87,10 +110,11 @@ func (r *Rebalancer) names(nodes []ring.NodeID) string {
 	return strings.Join(names, ", ")
 }
 
-// moveReason says why a partition moves.
-func (r *Rebalancer) moveReason(s ring.Set) string {
-	for _, n := range ring.Without(s.Current, s.Next) {
+// moveReason says why a partition moves away from the given nodes.
+func (r *Rebalancer) moveReason(leaving ...ring.NodeID) string {
+	for _, n := range leaving {
 		switch m := r.member(n); {
+		case n == 0:
 		case m.ID == 0:
 			return r.config.Name(n) + " is gone for good"
 		case m.missing:
@@ -102,23 +126,34 @@ func (r *Rebalancer) moveReason(s ring.Set) string {
 	return "the nodes' shares have changed"
 }
 
+// obstacle says why a node cannot finish copying. It returns "" if no reason is known.
+func (r *Rebalancer) obstacle(n ring.NodeID, now time.Time) string {
+	switch {
+	case r.isFull(n, now):
+		return r.config.Name(n) + " cannot take more: its disk is full"
+	case r.obstacles[n] != "":
+		return fmt.Sprintf("%s cannot finish copying yet: %s", r.config.Name(n), r.obstacles[n])
+	}
+	return ""
+}
+
 // moveWaitReason says what a move waits for.
 func (r *Rebalancer) moveWaitReason(part int, m *move, now time.Time) string {
 	s := m.set
 	for _, n := range ring.Without(s.Next, s.Current) {
-		switch obstacle := r.obstacles[n]; {
+		switch obstacle := r.obstacle(n, now); {
 		case !r.member(n).Up:
 			return fmt.Sprintf("%s is down; the move will be rolled back once the node has been down for %v", r.config.Name(n), goneAfter)
 		case obstacle != "":
-			return fmt.Sprintf("%s cannot finish copying yet: %s", r.config.Name(n), obstacle)
+			return obstacle
 		}
 	}
 	text := r.copyProgress(part, m, now)
 	// A node that stays in the set also copies the keys it lacks, so it can be blocked too. The move may still finish
 	// without that node, so report both the progress and the obstacle.
 	for _, n := range s.Next {
-		if obstacle := r.obstacles[n]; obstacle != "" {
-			return fmt.Sprintf("%s; %s cannot finish copying yet: %s", text, r.config.Name(n), obstacle)
+		if obstacle := r.obstacle(n, now); obstacle != "" {
+			return text + "; " + obstacle
 		}
 	}
 	return text
@@ -144,13 +179,13 @@ func (r *Rebalancer) copyProgress(part int, m *move, now time.Time) string {
 }
 
 // blockedReason explains why the remaining moves cannot start. It returns "" if nothing blocks them.
-func (r *Rebalancer) blockedReason() string {
+func (r *Rebalancer) blockedReason(now time.Time) string {
 	v := &r.view
 	old := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return m.SupportsMoves })
 	switch {
 	case r.plan.err != nil:
 		return r.plan.err.Error()
-	case r.tracker.remaining == 0:
+	case r.backlog.misplaced == 0:
 		return ""
 	case r.offline > 0:
 		return r.config.Name(r.config.Node) + " cannot reach etcd, which is needed to begin and complete moves"
@@ -174,6 +209,9 @@ func (r *Rebalancer) blockedReason() string {
 			return r.names(joiners) + " should take partitions, but is down; the moves will start when the node is back"
 		}
 		wanted := r.plan.table.Sets[part].Current
+		if full := slices.DeleteFunc(ring.Without(wanted, s.Current), func(n ring.NodeID) bool { return !r.isFull(n, now) }); len(full) > 0 {
+			return fmt.Sprintf("%s should take partitions, but its disk is full: free some space, or lower its weight; moves to it are rolled back, and tried again after %v", r.names(full), fullRetryDelay)
+		}
 		if down := slices.DeleteFunc(slices.Clone(wanted), func(n ring.NodeID) bool { return r.member(n).Up }); len(down) > (len(wanted)-1)/2 {
 			return r.names(down) + " must be up before partitions can move, as the new holders would otherwise have no quorum"
 		}

@@ -154,7 +154,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	r.markActive()
 	q := r.acceptor.Begin(string(k), m)
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
-		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
+		return register.Answer{}, fmt.Errorf("%v: %w", m.Phase, err)
 	}
 	// The request may have waited, and the key's replicas may have changed meanwhile. A new replica may have copied the
 	// partition before this request stored its record, and so may lack that record. After such a change, the answer

@@ -12,6 +12,7 @@ type Progress struct {
 	Up   func(NodeID) bool // the node can be reached now
 	Gone func(NodeID) bool // the node has been unreachable for so long that no move waits for it
 	Lost func(NodeID) bool // the node's copies are permanently lost; a nil func means that no node is lost
+	Full func(NodeID) bool // the node has no room for more partitions; a nil func means that all have room
 
 	reports map[report]bool // each report's hasAll (see Report); if true, the node's copies are called complete
 }
@@ -107,10 +108,15 @@ func (p *Progress) step(part int, s Set, wanted []NodeID) Set {
 	return s
 }
 
-// beginMove returns the joint set of the next move, or s if that move has to wait. All joining nodes and a quorum of
-// the joint set must be up.
+func (p *Progress) isFull(node NodeID) bool { return p.Full != nil && p.Full(node) }
+
+// beginMove returns the joint set of the next move, or s if that move has to wait. All joining nodes must be up and
+// have room, and a quorum of the joint set must be up.
 func (p *Progress) beginMove(s Set, wanted []NodeID) Set {
 	joint := Set{Current: s.Current, Next: nodesAfterMove(s.Current, wanted, p.Up)}
+	if slices.ContainsFunc(Without(joint.Next, s.Current), p.isFull) {
+		return s
+	}
 	votes := joint.Votes()
 	for node := range joint.Members() {
 		if p.Up(node) {
@@ -146,10 +152,11 @@ func nodesAfterMove(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	return next
 }
 
-// mustRollBack reports whether a move must be rolled back, because a joining node is gone or the target has changed.
+// mustRollBack reports whether a move must be rolled back, because a joining node is gone or full, or because the
+// target has changed.
 func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 	for _, node := range Without(s.Next, s.Current) {
-		if p.Gone(node) || !slices.Contains(wanted, node) {
+		if p.Gone(node) || p.isFull(node) || !slices.Contains(wanted, node) {
 			return true
 		}
 	}

@@ -17,6 +17,8 @@
 // Advance makes the intermediate tables that lead to the plan. In each step, it begins, completes or rolls back
 // partition moves, based on the progress that the nodes have reported.
 //
+// Table.Redundancy says how many complete copies of a partition can be reached, and what requests for its keys get.
+//
 // A Table never changes once it is made. Tables may therefore share slices.
 //
 // # Invariants, and why they hold

@@ -57,7 +57,7 @@ func TestBrokenTableIsNotEncoded(t *testing.T) {
 		{"a set from the future", func(t *Table) { t.Sets[2].Epoch = 301 }, "partition 2: its set has epoch 301"},
 		{"a set without an epoch", func(t *Table) { t.Sets[2].Epoch = 0 }, "partition 2"},
 		{"no holders", func(t *Table) { t.Sets[1].Current = nil }, "partition 1: nobody"},
-		{"a holder twice", func(t *Table) { t.Sets[0].Next = []NodeID{4, 4} }, "n4 holds it twice"},
+		{"a holder twice", func(t *Table) { t.Sets[0].Next = []NodeID{4, 4} }, "node #4 holds it twice"},
 		{"node 0", func(t *Table) { t.Sets[0].Current[1] = 0 }, "0 is not a valid node number"},
 		{"eight holders", func(t *Table) { t.Sets[0].Next = []NodeID{1, 2, 3, 4, 5, 6, 7, 8} }, "8 holders"},
 	} {

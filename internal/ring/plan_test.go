@@ -265,7 +265,7 @@ func TestImpossiblePlanIsRefused(t *testing.T) {
 		{"eight replicas", parseMembers(t, "a"), 8, "use 1 to 7"},
 		{"two members with the same number", parseMembers(t, "a b a!removed"), 3, "node number 1"},
 		{"number 0", []ring.Member{{Weight: 1}}, 3, "node number 0"},
-		{"a weight over the limit", parseMembers(t, "a:1048577"), 3, "weight of n1 is 1048577"},
+		{"a weight over the limit", parseMembers(t, "a:1048577"), 3, "weight of node #1 is 1048577"},
 		{"too many members", many, 3, "4097 members"},
 	} {
 		if _, err := ring.Plan(emptyTable(t, 64), tc.members, tc.replicas); err == nil || !strings.Contains(err.Error(), tc.wantErr) {
@@ -282,24 +282,24 @@ func ExamplePlan() {
 	members := []ring.Member{{ID: 1, Weight: 1}, {ID: 2, Weight: 1}}
 	table, _ = ring.Plan(table, members, 2)
 	for p, set := range table.Sets {
-		fmt.Println(p, set.Current)
+		fmt.Printf("%d %d\n", p, set.Current)
 	}
 	members = append(members, ring.Member{ID: 3, Weight: 2}) // twice the weight: half of the 8 replicas
 	table, _ = ring.Plan(table, members, 2)
 	fmt.Println("after a third node came:")
 	for p, set := range table.Sets {
-		fmt.Println(p, set.Current)
+		fmt.Printf("%d %d\n", p, set.Current)
 	}
 	// Output:
-	// 0 [n2 n1]
-	// 1 [n1 n2]
-	// 2 [n1 n2]
-	// 3 [n2 n1]
+	// 0 [2 1]
+	// 1 [1 2]
+	// 2 [1 2]
+	// 3 [2 1]
 	// after a third node came:
-	// 0 [n3 n1]
-	// 1 [n2 n3]
-	// 2 [n1 n3]
-	// 3 [n3 n2]
+	// 0 [3 1]
+	// 1 [2 3]
+	// 2 [1 3]
+	// 3 [3 2]
 }
 
 // BenchmarkPlan measures the most expensive case: a large cluster in which nearly all weights change at once.

@@ -52,27 +52,6 @@ func (s Set) Without(node NodeID) Set {
 	return o
 }
 
-// Impaired counts the partitions that have an unreachable member. Degraded partitions still have a quorum; unavailable
-// ones have none.
-func (t *Table) Impaired(reachable func(NodeID) bool) (degraded, unavailable int) {
-	for _, s := range t.Sets {
-		votes := s.Votes()
-		for node := range s.Members() {
-			if !reachable(node) {
-				votes.Refuse(node)
-			}
-		}
-		switch {
-		case votes.refusals == 0:
-		case votes.Verdict() == Lost:
-			unavailable++
-		default:
-			degraded++
-		}
-	}
-	return degraded, unavailable
-}
-
 // A Verdict is the outcome of a vote, given the answers so far.
 type Verdict uint8
 

@@ -56,43 +56,6 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-func TestImpairedPartitionsAreCounted(t *testing.T) {
-	table := &ring.Table{Sets: []ring.Set{
-		{Current: nodes("abc")}, {Current: nodes("bcd")}, {Current: nodes("abd")}, {Current: nodes("abc"), Next: nodes("cde")}, {Current: nodes("a")},
-	}}
-	for _, tc := range []struct {
-		name, down            string
-		degraded, unavailable int
-	}{
-		{"all nodes are up", "", 0, 0},
-		{"nodes outside the table do not matter", "xyz", 0, 0},
-		{"one of three down leaves a majority", "b", 4, 0},
-		{"the only holder is down", "a", 3, 1},
-		{"two of three down leave no majority", "bc", 1, 3},
-		{"where a partition moves, both majorities count", "de", 2, 1},
-	} {
-		down := nodes(tc.down)
-		degraded, unavailable := table.Impaired(func(n ring.NodeID) bool { return !slices.Contains(down, n) })
-		if degraded != tc.degraded || unavailable != tc.unavailable {
-			t.Errorf("%s: %d degraded and %d unavailable, want %d and %d", tc.name, degraded, unavailable, tc.degraded, tc.unavailable)
-		}
-	}
-}
-
-// Each scrape of the metrics calls Impaired, so it must be cheap on the largest ring while a node is down.
-func BenchmarkImpaired(b *testing.B) {
-	table := &ring.Table{}
-	for range ring.PartitionsMax {
-		table.Sets = append(table.Sets, ring.Set{Current: nodes("abc")})
-	}
-	reached := map[ring.NodeID]bool{1: true, 3: true}
-	for b.Loop() {
-		if degraded, _ := table.Impaired(func(n ring.NodeID) bool { return reached[n] }); degraded != ring.PartitionsMax {
-			b.Fatal(degraded)
-		}
-	}
-}
-
 func TestLaterAnswersOfANodeAreIgnored(t *testing.T) {
 	votes := ring.Set{Current: nodes("ab"), Next: nodes("bc")}.Votes()
 	votes.Ack(1)

@@ -12,8 +12,8 @@ import (
 // the same number. The zero value means no node.
 type NodeID uint32
 
-// String formats the number for display and logs: n1, n2, ...
-func (n NodeID) String() string { return "n" + strconv.FormatUint(uint64(n), 10) }
+// String formats the number as "node #1". No node's name has that form. Where the name is known, messages use the name.
+func (n NodeID) String() string { return "node #" + strconv.FormatUint(uint64(n), 10) }
 
 // Limits of a table. They keep its encoded form below the 1.5 MiB that etcd accepts as one value.
 const (

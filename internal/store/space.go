@@ -3,6 +3,7 @@ package store
 import (
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/vfs"
@@ -32,6 +33,8 @@ type space struct {
 	byteBudget  int64 // bytes that may be written before the next query
 	inodeBudget int64 // files that may be created before the next query
 	full        bool  // the last query found no room for a small file outside the reserve
+
+	refusals atomic.Int64 // writes that did not fit
 }
 
 func newSpace(fs vfs.FS, segmentSize int64, partitions int, pendingWrites func() (bytes, files int64)) (*space, error) {
@@ -84,7 +87,16 @@ func (sp *space) reserve(bytes, files int64) error {
 	if sp.trySpend(bytes, files) {
 		return nil
 	}
-	return sp.check(bytes, files)
+	return sp.decide(bytes, files)
+}
+
+// decide is the last check of a write, after a fresh query. It counts a refusal.
+func (sp *space) decide(bytes, files int64) error {
+	err := sp.check(bytes, files)
+	if err != nil {
+		sp.refusals.Add(1)
+	}
+	return err
 }
 
 func (sp *space) trySpend(bytes, files int64) bool {
@@ -106,7 +118,7 @@ func (sp *space) checkFileFits(size int64) error {
 	if err := sp.refresh(); err != nil {
 		return err
 	}
-	return sp.check(size+fileOverhead, 1)
+	return sp.decide(size+fileOverhead, 1)
 }
 
 // check returns an error if the bytes and files would cut into the reserve. It uses the result of the last query.

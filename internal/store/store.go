@@ -212,9 +212,10 @@ type Status struct {
 	CacheLimit   int64
 	Evictions    int64
 
-	Usage  Usage
-	Full   bool  // free space is below the reserve: writes get ErrFull
-	Failed error // the failed sync or other disk error that made the store refuse writes, or nil
+	Usage    Usage
+	Full     bool  // free space is below the reserve: writes get ErrFull
+	Refusals int64 // writes that got ErrFull; a long value gets it before the disk is Full
+	Failed   error // the failed sync or other disk error that made the store refuse writes, or nil
 
 	CheckpointAge time.Duration // time since the last checkpoint was saved
 	SyncsFiles    bool          // each file is synced individually, because syncfs is not trusted on this file system
@@ -231,6 +232,7 @@ type Usage struct {
 func (s *Store) Status() Status {
 	st := Status{SyncsFiles: s.cfg.SyncEach, JournalLimit: 2 * s.cfg.SegmentBytes, CacheLimit: max(s.cfg.CacheBytes, 0)}
 	st.Usage, st.Full = s.space.lastUsage()
+	st.Refusals = s.space.refusals.Load()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for i := range s.m.state.parts {

@@ -334,3 +334,17 @@ func (s *Store) isLastSuspect(leafID inventory.LeafID) bool {
 	}
 	return true
 }
+
+// UntrustedPartitions returns the partitions with a damaged copy or a suspect leaf. A partition may be listed twice.
+func (s *Store) UntrustedPartitions() (parts []int) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for k := range s.m.state.trust.marks {
+		_, part := s.cfg.Locate(k)
+		parts = append(parts, part)
+	}
+	for leafID := range s.m.state.trust.suspects {
+		parts = append(parts, leafID.Partition)
+	}
+	return parts
+}

@@ -27,6 +27,7 @@ _estorajed() {
 	case ${COMP_WORDS[1]} in
 	status) flags+=' -watch -json' ;;
 	explain) flags+=' -json' ;;
+	plan) flags+=' -wait' ;;
 	forget) flags+=' -yes' ;;
 	certs) flags+=' -client' ;;
 	rescue) flags+=' -yes' ;;

@@ -10,8 +10,8 @@ commands=(
 	'drain:move a node'\''s partitions to other nodes so that it can be stopped; no requests fail'
 	'undrain:give a drained node its share of the partitions back'
 	'remove:drain a node, then remove it from the cluster; a dead node can be removed, too'
-	'plan:dry run of drain, undrain, remove or weight: show what would move and how long it would take'
-	'forget:go on without a node whose disk is lost, and say which keys are lost with it'
+	'plan:say whether a node may be stopped now, and why; exit code 0 or 1; -wait waits for a yes'
+	'forget:go on without nodes whose disks are lost, and say which keys are lost with them'
 	'certs:make a CA and a certificate for each node, for TLS; run it again to renew certificates or add a node'
 	'rescue:like forget, but for when etcd has permanently lost its majority; run it on a stopped surviving node'
 	'weight:change a node'\''s share of the partitions; 0 returns to its -weight flag'
@@ -67,6 +67,7 @@ fi
 case $words[1] in
 status) flags+=({-,}-watch {-,}-json) ;;
 explain) flags+=({-,}-json '1:KEY: ') ;;
+plan) flags+=({-,}-wait) ;;
 forget) flags+=({-,}-yes) ;;
 certs) flags+=({-,}-client) ;;
 rescue) flags+=({-,}-yes) ;;

@@ -23,8 +23,8 @@ func overviewBoard() board {
 					"Alerts that are firing now. Normal: 0. Any firing alerts are listed below, and the runbook has a section for each.",
 					instantQuery("", `count(`+firingAlerts+`) or vector(0)`)).Thresholds(baseColour("green", threshold{1, "red"})),
 				statPanel(2, "Unavailable keys", units.PercentUnit,
-					"Share of keys that return 503 because a majority of their copies is unreachable. Normal: 0 %. If not, start the nodes that are down.",
-					instantQuery("", `max(estorajed_ring_impaired_partitions{$cluster,state="unavailable"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
+					"Share of keys that cannot be read or cannot be written, because too many of their copies are unreachable, lost or read-only. Normal: 0 %. If not, 'estorajed status' says why.",
+					instantQuery("", impairedShare("unavailable|read_only"))).
 					Thresholds(warnAt(threshold{0.000001, "red"})),
 				statPanel(3, "Error rate", units.PercentUnit,
 					"Share of key requests that got a 5xx in the last 5 minutes. Normal: below 0.1 %, the limit set by the service level objective. If not, check in the table below whether one node is failing or all are.",

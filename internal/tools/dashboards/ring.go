@@ -21,12 +21,12 @@ func ringBoard() board {
 		sections: []section{
 			{panels: panels{
 				statPanel(1, "Unavailable keys", units.PercentUnit,
-					"Share of keys that return 503 because a majority of their copies is unreachable. Normal: 0 %. If not, start the nodes that are down.",
-					instantQuery("", `max(estorajed_ring_impaired_partitions{$cluster,state="unavailable"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
+					"Share of keys that cannot be read or cannot be written, because too many of their copies are unreachable, lost or read-only. Normal: 0 %. If not, 'estorajed status' says why.",
+					instantQuery("", impairedShare("unavailable|read_only"))).
 					Thresholds(warnAt(threshold{0.000001, "red"})),
 				statPanel(2, "Under-replicated keys", units.PercentUnit,
-					"Share of keys that are still served but have an unreachable copy. Normal: 0 %, except while a node restarts. If not, start the node that is down.",
-					instantQuery("", `max(estorajed_ring_impaired_partitions{$cluster,state="degraded"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
+					"Share of keys that have a quorum, but are missing a copy: it is unreachable, lost, damaged or still being filled. Normal: 0 %, except while a node restarts. If not, 'estorajed status' says when the copies will be back.",
+					instantQuery("", impairedShare("degraded|damaged"))).
 					Thresholds(warnAt(threshold{0.000001, "orange"})),
 				statPanel(3, "Largest imbalance", units.PercentUnit,
 					"Each node has a target share of the ring, based on its weight and zone. This panel shows the largest deviation of any node from its target. Normal: below 10 %. If not, partitions have yet to move; the section 'Rebalancing' shows the progress.",
@@ -44,6 +44,14 @@ func ringBoard() board {
 					"Nodes whose version of the ring has been out of date for at least a minute. Normal: 0, even while partitions move. Any nodes counted here are cut off from etcd; see the dashboard Cluster and etcd.",
 					instantQuery("", `count(max(estorajed_ring_epoch{$cluster} offset 1m) - on () group_right () estorajed_ring_epoch{$cluster} > 0)`+orZero)).
 					Thresholds(warnAt(threshold{1, "orange"})),
+			}},
+			{title: "Copies", panels: panels{
+				graph(22, "Degraded and unavailable partitions", units.Short,
+					"Partitions that are missing a complete copy, as seen by the worst-affected node. Normal: 0. Keys in 'degraded' partitions are served. In 'damaged' ones, the damaged keys cannot be read. 'read_only' ones take no writes, and 'unavailable' ones no reads either. If not 0, 'estorajed status' names the nodes.",
+					query("{{state}}", `max by (state) (estorajed_ring_impaired_partitions{$cluster})`)).Span(half),
+				graph(26, "Failures survived", units.Short,
+					"How many more nodes may fail, whichever they are, while every key keeps a majority of complete copies. Normal: 1 with three copies, 2 with five. If it is lower, ask 'estorajed plan stop' before you stop a node.",
+					query("further failures", `min(estorajed_ring_spare_copies{$cluster})`)).Span(half),
 			}},
 			{title: "Node comparison", panels: panels{
 				barGauge(10, "Partitions, % of target", units.PercentUnit,
@@ -64,10 +72,10 @@ func ringBoard() board {
 					"Partitions that are not yet on their target nodes, including those that are moving now. Normal: 0, or falling after a drain, a weight change or a join. If not, 'estorajed status' says what prevents the moves.",
 					instantQuery("", `max(estorajed_ring_misplaced_partitions{$cluster})`)),
 				statPanel(31, "Moving now", units.Short,
-					"Partitions that are being copied to other nodes. Normal: 0, or a few dozen while there are partitions to move. If partitions should move but none does, 'estorajed status' says why.",
+					"Partitions that are being copied to other nodes. Normal: 0, or up to a few hundred while there are partitions to move. If partitions should move but none does, 'estorajed status' says why.",
 					instantQuery("", `max(estorajed_ring_moving_partitions{$cluster})`)),
 				statPanel(32, "Time remaining", units.Seconds,
-					"Estimated time until all moves are done, based on their speed so far. A drained node can be stopped once the moves are done. Normal: '-', which means that nothing is moving, or that there is no estimate yet. If the estimate grows, the nodes are busy: client requests take priority over moves. No action is needed unless 'Oldest active move' turns orange.",
+					"Estimated time until all moves are done and all copies are filled, based on their recent speed. A drained node can be stopped once the moves are done. Normal: '-', which means that nothing is moving, or that there is no estimate yet. If the estimate grows, the nodes are busy: client requests take priority over moves. No action is needed unless 'Oldest active move' turns orange.",
 					instantQuery("", `max(estorajed_ring_moves_expected_seconds{$cluster})`)).
 					Mappings([]dashboard.ValueMapping{textMapping(map[string]colouredText{"0": {"-", "transparent"}})}),
 				statPanel(33, "Oldest active move", units.Seconds,
@@ -98,19 +106,21 @@ func ringBoard() board {
 				graph(21, "Partitions as first replica", units.Short,
 					"Partitions for which a node is first in the replica list. The first replica coordinates the writes that other nodes forward. Normal: proportional to the nodes' weights, and adding up to the total number of partitions. If not, partitions have yet to move. Run 'estorajed status' to see what prevents the moves.",
 					query(byNode, `sum by (instance) (estorajed_ring_partitions{$nodes,role="primary"})`)),
-				graph(22, "Degraded and unavailable partitions", units.Short,
-					"Partitions with an unreachable copy, as seen by the worst-affected node. Normal: 0. Keys in 'degraded' partitions are still served; keys in 'unavailable' partitions are not. Start the nodes that are down; 'estorajed status' names them.",
-					query("{{state}}", `max by (state) (estorajed_ring_impaired_partitions{$cluster})`)),
 				graph(23, "Ring epoch", units.NoUnit,
 					"The epoch grows by one with each change of the ring. While partitions move, the ring changes every few seconds. Normal: the same on all nodes. A node that stays behind is cut off from etcd. See EstorajedEpochsDiffer in the runbook.",
 					query(byNode, `max by (instance) (estorajed_ring_epoch{$nodes})`)),
 				graph(24, "Rebalancing and repair traffic", units.BytesPerSecondIEC,
 					"Bytes that nodes fetch for copies that are missing or outdated. Normal: 0, except while partitions move or after a node was down. Steady traffic at other times means that the copies are not converging. See EstorajedCopiesDiffer in the runbook.",
-					query(byNode, rate("estorajed_repair_value_bytes_total", "$nodes", "instance"))),
+					query(byNode, rate("estorajed_repair_value_bytes_total", "$nodes", "instance"))).Span(half),
 				graph(25, "Forwarded operations", units.OpsPerSecond,
 					"Client operations that a node forwarded to another node. The reason 'no_copy' means that the forwarding node has no copy of the key. The reason 'preferred' means that the key was contended, so the write went to the key's first live replica. Normal: a low rate in a three-node cluster; 'no_copy' is more frequent in larger clusters. A high rate of 'preferred' indicates hot keys. If writes are slow, spread them over more keys.",
-					query("{{reason}}", rate("estorajed_coordinator_forwards_total", "$nodes", "reason"))),
+					query("{{reason}}", rate("estorajed_coordinator_forwards_total", "$nodes", "reason"))).Span(half),
 			}},
 		},
 	}
+}
+
+// impairedShare is the share of the partitions that are in one of the given states, as the worst-affected node sees it.
+func impairedShare(states string) string {
+	return `max(sum by (job, instance) (estorajed_ring_impaired_partitions{$cluster,state=~"` + states + `"}) / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`
 }

@@ -1,0 +1,194 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/ring"
+)
+
+// A verdict says what requests at this node get. Every status, probe and gauge reports this one verdict.
+type verdict struct {
+	ring.Assessment
+	view       *cluster.View
+	conditions map[ring.NodeID]ring.Condition // of the members that are up
+	wanted     int                            // copies that each partition should have
+}
+
+// A verdictCache holds the latest verdict. Judging a large ring takes milliseconds, too long for each probe or scrape.
+type verdictCache struct {
+	mu     sync.Mutex // guards latest
+	latest verdict
+}
+
+// verdict judges the cluster. The node must know its cluster.
+func (n *Node) verdict() verdict {
+	view := n.view.Load()
+	v := newVerdict(view, min(view.Settings.Replicas, countHolders(n.cluster.Intent().RingMembers(view.Members))), n.reports(view))
+	c := &n.verdictCache
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.latest.view != v.view || c.latest.wanted != v.wanted || !maps.Equal(c.latest.conditions, v.conditions) {
+		v.Assessment = v.view.Table.Assess(v.conditions, v.wanted)
+		c.latest = v
+	}
+	return c.latest
+}
+
+// newVerdict returns the inputs of a verdict. The caller fills in the Assessment, which takes time.
+func newVerdict(view *cluster.View, wanted int, reports map[ring.NodeID]peer.State) verdict {
+	v := verdict{view: view, wanted: wanted, conditions: map[ring.NodeID]ring.Condition{}}
+	for id, report := range reports {
+		v.conditions[id] = conditionOf(report)
+	}
+	return v
+}
+
+// reports returns what each member that is up says of itself, this node included.
+func (n *Node) reports(view *cluster.View) map[ring.NodeID]peer.State {
+	reports := map[ring.NodeID]peer.State{n.identity.Node: n.report()}
+	for _, p := range n.parts.Load().peers.Status() {
+		if p.Up && isMember(view, p.Node) {
+			reports[p.Node] = p.Report
+		}
+	}
+	return reports
+}
+
+func isMember(view *cluster.View, node ring.NodeID) bool {
+	return slices.ContainsFunc(view.Members, func(m cluster.Member) bool { return m.Node == node })
+}
+
+// serving reports whether the node has passed its startup. Until then, it serves no key.
+func (n *Node) serving() bool {
+	select {
+	case <-n.peersReady:
+		return true
+	default:
+		return false
+	}
+}
+
+// assessment returns the verdict for the gauges. known is false while the node is forming its cluster, and in the
+// moment after a start during which requests wait.
+func (n *Node) assessment() (a ring.Assessment, known bool) {
+	switch {
+	case n.parts.Load() != nil && n.refusal.Load() != nil:
+		return n.table().Assess(nil, 0), true
+	case n.serving():
+		return n.verdict().Assessment, true
+	}
+	return ring.Assessment{}, false
+}
+
+// NotAllServed begins the verdict during an outage.
+const NotAllServed = "Not all keys can be served: "
+
+// String returns the verdict as one sentence, without a full stop.
+func (v verdict) String() string {
+	if !v.Served() {
+		return NotAllServed + v.trouble()
+	}
+	if v.Count[ring.Degraded] > 0 {
+		return "All keys can be served; " + v.trouble()
+	}
+	return "All keys can be served"
+}
+
+// trouble says what is wrong with the copies, and why. It returns "" if nothing is.
+func (v verdict) trouble() string {
+	var effects []string
+	for _, e := range []struct {
+		health ring.Health
+		format string
+	}{
+		{ring.Unavailable, "the keys of %d of %d partitions cannot be served (except for eventual reads), because too few of their copies can be reached"},
+		{ring.ReadOnly, "the keys of %d of %d partitions cannot be written, because too few of their copies take writes"},
+		{ring.Damaged, "damaged keys in %d of %d partitions cannot be read, because too few intact copies can be reached"},
+		{ring.Degraded, "%d of %d partitions are missing a copy"},
+	} {
+		if count := v.Count[e.health]; count > 0 {
+			effects = append(effects, fmt.Sprintf(e.format, count, len(v.view.Table.Sets)))
+		}
+	}
+	if len(effects) == 0 {
+		return ""
+	}
+	text := strings.Join(effects, "; ") + " (" + strings.Join(v.causes(), "; ") + ")"
+	if v.Count[ring.Unavailable] > 0 {
+		text += ": start the nodes that are down, or repair the network; if their disks are lost, see 'estorajed forget'"
+	}
+	return text
+}
+
+// causes names the nodes whose copies do not count, and says why.
+func (v verdict) causes() (causes []string) {
+	holders := map[ring.NodeID]bool{}
+	for _, s := range v.view.Table.Sets {
+		for node := range s.Members() {
+			holders[node] = true
+		}
+	}
+	namesByCause := map[string][]string{}
+	for node := range holders {
+		if cause := v.cause(node); cause != "" {
+			namesByCause[cause] = append(namesByCause[cause], v.view.NameOf(node))
+		}
+	}
+	for _, cause := range slices.Sorted(maps.Keys(namesByCause)) {
+		causes = append(causes, cause+": "+strings.Join(slices.Sorted(slices.Values(namesByCause[cause])), ", "))
+	}
+	if len(causes) == 0 {
+		return []string{"further copies are still to be made"}
+	}
+	return causes
+}
+
+func (v verdict) cause(node ring.NodeID) string {
+	switch c := v.conditions[node]; {
+	case !isMember(v.view, node):
+		return "lost"
+	case !c.Up:
+		return "unreachable"
+	case c.ReadOnly:
+		return "disk is full or has failed"
+	case c.StuckAt != 0:
+		return "cannot save the ring"
+	case c.Damaged != "":
+		return "damaged copies"
+	case c.Incomplete != "":
+		return "still copying"
+	}
+	return ""
+}
+
+// problem says in one line what is wrong with a serving node or its cluster, and how to fix it. It returns "" if
+// nothing is wrong.
+func (n *Node) problem() string {
+	if !n.serving() {
+		return n.nodeProblem(true)
+	}
+	v := n.verdict()
+	return joinNonEmpty(v.trouble(), n.nodeProblem(v.Served()))
+}
+
+// nodeProblem is the part of Node.problem that does not concern the copies.
+func (n *Node) nodeProblem(keysServed bool) string {
+	msg := n.cluster.Status().Problem()
+	if msg != "" && keysServed {
+		msg += "; keys are served"
+	}
+	if n.config.Tokens.Refused() {
+		msg = joinNonEmpty(msg, "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log")
+	}
+	return msg
+}
+
+func joinNonEmpty(texts ...string) string {
+	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), "; ")
+}
