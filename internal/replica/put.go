@@ -71,6 +71,9 @@ func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request
 		if r.events.Fetched != nil {
 			r.events.Fetched(ctx, from, rec.Value.Length, time.Since(began), fetchErr)
 		}
+		if local, ok := errors.AsType[localError](fetchErr); ok {
+			return &register.NotWrittenError{Cause: local.error} // another source would not help
+		}
 		if fetchErr != nil {
 			err = fmt.Errorf("%w; from %v: %w", err, from, fetchErr)
 			continue
@@ -97,7 +100,11 @@ func (r *Replica) fetchValue(ctx context.Context, from ring.NodeID, k key.Key, r
 	if remote.Version != rec.Version || body == nil {
 		return register.Value{}, fmt.Errorf("that node's copy has version %v", remote.Version)
 	}
-	value, err := r.receiveValue(ctx, rec, body)
+	source := &sourceReader{Reader: body}
+	value, err := r.receiveValue(ctx, rec, source)
+	if err != nil && !source.failed && (errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrFailed)) {
+		return register.Value{}, localError{err}
+	}
 	if err != nil {
 		return register.Value{}, err
 	}
@@ -106,6 +113,23 @@ func (r *Replica) fetchValue(ctx context.Context, from ring.NodeID, k key.Key, r
 		return register.Value{}, fmt.Errorf("%w: got %d bytes with checksum %x, want %d bytes with checksum %x", errValueMismatch, value.Length, value.Sum, rec.Value.Length, rec.Value.Sum)
 	}
 	return value, nil
+}
+
+// A localError says that this node's own disk could not take a fetched value. The source is not to blame.
+type localError struct{ error }
+
+func (e localError) Unwrap() error { return e.error }
+
+// A sourceReader notes whether reading from another replica has failed.
+type sourceReader struct {
+	io.Reader
+	failed bool
+}
+
+func (s *sourceReader) Read(b []byte) (int, error) {
+	n, err := s.Reader.Read(b)
+	s.failed = s.failed || err != nil && err != io.EOF
+	return n, err
 }
 
 var errValueMismatch = errors.New("the fetched bytes do not match the record")

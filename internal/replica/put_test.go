@@ -133,3 +133,29 @@ func TestOpenReturnsRecordAndValue(t *testing.T) {
 		t.Errorf("Open of a damaged copy returned %v, want a DamageError", err)
 	}
 }
+
+func TestOwnFullDiskIsNotBlamedOnTheSource(t *testing.T) {
+	value, fetches := bytes.Repeat([]byte("v"), register.InlineMax+1), 0
+	store := &replicatest.Store{Before: func(_ context.Context, c replicatest.Call) error {
+		if c.Method == "Stage" {
+			return register.ErrFull
+		}
+		return nil
+	}}
+	version := register.Stamp{Time: 7, Node: 2}
+	d := driver{t, replica.New(replica.Config{
+		Node: 1, Store: store, Epoch: func(key.Key) uint64 { return 1 },
+		Fetch: func(context.Context, ring.NodeID, key.Key, register.Stamp) (register.Record, io.ReadCloser, error) {
+			fetches++
+			return register.Record{Version: version, Kind: register.Data}, io.NopCloser(bytes.NewReader(value)), nil
+		},
+	})}
+	rec := register.Record{
+		Ballot: d.stamp(), Version: version, Operation: version, Kind: register.Data,
+		Value: register.Value{Length: int64(len(value)), Sum: xxhash.Sum64(value)},
+	}
+	_, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Epoch: 1, Record: &rec, Sources: []ring.NodeID{2, 3}})
+	if _, notWritten := errors.AsType[*register.NotWrittenError](err); !notWritten || !errors.Is(err, register.ErrFull) || strings.Contains(err.Error(), "from") || fetches != 1 {
+		t.Errorf("got %v after %d fetches; want a NotWrittenError for the full disk that names no source, after one fetch", err, fetches)
+	}
+}
