@@ -47,6 +47,7 @@ type Config struct {
 	Weight         float64
 	ReplaceAfter   time.Duration
 	DrainOnStop    bool
+	RepairRate     int64 // bytes per second; 0 means no limit
 	ScrubPeriod    time.Duration
 
 	debug           bool // the -debug flag; derive applies it to LogLevel

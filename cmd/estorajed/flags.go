@@ -41,7 +41,8 @@ const (
 	// of the value. The 16,384 checksums of a 1 GiB value take 64 KiB per reader. Second, an interrupted upload must
 	// start over, and 1 GiB takes about ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
 	maxValueSize  = 1 << 30
-	maxVoters     = 7 // as etcd recommends
+	minRepairRate = 4 << 10 // in bytes per second, which is one key
+	maxVoters     = 7       // as etcd recommends
 	day           = 24 * time.Hour
 	maxDrainDelay = 10 * time.Minute
 	maxPeriod     = 365 * day
@@ -131,6 +132,11 @@ func flagGroups() []flagGroup {
 				"scrub-period", "TIME", "7d", "",
 				"every file is read and verified once per period",
 				fieldSetter(inRange(parseDuration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
+			},
+			{
+				"repair-rate", "SIZE", "", "no limit",
+				"bytes a second that repairs and moves may bring to this node; a key counts as at least 4KiB",
+				fieldSetter(optional(parseRepairRate), func(c *Config) *int64 { return &c.RepairRate }),
 			},
 		}},
 		{"Logs and traces", []flag{

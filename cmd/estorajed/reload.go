@@ -20,6 +20,7 @@ type reloader struct {
 	current        []Setting // the settings that the node uses now
 	logger         hclog.Logger
 	setTraceSample func(rate float64)
+	setRepairRate  func(bytesPerSecond int64)
 	sighup         chan os.Signal
 	attached       bool // the node started with a terminal, and stops when that terminal is closed
 }
@@ -69,7 +70,7 @@ func hasTerminal() bool {
 }
 
 // reloadable lists the settings that can be changed without a restart.
-var reloadable = []string{"log-level", "debug", "trace-sample"}
+var reloadable = []string{"log-level", "debug", "trace-sample", "repair-rate"}
 
 func (r *reloader) reload() {
 	c, err := r.readConfig()
@@ -96,4 +97,5 @@ func (r *reloader) reload() {
 	}
 	r.logger.SetLevel(level)
 	r.setTraceSample(c.TraceSample)
+	r.setRepairRate(c.RepairRate)
 }

@@ -85,7 +85,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 		}
 	}
 	logger.Info("starting", "name", c.Name, "address", n.Address(), "data", c.DataPath, "version", build.Version)
-	reloads.logger, reloads.setTraceSample = logger, n.SetTraceSample
+	reloads.logger, reloads.setTraceSample, reloads.setRepairRate = logger, n.SetTraceSample, n.SetRepairRate
 	go reloads.run(ctx, stop)
 	if tokens != nil && tokens.Count() == 0 {
 		logger.Warn("the token file has no tokens, so no client can use this node: make one with 'estorajed token'", "file", c.TokenFile)
@@ -137,7 +137,7 @@ func (c Config) nodeConfig(b buildInfo) node.Config {
 		EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort, CheckDatabase: checkDatabase,
 		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, ReplaceAfter: c.ReplaceAfter,
 		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
-		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod,
+		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate,
 		OpenMetrics: c.OpenMetrics, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
 		Version: b.Version, Revision: b.Revision,
 	}

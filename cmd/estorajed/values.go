@@ -178,6 +178,15 @@ func parseSize(text string) (int64, error) {
 	return n << (10 * power), nil
 }
 
+// parseRepairRate parses bytes per second, such as 20MiB or 20MiB/s. 0 means no limit.
+func parseRepairRate(text string) (int64, error) {
+	n, err := parseSize(strings.TrimSuffix(text, "/s"))
+	if err == nil && n != 0 && n < minRepairRate {
+		err = fmt.Errorf("must be at least %s, or 0 for no limit", formatExactSize(minRepairRate))
+	}
+	return n, err
+}
+
 // formatExactSize formats n in the largest unit that gives a whole number.
 func formatExactSize(n int64) string {
 	power := 0

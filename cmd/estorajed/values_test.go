@@ -61,6 +61,9 @@ func TestValues(t *testing.T) {
 		{"weight", "0", "! must be a number above 0, at most 1000000"},
 		{"weight", "NaN", "! must be a number above 0, at most 1000000"},
 		{"weight", "Inf", "! must be a number above 0, at most 1000000"},
+		{"repair-rate", "20MiB/s", "20971520"},
+		{"repair-rate", "0", "0"},
+		{"repair-rate", "100", "! must be at least 4KiB, or 0 for no limit"},
 		{"trace-sample", "1", "1"},
 		{"trace-sample", "1.01", "! must be at least 0 and at most 1"},
 		{"trace-sample", "-0.1", "! must be at least 0 and at most 1"},
@@ -122,7 +125,7 @@ func parseFlagValue(t *testing.T, name, text string) string {
 	}
 	return fmt.Sprint(map[string]any{
 		"max-value-size": c.MaxValueSize, "scrub-period": c.ScrubPeriod, "replace-after": c.ReplaceAfter, "drain-delay": c.DrainDelay, "stall-timeout": c.StallTimeout, "partitions": c.Partitions,
-		"weight": c.Weight, "trace-sample": c.TraceSample, "name": c.Name, "host": c.Host, "bind": c.Bind, "otlp-endpoint": c.OTLPEndpoint,
+		"weight": c.Weight, "repair-rate": c.RepairRate, "trace-sample": c.TraceSample, "name": c.Name, "host": c.Host, "bind": c.Bind, "otlp-endpoint": c.OTLPEndpoint,
 	}[name])
 }
 

@@ -6,6 +6,7 @@
 package inventory
 
 import (
+	"math/bits"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
@@ -26,6 +27,22 @@ type Entry struct {
 // missing or outdated. The hash does not reveal which file.
 type LeafID struct {
 	Partition, Leaf int
+}
+
+// LeafOf returns the leaf of a key, given the number of leaves. It uses the low bits of the hash, because the high bits
+// choose the partition.
+func LeafOf(hash uint64, leaves int) int { return int(hash % uint64(leaves)) }
+
+// RecordHash combines a key's hash with a ballot; the zero ballot of a missing record gives 0. The constants are those
+// of splitmix64 (Steele and others, 2014). A leaf's digest is the XOR of these hashes over its keys.
+func RecordHash(hash uint64, ballot register.Stamp) uint64 {
+	if ballot.IsZero() {
+		return 0
+	}
+	x := hash ^ bits.RotateLeft64(uint64(ballot.Time)*0x9e3779b97f4a7c15, 31) ^ uint64(ballot.Node)*0xd6e8feb86659fd93
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
 }
 
 // A DigestRequest asks for digests. Depth determines the meaning of Indexes and of the answer:
@@ -64,6 +81,13 @@ type Digests struct {
 	// responder cannot finish copying some of them. Both fields are set only for a DigestRequest without indexes.
 	Moves    []Move
 	Obstacle string
+	Load     Load
+}
+
+// Load says how the responder's clients fare, so that the requester can pace its repair. Earlier releases report none.
+type Load struct {
+	Busy     bool    // clients keep the responder busy
+	Slowdown float64 // the clients' p99 latency as a multiple of the usual one; 0 if unknown
 }
 
 // A Move describes a moving partition that the responder will hold after the move.

@@ -101,7 +101,11 @@ func (n *Node) build(view *cluster.View) (err error) {
 	})
 	p.repair = repair.New(repair.Config{
 		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerFor, Coordinator: p.coord, Clock: p.replica,
-		Table: n.table, Hash: n.hash, Busy: p.busy, P99: p.coord.P99, Events: o.RepairEvents(),
+		Table: n.table, Hash: n.hash, Busy: p.busy, P99: p.coord.P99, Events: o.RepairEvents(), Rate: n.repairRate.Load,
+		Records: func(part int) int64 {
+			tally := p.store.Tally(part)
+			return tally.Keys + tally.Tombstones
+		},
 	})
 	p.rebalancer = n.newRebalancer()
 	var peerProgress []peer.KnownProgress

@@ -49,11 +49,13 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 		return "", err
 	}
 	f := newForecast(view.Table, target, c.identity.Node, c.verdict().conditions, c.parts.Load().store.Tally)
+	f.repairRate = c.repairRate.Load()
 	return joinNonEmpty(fmt.Sprintf("%s %s would %s", change, node, f.text(c.nameOf)), zoneRisk(target, view.Members), "nothing was changed"), nil
 }
 
 // A forecast estimates the cost of a change to the ring.
 type forecast struct {
+	repairRate int64                         // this node's limit, which the receivers are assumed to share
 	copies     int                           // number of partition copies to create
 	incoming   map[ring.NodeID]journal.Tally // keys and bytes that each node receives, estimated from local partitions
 	moves      map[ring.NodeID]int           // number of moves that each node takes part in
@@ -108,7 +110,7 @@ func (f *forecast) text(name func(ring.NodeID) string) string {
 	var idleTime, busyTime time.Duration
 	for node, t := range f.incoming {
 		names, bytes = append(names, name(node)), bytes+t.Bytes
-		quick, slow := repair.EstimateCopyTime(t.Keys, t.Bytes)
+		quick, slow := repair.EstimateCopyTime(t.Keys, t.Bytes, f.repairRate)
 		idleTime, busyTime = max(idleTime, quick), max(busyTime, slow)
 	}
 	for _, moves := range f.moves {

@@ -77,6 +77,7 @@ type Config struct {
 	MaxValueSize int64         // bytes
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long
 	ScrubPeriod  time.Duration // every file is checked for damage once per ScrubPeriod
+	RepairRate   int64         // bytes per second that repair may bring to this node; 0 means no limit
 	TraceSample  float64
 	OTLPEndpoint string // may be ""
 	Getenv       func(string) string
@@ -107,6 +108,7 @@ type Node struct {
 	// state is one of the State constants of package observe. It is never StateReadOnly, which is derived from the
 	// store's status instead.
 	state           atomic.Int32
+	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
@@ -129,6 +131,7 @@ type Node struct {
 func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n := &Node{config: c, logger: c.Logger, peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
 	n.endStartupWait = sync.OnceFunc(func() { close(n.startupWaitDone) })
+	n.SetRepairRate(c.RepairRate)
 	n.haltCtx, n.halt = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {
@@ -231,3 +234,6 @@ func (n *Node) release() {
 
 // SetTraceSample changes the fraction of traces that are sampled; see Config.TraceSample.
 func (n *Node) SetTraceSample(fraction float64) { n.tracer.SetSample(fraction) }
+
+// SetRepairRate changes the limit of repair; see Config.RepairRate.
+func (n *Node) SetRepairRate(bytesPerSecond int64) { n.repairRate.Store(bytesPerSecond) }

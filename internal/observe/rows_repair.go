@@ -85,7 +85,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_speed_ratio", Unit: "ratio", Target: &f.RepairSpeed,
 			Help: "Repair's rate limit under client load, as a multiple of the base rate (90 keys or 4 MiB per second).",
-			Use:  "Ranges from 1 to 8, and grows while the clients' p99 latency stays near normal. It stays 1 if repair already slows clients down, or if there are too few requests to measure their latency.",
+			Use:  "Ranges from 1 to 128, and grows while the clients' p99 latency stays near normal. It stays 1 if repair already slows clients down, or if there are too few requests to measure their latency.",
 		},
 	}
 }

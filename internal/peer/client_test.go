@@ -58,7 +58,7 @@ func TestOperationsRoundTrip(t *testing.T) {
 		t.Error(table, err)
 	}
 	req, listing := inventory.DigestRequest{Epoch: 2, Indexes: []int{3}}, inventory.ListRequest{Epoch: 2, Partition: 3, Leaves: []int{4}}
-	digests, entries := inventory.Digests{Epoch: 2, Values: []uint64{77}, Owed: 5, CatchingUpFor: time.Minute, Floor: 9}, inventory.Entries{Epoch: 2, List: []inventory.Entry{{Key: k, Ballot: stampAt(5, 2), Kind: register.Tombstone}}}
+	digests, entries := inventory.Digests{Epoch: 2, Values: []uint64{77}, Owed: 5, CatchingUpFor: time.Minute, Floor: 9, Load: inventory.Load{Busy: true, Slowdown: 1.25}}, inventory.Entries{Epoch: 2, List: []inventory.Entry{{Key: k, Ballot: stampAt(5, 2), Kind: register.Tombstone}}}
 	server.local.digests = func(from ring.NodeID, received inventory.DigestRequest) (inventory.Digests, error) {
 		if diff := cmp.Diff(req, received); diff != "" || from != 1 {
 			t.Error(from, diff)

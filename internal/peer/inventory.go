@@ -108,7 +108,7 @@ func decodeDigestRequest(w *wire.Inquiry) (inventory.DigestRequest, error) {
 func encodeDigests(d *inventory.Digests) *wire.Digests {
 	w := &wire.Digests{
 		Epoch: d.Epoch, Values: d.Values, Owed: uint64(d.Owed), CatchingMillis: uint64(d.CatchingUpFor.Milliseconds()), Floor: uint64(d.Floor),
-		Obstacle: strings.ToValidUTF8(d.Obstacle, "?"),
+		Obstacle: strings.ToValidUTF8(d.Obstacle, "?"), Busy: d.Load.Busy, SlowdownPercent: uint32(min(math.Ceil(100*d.Load.Slowdown), countMax)),
 	}
 	for _, m := range d.Moves {
 		w.Moves = append(w.Moves, &wire.Move{Partition: uint32(m.Partition), Epoch: m.Epoch, Complete: m.Complete, Keys: uint64(max(0, m.Keys))})
@@ -126,7 +126,7 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 	d := inventory.Digests{
 		Epoch: w.GetEpoch(), Values: w.GetValues(), Owed: int(min(w.GetOwed(), countMax)),
 		CatchingUpFor: time.Duration(min(w.GetCatchingMillis(), countMax)) * time.Millisecond, Floor: register.Time(w.GetFloor()),
-		Obstacle: w.GetObstacle(),
+		Obstacle: w.GetObstacle(), Load: inventory.Load{Busy: w.GetBusy(), Slowdown: float64(w.GetSlowdownPercent()) / 100},
 	}
 	for _, m := range w.GetMoves() {
 		d.Moves = append(d.Moves, inventory.Move{Partition: int(m.GetPartition()), Epoch: m.GetEpoch(), Complete: m.GetComplete(), Keys: int64(min(m.GetKeys(), math.MaxInt64))})

@@ -26,7 +26,7 @@ import (
 const (
 	stepInterval       = time.Second      // interval between steps; each step publishes at most one table
 	askTimeout         = 2 * time.Second  // timeout for collecting the progress of moves
-	maxConcurrentMoves = 64               // maximum number of concurrent moves per node
+	maxConcurrentMoves = 256              // maximum number of concurrent moves per node
 	goneAfter          = 30 * time.Second // moves stop waiting for a node that has been down this long
 	// A node whose disk was full gets no partitions for fullRetryDelay. Rolling its moves back has freed some space, but
 	// the same moves would fill it again.

@@ -113,11 +113,11 @@ func TestBalancedRingStaysAsItIs(t *testing.T) {
 }
 
 func TestDrainedNodeGivesAllPartitionsAway(t *testing.T) {
-	c := newFakeCluster(t, 4, 256)
+	c := newFakeCluster(t, 4, 1024)
 	c.view.Members[0].State = ring.Draining
 	c.advance(1)
-	if status := c.nodes[1].Status(); status.Left != 192 || status.Decider != 1 {
-		t.Errorf("after a second: %d partitions are left, the publisher is %v; want 192 and n1", status.Left, status.Decider)
+	if status := c.nodes[1].Status(); status.Left != 768 || status.Decider != 1 {
+		t.Errorf("after a second: %d partitions are left, the publisher is %v; want 768 and n1", status.Left, status.Decider)
 	}
 	c.advance(1)
 	status := c.nodes[1].Status()
@@ -128,18 +128,18 @@ func TestDrainedNodeGivesAllPartitionsAway(t *testing.T) {
 	if c.held(1) != 0 {
 		t.Errorf("the drained node holds %d partitions, want 0", c.held(1))
 	}
-	if status := c.nodes[1].Status(); status.Left != 0 || status.Completed != 192 || status.RolledBack != 0 || len(status.Moves) != 0 {
-		t.Errorf("at the end: %+v; want 192 moves completed and none pending or rolled back", status)
+	if status := c.nodes[1].Status(); status.Left != 0 || status.Completed != 768 || status.RolledBack != 0 || len(status.Moves) != 0 {
+		t.Errorf("at the end: %+v; want 768 moves completed and none pending or rolled back", status)
 	}
 	c.view.Members[0].State = ring.Active
 	c.advance(30)
-	if c.held(1) != 192 {
-		t.Errorf("the node holds %d partitions after its drain has ended, want 192", c.held(1))
+	if c.held(1) != 768 {
+		t.Errorf("the node holds %d partitions after its drain has ended, want 768", c.held(1))
 	}
 }
 
 func TestHeldMovesDoNotBegin(t *testing.T) {
-	c := newFakeCluster(t, 4, 256)
+	c := newFakeCluster(t, 4, 1024)
 	c.incomplete[4], c.incomplete[3], c.incomplete[2] = true, true, true
 	c.view.Members[0].State = ring.Draining
 	c.advance(2)

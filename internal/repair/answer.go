@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	entriesMax    = 4 << 10 // most entries in one answer to a ListRequest
-	entryBytesMax = 1 << 20 // most bytes of keys in one such answer
+	entriesMax         = 4 << 10              // most entries in one answer to a ListRequest
+	entriesExpectedMax = entriesMax * 15 / 16 // leaves room for chance, as the keys are spread by their hashes
+	entryBytesMax      = 1 << 20              // most bytes of keys in one such answer
 )
 
 // Digests answers another node's DigestRequest about this node's copies.
@@ -21,6 +22,8 @@ func (r *Repairer) Digests(from ring.NodeID, i inventory.DigestRequest) inventor
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
+	d.Load = r.latency.load()
+	r.latency.disturb() // a node that repairs asks several times in each window
 	if len(i.Indexes) == 0 {
 		d.Moves, d.Obstacle = r.filler.moves.list(), r.filler.obstacle()
 	}
@@ -82,6 +85,9 @@ func (r *Repairer) localEntries(ctx context.Context, l inventory.ListRequest) (i
 	if l.Partition < 0 || l.Partition >= len(t.Sets) || !t.UnchangedSince(l.Partition, l.Epoch) {
 		return inventory.Entries{Epoch: t.Epoch}, nil
 	}
+	if r.expectsTooMany(l) {
+		return inventory.Entries{Epoch: l.Epoch, TooLarge: true}, nil
+	}
 	e := inventory.Entries{Epoch: l.Epoch}
 	wanted := map[int]bool{}
 	for _, leaf := range l.Leaves {
@@ -106,4 +112,15 @@ func (r *Repairer) localEntries(ctx context.Context, l inventory.ListRequest) (i
 		return inventory.Entries{Epoch: e.Epoch, TooLarge: true, Suspect: e.Suspect, Floor: e.Floor}, nil
 	}
 	return e, err
+}
+
+// expectsTooMany reports whether a listing would probably not fit in one answer. Finding that out by trying would read
+// entriesMax files for nothing. A single leaf is always tried, because the repair of a suspect leaf needs to know
+// whether the leaf is suspect here too.
+func (r *Repairer) expectsTooMany(l inventory.ListRequest) bool {
+	if len(l.Leaves) <= 1 {
+		return false
+	}
+	leaves := len(r.config.Store.Digest(l.Partition))
+	return r.config.Records(l.Partition)*int64(len(l.Leaves))/int64(leaves) > entriesExpectedMax
 }

@@ -50,6 +50,7 @@ type node struct {
 	cluster        *cluster
 	down           atomic.Bool
 	busy           atomic.Bool
+	rate           atomic.Int64 // the operator's limit
 	noHints        atomic.Bool  // this node's repairer gets no hints (notices of missed writes)
 	noPurges       atomic.Bool  // purges do not reach this node
 	hangPhase      atomic.Int32 // a register.Phase whose messages this node never answers
@@ -110,9 +111,10 @@ func (c *cluster) newNode(id ring.NodeID) *node {
 	}
 	n.events.HintsReplayed = n.recordReplay
 	n.Repairer = repair.New(repair.Config{
-		Node: id, Store: n.disk, Replica: n.Replica, Coordinator: n, Clock: n.Replica, Table: table, Hash: hash, Busy: n.busy.Load,
-		Peer:   func(to ring.NodeID) repair.Peer { return link{c.nodes[to-1], n} },
-		Events: n.events, Jitter: func(limit time.Duration) time.Duration { return limit / 2 },
+		Node: id, Store: n.disk, Replica: n.Replica, Coordinator: n, Clock: n.Replica, Table: table, Hash: hash, Busy: n.busy.Load, Rate: n.rate.Load,
+		Records: func(part int) int64 { return int64(len(n.entries(part))) },
+		Peer:    func(to ring.NodeID) repair.Peer { return link{c.nodes[to-1], n} },
+		Events:  n.events, Jitter: func(limit time.Duration) time.Duration { return limit / 2 },
 	})
 	return n
 }

@@ -6,10 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/estorajed/estorajed/internal/inventory"
-	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
@@ -116,10 +113,15 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 			c.Awaited()
 		case AskEntries:
 			err = r.exchangeLists(ctx, node, c)
+		case CopyLeaves:
+			c.Copied(r.copyLeaves(ctx, node, c.Listing()))
 		case ExamineKeys:
 			results, firstErr := r.pull(ctx, c.Keys())
 			c.Examined(results)
 			c.firstErr = cmp.Or(c.firstErr, firstErr)
+			if c.stopIfFull && cannotStore(firstErr) {
+				err = firstErr
+			}
 		case ComparisonDone:
 			return nil
 		}
@@ -196,62 +198,11 @@ func (r *Repairer) peerDigests(ctx context.Context, node ring.NodeID, i inventor
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return peer.Digests(ctx, i)
-}
-
-// exchangeLists gets the next entries from both nodes and passes them to c.
-func (r *Repairer) exchangeLists(ctx context.Context, node ring.NodeID, c *Comparison) error {
-	l := c.ListRequest()
-	l.Epoch = r.config.Table().Sets[l.Partition].Epoch
-	remote, err := r.peerEntries(ctx, node, l)
-	if err != nil {
-		return err
+	d, err := peer.Digests(ctx, i)
+	if err == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.governor.report(time.Now(), node, d.Load)
 	}
-	local, err := r.localEntries(ctx, l)
-	if err != nil {
-		return err
-	}
-	if remote.Epoch != l.Epoch || local.Epoch != l.Epoch {
-		return errStaleEpoch
-	}
-	c.Listed(local, remote)
-	if !r.acquireTokens(ctx, float64(len(local.List)+len(remote.List))/entriesPerKeyToken, 0) {
-		return ctx.Err()
-	}
-	return nil
-}
-
-func (r *Repairer) peerEntries(ctx context.Context, node ring.NodeID, l inventory.ListRequest) (inventory.Entries, error) {
-	peer := r.config.Peer(node)
-	if peer == nil {
-		return inventory.Entries{}, register.ErrUnreachable
-	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	e, err := peer.List(ctx, l)
-	if err == nil && r.config.Events.Listed != nil {
-		r.config.Events.Listed(node, len(e.List))
-	}
-	return e, err
-}
-
-// pull checks and repairs this node's copies of the keys. A copy needs repair if it lags behind, or if it holds a newer
-// state that Paxos never chose. The results are in the order of the keys.
-func (r *Repairer) pull(ctx context.Context, keys []key.Key) (results []Result, firstErr error) {
-	results, errs := make([]Result, len(keys)), make([]error, len(keys))
-	var g errgroup.Group
-	g.SetLimit(keyConcurrency)
-	for i, k := range keys {
-		g.Go(func() error {
-			results[i] = Failed
-			errs[i] = r.runKeyRepair(ctx, k, CauseRound, func(ctx context.Context) (Result, int64, error) {
-				result, bytes, err := r.repairCopy(ctx, k, r.config.Node, 0)
-				results[i] = result
-				return result, bytes, err
-			})
-			return nil
-		})
-	}
-	_ = g.Wait()
-	return results, cmp.Or(errs...)
+	return d, err
 }

@@ -47,12 +47,11 @@ type CopyRepair struct {
 	stale     bool               // the replica set has changed
 	unsettled bool               // the newest state is not known to be chosen
 
-	update          register.Message // brings the copy up to date
-	needsValue      bool             // the replica lacks the value's bytes
-	reserved        int64            // bytes that the rate limit has granted
-	reservationUsed bool             // the reserved bytes were transferred, or may have been
-	value           []byte           // bytes of a short value, which travel with the record
-	valueVersion    register.Stamp   // version to which CopyRepair.value belongs
+	update       register.Message // brings the copy up to date
+	needsValue   bool             // the replica lacks the value's bytes
+	reserved     int64            // bytes that the rate limit has granted
+	value        []byte           // bytes of a short value, which travel with the record
+	valueVersion register.Stamp   // version to which CopyRepair.value belongs
 
 	result Result // empty until the repair has ended
 	err    error
@@ -204,14 +203,13 @@ func (c *CopyRepair) Update() register.Message {
 func (c *CopyRepair) Answered(a register.Answer, err error) {
 	switch {
 	case err != nil:
-		c.reservationUsed = !errors.Is(err, register.ErrUnreachable)
 		c.Fail(err)
 	case a.Reply == register.Stale:
 		c.Fail(errStaleEpoch)
 	case a.Reply != register.Accepted:
 		c.Fail(errRefused)
 	default:
-		c.result, c.reservationUsed = Updated, c.needsValue
+		c.result = Updated
 	}
 }
 
@@ -228,12 +226,4 @@ func (c *CopyRepair) Result() (result Result, bytes int64, err error) {
 		bytes = c.update.Record.Value.Length
 	}
 	return c.result, bytes, c.err
-}
-
-// UnusedBytes returns how many of the reserved bytes were not used.
-func (c *CopyRepair) UnusedBytes() int64 {
-	if c.reservationUsed {
-		return 0
-	}
-	return c.reserved
 }

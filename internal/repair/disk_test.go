@@ -2,11 +2,8 @@ package repair_test
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
-
-	"github.com/cespare/xxhash/v2"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -54,7 +51,7 @@ func (d *disk) Digest(part int) []uint64 {
 	sum := make([]uint64, leaves)
 	for _, e := range d.entries(part) {
 		h := hash(e.Key)
-		sum[h%leaves] ^= xxhash.Sum64String(fmt.Sprint(h, e.Ballot))
+		sum[h%leaves] ^= inventory.RecordHash(h, e.Ballot)
 	}
 	return sum
 }

@@ -95,6 +95,7 @@ func (r *Repairer) awaitsHints(ctx context.Context, w *hintsWait) bool {
 func (r *Repairer) runFill(ctx context.Context, fill Fill) {
 	c := NewComparison(fill.Parts, nil)
 	c.Awaited()
+	c.stopIfFull = true
 	err := r.runRound(ctx, fill.Source, c)
 	if err == nil {
 		err = cmp.Or(r.recordComparison(ctx, fill, c), c.firstErr)

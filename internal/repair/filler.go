@@ -11,7 +11,7 @@ import (
 const (
 	fillsPerRing   = 128                    // one fill takes at most this fraction of the ring's partitions
 	fillBackoffMin = 250 * time.Millisecond // delay before a failed fill is repeated; doubles up to fillBackoffMax
-	fillBackoffMax = 4 * time.Second
+	fillBackoffMax = 15 * time.Second
 )
 
 // A Filler decides how this node completes its copies: after a start, after it was cut off, and when partitions move to

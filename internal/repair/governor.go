@@ -1,109 +1,148 @@
 package repair
 
-import "time"
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
 
-const (
-	// governor.speed multiplies the repair rate of a node that is busy with client requests. At its upper limit,
-	// speedMax, a busy node may copy as many bytes per second as an idle node.
-	speedMax  = 8
-	speedStep = 1 // added to governor.speed when client latency is normal and the rate limits have delayed repair
-	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is a p99
-	// below twice the baseline. maxSlowdown is less than 2 because the governor reacts with a delay.
-	maxSlowdown    = 1.5
-	adjustInterval = 2 * time.Second
-	pauseInterval  = 30 * time.Second // from the beginning of one pause to the next
-	pauseDuration  = 2 * time.Second  // long enough for a few hundred client operations
-	// pauseGrace is the first part of a pause. Repairs in progress can finish during this time, before latency is
-	// measured.
-	pauseGrace = 500 * time.Millisecond
+	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// p99s holds the p99 latency of client reads and writes, in that order. 0 means unknown.
-type p99s [2]time.Duration
+const (
+	speedMax   = 128  // upper limit of governor.speed; few idle nodes are faster
+	speedCreep = 1.25 // factor by which the speed grows where doubling is likely to hurt
+	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is a p99
+	// below twice the baseline. maxSlowdown is less than 2 because the governor reacts with a delay.
+	maxSlowdown = 1.5
+	// The speed may double while the slowdown is at most this factor.
+	harmlessSlowdown = 1.25
 
-// A governor adapts a busy node's rate of repair to the latency of clients. It pauses repair regularly to measure the
-// clients' baseline p99. Between pauses, it raises the rate as long as the p99 stays near the baseline. If the p99
-// rises too far, the governor halves the rate.
+	loadInterval = 500 * time.Millisecond // interval at which a node that repairs asks its peers for their load
+	loadAgeMax   = 3 * time.Second        // an older report of load is ignored
+	// adjustDelay is the time after a window's end by which all nodes have reported their latency in that window.
+	adjustDelay = pollInterval + loadInterval
+)
+
+// A governor adapts the rate of repair to the latency of clients, on this node and on its peers. An idle node that is
+// being filled must not flood busy sources. The governor raises the rate as long as every p99 stays near its baseline.
+// If one rises too far, the governor halves the rate.
 //
-// All nodes pause at the same wall-clock time, because one node's repair also loads the other nodes and would distort
-// their measurements. If the p99 or its baseline is unknown, the rate falls back to the base limits, keysPerSecondBusy
-// and bytesPerSecondBusy. These limits are so low that few clients notice the repair.
+// If no busy node knows its slowdown, the rate falls back to the base rates, keysPerSecondBusy and bytesPerSecondBusy.
+// These are so low that few clients notice the repair.
+//
+// A governor reads no clock and is not safe for concurrent use.
 type governor struct {
-	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
-	speed      float64                              // multiplier for a busy node's base limits; 0 is treated as 1
-	baseline   p99s                                 // the lower of the p99s measured in the last two pauses
-	latest     p99s                                 // latency measured in the latest pause
-	adjustedAt time.Time                            // when speed was last set
-	pausedAt   time.Time                            // when the baseline measurement began; zero outside a pause
+	busy      map[ring.NodeID]loadReport // the latest reports of busy nodes, including this one
+	speed     float64                    // multiplier for the base rates; 0 is treated as 1
+	tooFast   float64                    // the speed at which clients last noticed repair
+	throttled bool                       // the speed has delayed repair since it was last adjusted
+	window    time.Time                  // the window of latency in which the speed was last adjusted
 }
 
-// limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The
-// argument "throttled" is true if the limits have recently delayed any repair.
-func (g *governor) limits(now time.Time, throttled bool) (_ rateLimits, wait time.Duration) {
-	if g.idle(now) { // after an idle period, the measurements are out of date
-		*g = governor{p99: g.p99, adjustedAt: now}
-		g.p99()
-	}
-	switch since := now.Sub(now.Truncate(pauseInterval)); {
-	case since < pauseGrace:
-		return rateLimits{}, pauseGrace - since
-	case since < pauseDuration:
-		if g.pausedAt.IsZero() {
-			g.pausedAt = now
-			g.p99()
-		}
-		return rateLimits{}, pauseDuration - since
-	}
-	switch {
-	case !g.pausedAt.IsZero():
-		reads, writes := g.p99()
-		if now.Sub(g.pausedAt) > 2*pauseDuration { // the measurement ran far beyond the pause
-			reads, writes = 0, 0
-		}
-		g.updateBaseline(p99s{reads, writes})
-		g.pausedAt, g.adjustedAt = time.Time{}, now
-	case now.Sub(g.adjustedAt) >= adjustInterval:
-		switch slowdown := g.slowdown(); {
-		case slowdown == 0 || slowdown > maxSlowdown:
-			g.speed /= 2
-		case throttled:
-			g.speed += speedStep
-		}
-		g.adjustedAt = now
-	}
-	g.speed = min(max(g.speed, 1), speedMax)
-	return rateLimits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
+type loadReport struct {
+	at       time.Time
+	slowdown float64
 }
 
-// updateBaseline records the p99 latencies measured during a pause. The lower of the last two measurements becomes the
-// baseline, so a single latency spike cannot raise it.
-func (g *governor) updateBaseline(measured p99s) {
-	for i := range measured {
-		g.baseline[i] = measured[i]
-		if prev := g.latest[i]; prev > 0 && measured[i] > 0 {
-			g.baseline[i] = min(prev, measured[i])
-		}
+// report notes a node's load.
+func (g *governor) report(now time.Time, node ring.NodeID, l inventory.Load) {
+	if !l.Busy {
+		delete(g.busy, node)
+		return
 	}
-	g.latest = measured
+	if g.busy == nil {
+		g.busy = map[ring.NodeID]loadReport{}
+	}
+	g.busy[node] = loadReport{now, l.Slowdown}
 }
 
-// slowdown divides the p99 of reads and of writes by their baselines, and returns the higher ratio. It skips reads or
-// writes if they have no baseline, and returns 0 (unknown) if it skips both. It also returns 0 if there is a baseline
-// but no current p99. A missing p99 means that too few requests have finished, perhaps because they hang.
-func (g *governor) slowdown() (worst float64) {
-	reads, writes := g.p99()
-	for i, measured := range (p99s{reads, writes}) {
-		if g.baseline[i] > 0 && measured == 0 {
-			return 0
-		}
-		if g.baseline[i] > 0 {
-			worst = max(worst, float64(measured)/float64(g.baseline[i]))
+// currentSpeed returns the multiplier for the base rates, or 0 if no node is busy.
+func (g *governor) currentSpeed(now time.Time) float64 {
+	for _, report := range g.busy {
+		if now.Sub(report.at) <= loadAgeMax {
+			return max(g.speed, 1)
 		}
 	}
-	return worst
+	return 0
 }
 
-// idle reports whether more than pauseInterval+pauseDuration has passed since the governor last evaluated latency.
-func (g *governor) idle(now time.Time) bool {
-	return now.Sub(g.adjustedAt) > pauseInterval+pauseDuration
+// tick adjusts the speed once per window. working says whether there was anything to repair lately.
+func (g *governor) tick(now time.Time, working bool) {
+	maps.DeleteFunc(g.busy, func(_ ring.NodeID, report loadReport) bool { return now.Sub(report.at) > loadAgeMax })
+	window := now.Add(-adjustDelay).Truncate(windowLength)
+	if window.Equal(g.window) {
+		return
+	}
+	slowdown := 0.0
+	for _, report := range g.busy {
+		slowdown = max(slowdown, report.slowdown)
+	}
+	switch g.speed = max(g.speed, 1); {
+	case !working:
+		g.speed, g.tooFast = 1, 0
+	case pauseLeft(window.Add(-windowLength)) > 0: // the reports are about a pause, so they say nothing about the speed
+	case slowdown == 0 || slowdown > maxSlowdown:
+		g.speed, g.tooFast = max(g.speed/2, 1), g.speed
+	case !g.throttled:
+	case slowdown <= harmlessSlowdown && (2*g.speed < g.tooFast || g.speed >= g.tooFast):
+		g.speed = min(2*g.speed, speedMax)
+	default:
+		g.speed = min(speedCreep*g.speed, speedMax)
+	}
+	g.window, g.throttled = window, false
+}
+
+// governLoop measures the latency of this node's clients, and adjusts the speed of repair.
+func (r *Repairer) governLoop(ctx context.Context) {
+	for sleep(ctx, pollInterval) {
+		inProgress := r.config.Busy()
+		r.mu.Lock()
+		now := time.Now()
+		r.latency.tick(now, inProgress)
+		r.governor.report(now, r.config.Node, r.latency.load())
+		r.governor.tick(now, r.working(now))
+		r.mu.Unlock()
+	}
+}
+
+// working reports whether repair has asked for tokens lately, allowing for a pause. The caller holds r.mu.
+func (r *Repairer) working(now time.Time) bool {
+	return now.Sub(r.workedAt) <= pauseDuration+windowLength
+}
+
+// loadLoop asks the peers for their load while this node repairs. Every answer to a DigestRequest reports the load.
+func (r *Repairer) loadLoop(ctx context.Context) {
+	for sleep(ctx, loadInterval) {
+		r.mu.Lock()
+		working := r.working(time.Now())
+		r.mu.Unlock()
+		if working {
+			r.askPeers(ctx, r.peerIDs(), inventory.DigestRequest{})
+		}
+	}
+}
+
+// askPeers sends a request to those of the nodes that are up. It returns the answers that come within lookGrace.
+func (r *Repairer) askPeers(ctx context.Context, nodes []ring.NodeID, req inventory.DigestRequest) map[ring.NodeID]inventory.Digests {
+	ctx, cancel := context.WithTimeout(ctx, lookGrace)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	answers := map[ring.NodeID]inventory.Digests{}
+	for _, node := range nodes {
+		if !r.isUp(node) {
+			continue
+		}
+		wg.Go(func() {
+			if d, err := r.peerDigests(ctx, node, req); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[node] = d
+			}
+		})
+	}
+	wg.Wait()
+	return answers
 }

@@ -49,7 +49,7 @@ func (r *Repairer) mayPurge(set ring.Set) bool {
 func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 	tombstones := r.oldTombstones(ctx, part)
 	var g errgroup.Group
-	g.SetLimit(keyConcurrency)
+	g.SetLimit(purgeConcurrency)
 	for _, k := range tombstones {
 		g.Go(func() error {
 			if r.acquirePurgeToken(ctx) {
@@ -126,7 +126,7 @@ func (r *Repairer) retryPurges(ctx context.Context) {
 	})
 	r.mu.Unlock()
 	var g errgroup.Group
-	g.SetLimit(keyConcurrency)
+	g.SetLimit(purgeConcurrency)
 	for _, retry := range due {
 		g.Go(func() error {
 			if !r.isUp(retry.Message.To) || !r.acquirePurgeToken(ctx) {

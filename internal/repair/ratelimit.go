@@ -3,79 +3,95 @@ package repair
 import (
 	"context"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Rate limits for repair on an idle node, and on a node that is busy with client requests. The governor (governor.go)
-// raises a busy node's limits as long as client latency stays normal.
+// Repair has no rate limit on idle nodes, unless the operator sets one.
 const (
-	keysPerSecond      = 1500
+	// The base rates apply while clients keep a node busy. The governor (governor.go) multiplies them as long as client
+	// latency stays normal.
 	keysPerSecondBusy  = 90
-	bytesPerSecond     = 32 << 20
 	bytesPerSecondBusy = 4 << 20
-	burstWindow        = 50 * time.Millisecond // a token bucket's capacity is its rate times this duration
-	groupInterval      = 50 * time.Millisecond // time between two groups of keys while the node is busy
+	// Typical rates of idle nodes. They serve only for estimates.
+	keysPerSecondIdle  = 5000
+	bytesPerSecondIdle = 100 << 20
+
+	keyBytes       = 4 << 10                // for the operator's limit, each key counts as at least this many bytes
+	burstWindow    = 50 * time.Millisecond  // unused time that the bucket saves up
+	groupInterval  = 50 * time.Millisecond  // time between two groups of keys while the rate is limited
+	installmentMax = 250 * time.Millisecond // a longer wait is split, so that it follows changes of the rate
+	batchKeysMax   = 128                    // keys in one batch of a BulkCopy
+
+	// Short values share a stream with the messages of clients, which must not queue behind too many of them.
+	bytesInFlightMax = 4 << 20
+	// A long value has a stream of its own, whose window bounds the bytes in flight. So 16 are copied at once.
+	longValueInFlight = 256 << 10
 )
 
-// rateLimits holds two rate limits: keys per second and bytes per second.
-type rateLimits struct{ keys, bytes float64 }
-
-// A rateLimiter has one token bucket for keys and one for bytes. It is not safe for concurrent use.
-type rateLimiter struct {
-	keys, bytes bucket
+// An amount is some work that the rate limit must grant.
+type amount struct {
+	keys  float64
+	bytes int64 // value bytes beyond the first keyBytes of each key; see extraBytes
+	// push means that another node receives the work. All peers of that node may do the same at once, so each gets
+	// only its share of the operator's limit.
+	push bool
 }
 
-// take reserves keys and bytes, and returns how long to wait for them.
-func (rl *rateLimiter) take(now time.Time, keys, bytes float64, l rateLimits) time.Duration {
-	return max(rl.keys.take(now, keys, l.keys), rl.bytes.take(now, bytes, l.bytes))
+// extraBytes returns how many bytes of a value are not paid for with its key.
+func extraBytes(length int64) int64 { return max(length-keyBytes, 0) }
+
+// rateLimits are the limits at one moment. The zero value limits nothing.
+type rateLimits struct {
+	speed float64 // multiplies the base rates; 0 if no node is busy
+	bytes int64   // the operator's limit, per second; 0 if there is none
+	peers int     // nodes that share a partition with this one
 }
 
-// isThrottled reports whether either bucket has run out of tokens, which makes callers wait.
-func (rl *rateLimiter) isThrottled() bool { return rl.keys.level < 0 || rl.bytes.level < 0 }
-
-// EstimateCopyTime estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the
-// upper bound for a node under load.
-func EstimateCopyTime(keys, bytes int64) (idle, busy time.Duration) {
-	estimate := func(keysPerSecond, bytesPerSecond float64) time.Duration {
-		return time.Duration(max(float64(keys)/keysPerSecond, float64(bytes)/bytesPerSecond) * float64(time.Second))
+// cost returns the time that an amount takes under the strictest limit.
+func (l rateLimits) cost(a amount) time.Duration {
+	seconds := 0.0
+	if l.bytes > 0 {
+		seconds = (a.keys*keyBytes + float64(a.bytes)) / float64(l.bytes)
 	}
-	return estimate(keysPerSecond, bytesPerSecond), estimate(keysPerSecondBusy, bytesPerSecondBusy)
+	if a.push {
+		seconds *= float64(max(l.peers, 1))
+	}
+	if l.speed > 0 {
+		seconds = max(seconds, a.keys/keysPerSecondBusy/l.speed, float64(a.bytes)/bytesPerSecondBusy/l.speed)
+	}
+	return time.Duration(seconds * float64(time.Second))
 }
 
-// A bucket is a token bucket. Its level is the number of available tokens. A negative level is a debt, and callers wait
-// until it is repaid.
+// EstimateCopyTime estimates the time to copy keys and bytes to one node. limit is that node's limit in bytes per
+// second, or 0. It returns the time for an idle cluster, and the upper bound for a cluster under load.
+func EstimateCopyTime(keys, bytes, limit int64) (idle, busy time.Duration) {
+	a := amount{keys: float64(keys), bytes: max(bytes-keys*keyBytes, 0)}
+	unlimited := time.Duration(max(float64(keys)/keysPerSecondIdle, float64(bytes)/bytesPerSecondIdle) * float64(time.Second))
+	return max(unlimited, rateLimits{bytes: limit}.cost(a)), rateLimits{speed: 1, bytes: limit}.cost(a)
+}
+
+// A bucket is a token bucket whose tokens are time, so one bucket serves all limits. It is not safe for concurrent use.
 type bucket struct {
-	level     float64
-	updatedAt time.Time
+	paidUntil time.Time // when the work that was granted so far is paid for
 }
 
-// take removes n tokens and returns how long to wait for them. If n is 0 there is no wait, even if the bucket is in
-// debt. For example, a debt of bytes does not delay a caller that asks only for keys.
-func (b *bucket) take(now time.Time, n, rate float64) time.Duration {
-	if n == 0 {
+// take charges a cost, and returns how long to wait for it.
+func (b *bucket) take(now time.Time, cost time.Duration) time.Duration {
+	if cost == 0 {
 		return 0
 	}
-	if !b.updatedAt.IsZero() {
-		b.level += now.Sub(b.updatedAt).Seconds() * rate
+	if earliest := now.Add(-burstWindow); b.paidUntil.Before(earliest) {
+		b.paidUntil = earliest
 	}
-	b.level, b.updatedAt = min(b.level, burstWindow.Seconds()*rate)-n, now
-	if b.level >= 0 {
-		return 0
-	}
-	return time.Duration(-b.level / rate * float64(time.Second))
+	b.paidUntil = b.paidUntil.Add(cost)
+	return max(b.paidUntil.Sub(now), 0)
 }
 
-// refund puts unused tokens back into the buckets.
-func (rl *rateLimiter) refund(keys, bytes float64) {
-	rl.keys.level += keys
-	rl.bytes.level += bytes
-}
-
-// acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
-// first; then nothing is reserved. Callers with bytes > 0 wait in a queue, and only the caller at the front takes
-// tokens. So each caller's wait is computed at the rate that applies when its turn comes. That rate may be much higher
-// than when the caller arrived.
-func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
-	if bytes > 0 {
+// acquireTokens waits until the rate limit grants an amount. It returns false if ctx ends first. Callers with bytes
+// wait in a queue, so long values start one after the other, and single keys pass them.
+func (r *Repairer) acquireTokens(ctx context.Context, a amount) bool {
+	if a.bytes > 0 {
 		select {
 		case r.bytesSemaphore <- struct{}{}:
 			defer func() { <-r.bytesSemaphore }()
@@ -83,50 +99,62 @@ func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64)
 			return false
 		}
 	}
-	wait, paused := r.reserve(keys, bytes)
-	for paused {
-		if !sleep(ctx, wait) {
+	for unpaid := 1.0; unpaid > 0; {
+		var wait time.Duration
+		if wait, unpaid = r.reserve(a, unpaid); wait > 0 && !sleep(ctx, wait) {
 			return false
 		}
-		wait, paused = r.reserve(keys, bytes)
 	}
-	if wait == 0 && ctx.Err() == nil || wait > 0 && sleep(ctx, wait) {
-		return true
-	}
-	r.refund(keys, bytes)
-	return false
+	return ctx.Err() == nil
 }
 
-// reserve takes keys and bytes from the rate limit, and returns how long to wait for them. While the governor has
-// paused repair, it reserves nothing and returns how long the pause lasts.
-func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, paused bool) {
-	busy, now := r.config.Busy(), time.Now()
+// reserve pays an installment for the unpaid fraction of an amount. It returns how long to wait, and the fraction that
+// is still unpaid. While the governor has paused repair, it pays nothing.
+func (r *Repairer) reserve(a amount, unpaid float64) (wait time.Duration, left float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := rateLimits{keys: keysPerSecond, bytes: bytesPerSecond}
-	if busy {
-		if l, wait = r.governor.limits(now, r.limiter.isThrottled()); wait > 0 {
-			return wait, true
-		}
+	now := time.Now()
+	r.workedAt = now
+	r.latency.disturb()
+	l := r.limits(now)
+	if pause := pauseLeft(now); l.speed > 0 && pause > 0 {
+		return pause, unpaid
 	}
-	return r.limiter.take(now, keys, float64(bytes), l), false
+	cost := time.Duration(unpaid * float64(l.cost(a)))
+	if cost > installmentMax {
+		cost, left = installmentMax, unpaid*(1-float64(installmentMax)/float64(cost))
+	}
+	wait = r.bucket.take(now, cost)
+	// A higher speed would not help work that the operator's limit holds back.
+	if wait > 0 && l.cost(a) > (rateLimits{bytes: l.bytes, peers: l.peers}).cost(a) {
+		r.governor.throttled = true
+	}
+	return wait, left
 }
 
-// waitForGroup batches repairs on a busy node. It waits for the next multiple of groupInterval, so that the keys
-// waiting by then start as one group. Repairing a key on its own costs several times as much CPU time as repairing it
-// in a group. The keys of a group share messages, wake-ups and journal syncs, here and at the other nodes. Groups are
-// small, so they delay client requests only briefly. If ctx ends first, waitForGroup returns false and gives back what
-// r.acquireTokens reserved for the key.
+// limits returns the current limits. The caller holds r.mu.
+func (r *Repairer) limits(now time.Time) rateLimits {
+	return rateLimits{speed: r.governor.currentSpeed(now), bytes: r.config.Rate(), peers: len(r.schedule.peers)}
+}
+
+// batchSize returns how many keys may be copied at once: as many as the rate limit grants per groupInterval.
+func (r *Repairer) batchSize() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	perKey := r.limits(time.Now()).cost(amount{keys: 1})
+	return int(min(max(groupInterval/max(perKey, 1), 1), batchKeysMax))
+}
+
+// waitForGroup batches repairs while the rate is limited. It waits for the next multiple of groupInterval, so that the
+// keys waiting by then start as one group. Repairing a key on its own costs several times as much CPU time as repairing
+// it in a group. The keys of a group share messages, wake-ups and journal syncs, here and at the other nodes. Groups
+// are small, so they delay client requests only briefly. waitForGroup returns false if ctx ends first.
 func (r *Repairer) waitForGroup(ctx context.Context) bool {
-	if !r.config.Busy() {
+	if r.batchSize() >= copyConcurrency { // the keys that can wait at once would not use up the rate
 		return true
 	}
 	now := time.Now()
-	if sleep(ctx, now.Truncate(groupInterval).Add(groupInterval).Sub(now)) {
-		return true
-	}
-	r.refund(1, 0)
-	return false
+	return sleep(ctx, now.Truncate(groupInterval).Add(groupInterval).Sub(now))
 }
 
 // acquirePurgeToken works like r.acquireTokens, but for a purge. Purges wait for tokens one at a time, whereas many
@@ -139,12 +167,22 @@ func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	case <-ctx.Done():
 		return false
 	}
-	return r.acquireTokens(ctx, 1, 0)
+	return r.acquireTokens(ctx, amount{keys: 1})
 }
 
-// refund gives back tokens that r.acquireTokens reserved but that were not used.
-func (r *Repairer) refund(keys float64, bytes int64) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.limiter.refund(keys, float64(bytes))
+// admit waits until the given bytes of short values may be in flight, or until ctx ends. The caller calls release when
+// the transfer has ended.
+func (r *Repairer) admit(ctx context.Context, bytes int64) (release func()) {
+	if r.inFlight.Acquire(ctx, bytes) != nil {
+		return func() {}
+	}
+	return func() { r.inFlight.Release(bytes) }
+}
+
+// bytesInFlight returns what a value counts for r.admit.
+func bytesInFlight(length int64) int64 {
+	if length > register.InlineMax {
+		return longValueInFlight
+	}
+	return length
 }

@@ -11,8 +11,9 @@
 //     then the leaves of partitions that differ, then the keys of leaves that differ (round.go, compare.go). Where
 //     nothing differs, only digests are sent. Each of the two nodes pulls only the records that it lacks.
 //
-// When a partition starts to move, its future holders immediately compare their copies with those of the current
-// holders. Each future holder reports when its copies are complete (verify.go).
+// A node that has just started, was cut off, or joins a partition does not wait for rounds. It fills its copies at
+// once, by the same kind of comparison, until they are known to be complete (filler.go, completeness.go). A move ends
+// only when enough future holders report complete copies (verify.go).
 //
 // A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
 // state (copy.go). If a quorum holds the same state, that state is known to be chosen (in the Paxos sense). Repair may
@@ -21,17 +22,21 @@
 // copied. Instead, repair asks this node's coordinator to settle the key. Settling runs a Paxos round to choose a
 // state.
 //
+// Surveys are too slow to fill a disk. So a comparison first copies in bulk those leaves on which a quorum agrees
+// (bulk.go), and surveys only the remaining keys.
+//
 // The package has two more duties. One is to repair this node's damaged copies (leaf.go, damaged.go). The other is to
 // purge tombstones (purge.go). The first node of each replica set checks that all replicas hold the same tombstone, and
 // then tells them to remove it. An undelivered purge is retried. Losing or abandoning the retries is safe: a later
 // repair round notices that the copies differ, and settles the key again.
 //
-// Client requests take priority over repair. Repair has rate limits for keys and bytes, which are lower while the node
-// is busy. Purges have the lowest priority of all (ratelimit.go).
+// On idle nodes, repair runs as fast as it can, unless the operator limits its rate (ratelimit.go). Client requests
+// take priority. While this node or a peer is busy, the rate follows the clients' latency (latency.go, governor.go).
+// Purges have the lowest priority of all.
 //
-// The decision logic is in these types: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries
-// and rateLimiter. They start no goroutine and read no clock, so package simulation can run them too. The rest of the
-// package carries the decisions out. Start reading at Repairer.Run.
+// The decision logic is in these types: hints, schedule, Filler, Comparison, BulkCopy, CopyRepair, LeafRepair,
+// PurgeRetries and governor. They start no goroutine and read no clock, so package simulation can run them too. The
+// rest of the package carries the decisions out. Start reading at Repairer.Run.
 package repair
 
 import (
@@ -43,6 +48,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -50,9 +56,10 @@ import (
 
 // Limits of a repairer.
 const (
-	keyConcurrency  = 16      // keys processed concurrently in each hint replay, round or purge pass
-	listConcurrency = 2       // concurrent listings served to other nodes
-	slicesMax       = 1 << 16 // a leaf with too many keys for one listing is split into at most this many pieces
+	copyConcurrency  = 64      // keys copied one by one, but concurrently, in each hint replay, round or fill
+	purgeConcurrency = 16      // keys processed concurrently in a purge pass
+	listConcurrency  = 4       // concurrent listings served to other nodes
+	slicesMax        = 1 << 16 // a leaf with too many keys for one listing is split into at most this many pieces
 
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
@@ -75,7 +82,12 @@ type Config struct {
 	Clock       Clock
 	Table       func() *ring.Table
 	Hash        func(k key.Key) uint64 // hashes a key with the cluster's seed
-	Busy        func() bool            // reports whether repair must slow down for client requests
+	Busy        func() bool            // reports whether a client request is in progress
+	// Records returns the number of keys and tombstones in a partition, to size listings. Records may be nil.
+	Records func(partition int) int64
+	// Rate returns the operator's limit on the bytes that this node receives per second, or 0 if there is none. The
+	// result may change at any time. Rate may be nil.
+	Rate func() int64
 	// P99 returns the p99 latencies of client requests since the previous call, or 0 if unknown. P99 may be nil.
 	P99 func() (reads, writes time.Duration)
 	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
@@ -89,14 +101,17 @@ type Repairer struct {
 	config        Config
 	listSemaphore chan struct{} // limits the concurrent listings served to other nodes
 
-	bytesSemaphore chan struct{} // semaphore of 1, held while a caller waits for the byte rate limit
-	purgeSemaphore chan struct{} // semaphore of 1, held while a purge waits for the rate limit
+	bytesSemaphore chan struct{}       // semaphore of 1, held while a caller waits for the byte rate limit
+	purgeSemaphore chan struct{}       // semaphore of 1, held while a purge waits for the rate limit
+	inFlight       *semaphore.Weighted // bytes of values that are being copied
 
 	mu           sync.Mutex // guards the fields below
 	hints        hints
 	replaying    map[ring.NodeID]bool // nodes to which hints are being replayed
 	schedule     schedule
-	limiter      rateLimiter
+	bucket       bucket
+	workedAt     time.Time // when repair last asked for tokens
+	latency      latencyMonitor
 	governor     governor
 	filler       *Filler
 	purgeRetries PurgeRetries
@@ -114,17 +129,24 @@ func New(c Config) *Repairer {
 	if c.P99 == nil {
 		c.P99 = func() (reads, writes time.Duration) { return 0, 0 }
 	}
+	if c.Records == nil {
+		c.Records = func(int) int64 { return 0 }
+	}
+	if c.Rate == nil {
+		c.Rate = func() int64 { return 0 }
+	}
 	return &Repairer{
-		governor: governor{p99: c.P99},
-		config:   c, listSemaphore: make(chan struct{}, listConcurrency), bytesSemaphore: make(chan struct{}, 1), purgeSemaphore: make(chan struct{}, 1),
-		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter), filler: NewFiller(c.Node), purgeRetries: PurgeRetries{},
+		config: c, listSemaphore: make(chan struct{}, listConcurrency),
+		bytesSemaphore: make(chan struct{}, 1), purgeSemaphore: make(chan struct{}, 1), inFlight: semaphore.NewWeighted(bytesInFlightMax),
+		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter),
+		latency: latencyMonitor{p99: c.P99}, filler: NewFiller(c.Node), purgeRetries: PurgeRetries{},
 	}
 }
 
 // Run repairs until ctx ends. It returns when all its work has ended.
 func (r *Repairer) Run(ctx context.Context) error {
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.fillLoop, r.sweepLoop, r.purgeLoop} {
+	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.fillLoop, r.sweepLoop, r.purgeLoop, r.governLoop, r.loadLoop} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil
@@ -151,10 +173,7 @@ func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 func (r *Repairer) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := Status{CatchingUp: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Speed: 1}
-	if !r.governor.idle(time.Now()) {
-		s.Speed = max(1, r.governor.speed)
-	}
+	s := Status{CatchingUp: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Speed: max(r.governor.speed, 1)}
 	for node, ps := range r.schedule.peers {
 		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: ps.differing, AgreedAt: ps.agreedAt})
 	}

@@ -351,6 +351,7 @@ func TestRepairYieldsToRequests(t *testing.T) {
 			for _, m := range c.nodes {
 				m.busy.Store(busy)
 			}
+			c.sleep(time.Second) // until the nodes have noticed
 			c.nodes[2].down.Store(false)
 			times[busy] = c.waitUntil(time.Minute, "the copies are equal", c.converged)
 		})

@@ -28,6 +28,7 @@ type Comparison struct {
 	pendingParts  []int        // partitions that differ and are still to be examined
 	pendingGroups []int        // groups of leaves that differ and are still to be examined
 	listings      []inventory.ListRequest
+	listed        *Listing  // a listing whose lacking keys are still to be copied in bulk
 	keys          []key.Key // keys that are still to be examined
 	partOf        []int     // partOf[i] is the partition of keys[i]
 
@@ -37,7 +38,9 @@ type Comparison struct {
 	floor        register.Time // the other node may have purged tombstones up to this time
 	firstRelease bool          // the other node runs the first release; see Compare
 	result       Round
-	firstErr     error // first error from repairing a key
+	// stopIfFull ends the comparison once this node's disk is full. Rounds go on, as they may find deletes that free space.
+	stopIfFull bool
+	firstErr   error // first error from repairing a key
 }
 
 // A ComparisonStep is what a Comparison has to do next.
@@ -47,6 +50,7 @@ const (
 	AskDigests  ComparisonStep = iota // run DigestRequest() on the peer, then locally, and call Compare
 	AwaitWrites                       // wait a moment for writes that are under way, and call Awaited
 	AskEntries                        // run ListRequest() on the peer, then locally, and call Listed
+	CopyLeaves                        // run a BulkCopy of Listing(), and call Copied
 	ExamineKeys                       // repair this node's copies of Keys(), and call Examined
 	ComparisonDone
 )
@@ -67,6 +71,8 @@ func (c *Comparison) Step() ComparisonStep {
 		return AskDigests
 	case len(c.pendingParts) > 0 && !c.awaited:
 		return AwaitWrites
+	case c.listed != nil:
+		return CopyLeaves
 	case len(c.keys) >= keyBatchSize:
 		return ExamineKeys
 	case len(c.listings) > 0:
@@ -146,19 +152,21 @@ func (c *Comparison) compareLeaves(local, remote []uint64) {
 	for i, place := range batch {
 		part, group := place/inventory.Fanout, place%inventory.Fanout
 		for leaf := range leavesPerGroup {
-			if local[i*leavesPerGroup+leaf] != remote[i*leavesPerGroup+leaf] {
+			digest := remote[i*leavesPerGroup+leaf]
+			if local[i*leavesPerGroup+leaf] == digest {
+				continue
+			}
+			c.divergent[part] = true
+			if digest != 0 || c.bothWays[part] { // there is nothing to pull from an empty leaf
 				c.queueLeaf(part, group*leavesPerGroup+leaf)
 			}
 		}
 	}
+	c.result.Divergent = len(c.divergent)
 }
 
 // queueLeaf queues a differing leaf for listing, batched with other leaves of its partition.
 func (c *Comparison) queueLeaf(part, leaf int) {
-	if !c.divergent[part] {
-		c.divergent[part] = true
-		c.result.Divergent++
-	}
 	if n := len(c.listings); n > 0 && c.listings[n-1].Partition == part {
 		c.listings[n-1].Leaves = append(c.listings[n-1].Leaves, leaf)
 		return
@@ -187,7 +195,11 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	}
 	lacking, newerHere, damaged := differences(local.List, remote.List)
 	c.incomplete[l.Partition] = c.incomplete[l.Partition] || damaged
-	c.queueKeys(l.Partition, lacking)
+	if len(lacking) > 0 && l.Slices == 0 && !local.Suspect && !remote.Suspect { // only whole, sound leaves have a digest
+		c.listed = &Listing{Epoch: remote.Epoch, Partition: l.Partition, Entries: remote.List, Lacking: lacking}
+	} else {
+		c.queueKeys(l.Partition, lacking)
+	}
 	c.lacking[l.Partition] += len(lacking)
 	c.result.Lacking += len(lacking)
 	if c.bothWays[l.Partition] {
@@ -195,50 +207,23 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	}
 }
 
+// Listing returns the listing to copy in bulk.
+func (c *Comparison) Listing() Listing { return *c.listed }
+
+// Copied takes the result of BulkCopy.Learned. The other lacking keys are examined one by one.
+func (c *Comparison) Copied(learned []key.Key) {
+	c.result.Updated += len(learned)
+	c.queueKeys(c.listed.Partition, slices.DeleteFunc(c.listed.Lacking, func(k key.Key) bool {
+		_, found := slices.BinarySearch(learned, k)
+		return found
+	}))
+	c.listed = nil
+}
+
 func (c *Comparison) queueKeys(part int, keys []key.Key) {
 	for _, k := range keys {
 		c.keys, c.partOf = append(c.keys, k), append(c.partOf, part)
 	}
-}
-
-// differences returns the keys whose copy is newer at the other node (lacking), and those whose copy is newer at this
-// node (newerHere). It skips this node's damaged copies, which are repaired in damaged.go. The boolean result reports
-// whether either node has a damaged copy, which may hide a difference.
-func differences(local, remote []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
-	type ballots struct {
-		local, remote register.Stamp
-		damaged       bool
-	}
-	seen := make(map[key.Key]ballots, len(local))
-	for _, e := range local {
-		b := seen[e.Key]
-		b.damaged = b.damaged || e.Damaged
-		if b.local.Less(e.Ballot) {
-			b.local = e.Ballot
-		}
-		seen[e.Key] = b
-	}
-	for _, e := range remote {
-		b := seen[e.Key]
-		if b.remote.Less(e.Ballot) {
-			b.remote = e.Ballot
-		}
-		damaged = damaged || e.Damaged
-		seen[e.Key] = b
-	}
-	for k, b := range seen {
-		switch {
-		case b.damaged:
-			damaged = true
-		case b.local.Less(b.remote):
-			lacking = append(lacking, k)
-		case b.remote.Less(b.local):
-			newerHere = append(newerHere, k)
-		}
-	}
-	slices.Sort(lacking) // the order of the entries must not matter
-	slices.Sort(newerHere)
-	return lacking, newerHere, damaged
 }
 
 // Keys returns the keys whose local copies may need repair.

@@ -78,6 +78,8 @@ func runComparison(t *testing.T, c *Comparison, local, remote fakeCopies, limit 
 		case AskEntries:
 			l := c.ListRequest()
 			c.Listed(local.entries(l, limit), remote.entries(l, limit))
+		case CopyLeaves:
+			c.Copied(nil)
 		case ExamineKeys:
 			examined = append(examined, c.Keys()...)
 			c.Examined(make([]Result, len(c.Keys())))

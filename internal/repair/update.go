@@ -21,13 +21,17 @@ var errOverwritten = errors.New("the key was overwritten during the repair, so t
 // answers are inconclusive. If askLast is 0, all replicas are asked at once.
 func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, askLast ring.NodeID) (result Result, bytes int64, err error) {
 	c := NewCopyRepair(node, askLast)
+	admitted := false
 	for step := c.Step(time.Now()); step != CopyDone; step = c.Step(time.Now()) {
 		r.stepCopy(ctx, k, c, step)
+		if step == ReserveBytes && !admitted {
+			admitted = true
+			defer r.admit(ctx, bytesInFlight(c.reserved))()
+		}
 		if ctx.Err() != nil {
 			c.Fail(ctx.Err())
 		}
 	}
-	r.refund(0, c.UnusedBytes())
 	return c.Result()
 }
 
@@ -51,7 +55,8 @@ func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step 
 	case SettleKey:
 		c.Settled(r.config.Coordinator.Settle(stepCtx, k))
 	case ReserveBytes:
-		if r.acquireTokens(ctx, 0, c.BytesToReserve()) {
+		bytes := extraBytes(c.reserved+c.BytesToReserve()) - extraBytes(c.reserved)
+		if r.acquireTokens(ctx, amount{bytes: bytes, push: c.node != r.config.Node}) {
 			c.Reserved()
 		}
 	case ReadValue:

@@ -21,6 +21,7 @@ func (c *cluster) makeLastNodeLag(values map[key.Key][]byte) *node {
 	for _, m := range c.nodes {
 		m.busy.Store(true)
 	}
+	c.sleep(time.Second) // until the nodes have noticed
 	last.down.Store(false)
 	return last
 }

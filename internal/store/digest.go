@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"math/bits"
 	"slices"
 
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -53,20 +52,9 @@ func (p *partition) replace(hash uint64, old journal.Prior, rec *register.Record
 	p.Count(rec.Kind, rec.Value.Length, +1)
 }
 
-// leafOf returns the leaf of a key. It uses the low bits of the hash, because the high bits choose the partition.
-func leafOf(hash uint64) int { return int(hash % leafCount) }
+func leafOf(hash uint64) int { return inventory.LeafOf(hash, leafCount) }
 
-// recordHash combines a key's hash with a ballot; the zero ballot of a missing record gives 0. The constants are those
-// of splitmix64 (Steele and others, 2014).
-func recordHash(hash uint64, ballot register.Stamp) uint64 {
-	if ballot.IsZero() {
-		return 0
-	}
-	x := hash ^ bits.RotateLeft64(uint64(ballot.Time)*0x9e3779b97f4a7c15, 31) ^ uint64(ballot.Node)*0xd6e8feb86659fd93
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
-}
+func recordHash(hash uint64, ballot register.Stamp) uint64 { return inventory.RecordHash(hash, ballot) }
 
 // Digest returns a copy of the leaves of a partition's digest. They cover all synced journal entries and no pending
 // ones.

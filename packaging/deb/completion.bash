@@ -2,7 +2,7 @@
 
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
-	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -max-value-size -partitions -scrub-period -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
+	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -max-value-size -partitions -scrub-period -repair-rate -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -22,7 +22,7 @@ _estorajed() {
 	-debug) [[ $joined ]] && words='true false' ;;
 	-add) [[ $joined ]] && words='true false' ;;
 	-drain-on-stop) [[ $joined ]] && words='true false' ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -max-value-size | -partitions | -scrub-period | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after) return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -max-value-size | -partitions | -scrub-period | -repair-rate | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after) return ;;
 	esac
 	case ${COMP_WORDS[1]} in
 	status) flags+=' -watch -json' ;;

@@ -38,6 +38,7 @@ flags=(
 	'(-max-value-size --max-value-size)'{-,--}max-value-size'=[maximum size of a value, up to 1GiB; larger request bodies get 413 (default\: 64MiB)]:SIZE: '
 	'(-partitions --partitions)'{-,--}partitions'=[partitions of the hash space, a power of two; fixed when the cluster is created (default\: 1024)]:N: '
 	'(-scrub-period --scrub-period)'{-,--}scrub-period'=[every file is read and verified once per period (default\: 7d)]:TIME: '
+	'(-repair-rate --repair-rate)'{-,--}repair-rate'=[bytes a second that repairs and moves may bring to this node; a key counts as at least 4KiB (default\: no limit)]:SIZE: '
 	'(-log-level --log-level)'{-,--}log-level'=[trace, debug, info, warn, error or off (default\: info)]:LEVEL:(trace debug info warn error off)'
 	'(-log-format --log-format)'{-,--}log-format'=[text or json (default\: text)]:FORMAT:(text json)'
 	'(-debug --debug)'{-,--}debug'=-[the same as -log-level debug (default\: false)]::VALUE:(true false)'

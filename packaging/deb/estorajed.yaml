@@ -60,6 +60,9 @@ dataPath: /var/lib/estorajed
 # every file is read and verified once per period (default: 7d)
 #scrub-period: 7d
 
+# bytes a second that repairs and moves may bring to this node; a key counts as at least 4KiB (default: no limit)
+#repair-rate: ""
+
 ## Logs and traces
 
 # trace, debug, info, warn, error or off (default: info)

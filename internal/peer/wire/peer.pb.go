@@ -1053,12 +1053,14 @@ type Digests struct {
 	CatchingMillis uint64                 `protobuf:"varint,4,opt,name=catching_millis,json=catchingMillis,proto3" json:"catching_millis,omitempty"` // how long the responder has been catching up on missed writes; 0 if it is not
 	// The responder may have purged tombstones up to this time. It reads its floor after computing the digests. Nodes of
 	// the first release do not set this field.
-	Floor         uint64  `protobuf:"varint,5,opt,name=floor,proto3" json:"floor,omitempty"`
-	Moves         []*Move `protobuf:"bytes,6,rep,name=moves,proto3" json:"moves,omitempty"`       // set only if Inquiry.places is empty
-	Obstacle      string  `protobuf:"bytes,7,opt,name=obstacle,proto3" json:"obstacle,omitempty"` // why the responder has not caught up with some of the moving partitions, if known
-	Busy          bool    `protobuf:"varint,8,opt,name=busy,proto3" json:"busy,omitempty"`        // the responder is serving clients, so repair must not flood it
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Floor    uint64  `protobuf:"varint,5,opt,name=floor,proto3" json:"floor,omitempty"`
+	Moves    []*Move `protobuf:"bytes,6,rep,name=moves,proto3" json:"moves,omitempty"`       // set only if Inquiry.places is empty
+	Obstacle string  `protobuf:"bytes,7,opt,name=obstacle,proto3" json:"obstacle,omitempty"` // why the responder has not caught up with some of the moving partitions, if known
+	Busy     bool    `protobuf:"varint,8,opt,name=busy,proto3" json:"busy,omitempty"`        // the responder is serving clients, so repair must not flood it
+	// The p99 latency of the responder's clients, in per cent of their usual one; 0 if unknown.
+	SlowdownPercent uint32 `protobuf:"varint,9,opt,name=slowdown_percent,json=slowdownPercent,proto3" json:"slowdown_percent,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Digests) Reset() {
@@ -1145,6 +1147,13 @@ func (x *Digests) GetBusy() bool {
 		return x.Busy
 	}
 	return false
+}
+
+func (x *Digests) GetSlowdownPercent() uint32 {
+	if x != nil {
+		return x.SlowdownPercent
+	}
+	return 0
 }
 
 // A Move describes a moving partition that the responder will hold after the move (inventory.Move).
@@ -2656,7 +2665,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\aInquiry\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05depth\x18\x02 \x01(\rR\x05depth\x12\x16\n" +
-	"\x06places\x18\x03 \x03(\rR\x06places\"\xe9\x01\n" +
+	"\x06places\x18\x03 \x03(\rR\x06places\"\x94\x02\n" +
 	"\aDigests\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06values\x18\x02 \x03(\x06R\x06values\x12\x12\n" +
@@ -2665,7 +2674,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05floor\x18\x05 \x01(\x04R\x05floor\x12-\n" +
 	"\x05moves\x18\x06 \x03(\v2\x17.estorajed.peer.v1.MoveR\x05moves\x12\x1a\n" +
 	"\bobstacle\x18\a \x01(\tR\bobstacle\x12\x12\n" +
-	"\x04busy\x18\b \x01(\bR\x04busy\"j\n" +
+	"\x04busy\x18\b \x01(\bR\x04busy\x12)\n" +
+	"\x10slowdown_percent\x18\t \x01(\rR\x0fslowdownPercent\"j\n" +
 	"\x04Move\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\rR\tpartition\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +

@@ -30,6 +30,7 @@ type checker struct {
 	tombstones  []register.Record                   // the proven tombstones, sorted by ballot
 	// holders tracks which nodes durably held a ballot's record in an epoch. Each value has one bit per node.
 	holders        map[epochBallot]uint16
+	everHeld       map[register.Stamp]uint16         // by ballot: the nodes that have held its record, in any epoch
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
 	newestReturned register.Stamp                    // the newest version returned to any client
@@ -58,7 +59,7 @@ func newChecker(w *world, i int) *checker {
 		key: key.Key(name), hash: hash, part: i % partCount, cold: i >= w.profile.keys, values: []string{""},
 		records: make(map[register.Stamp]*register.Record), parent: make(map[register.Stamp]register.Stamp), namedParent: make(map[register.Stamp]register.Stamp),
 		holders: make(map[epochBallot]uint16), proposed: make(map[register.Stamp]register.Stamp), noEffect: make(map[register.Stamp]string),
-		versions: make(map[int32]register.Stamp), blindWrites: make(map[register.Stamp]bool),
+		versions: make(map[int32]register.Stamp), blindWrites: make(map[register.Stamp]bool), everHeld: make(map[register.Stamp]uint16),
 	}
 	c.members = w.tables[0].Sets[c.part].Current
 	return c
@@ -120,6 +121,7 @@ func (w *world) noteDurable(n *node, c *checker, r *register.Record) {
 	if r.Ballot.IsZero() {
 		return
 	}
+	c.everHeld[r.Ballot] |= 1 << n.id
 	epoch := w.epochOf(n, c.part)
 	if epoch == 0 {
 		return

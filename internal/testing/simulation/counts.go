@@ -19,7 +19,7 @@ type Counts struct {
 	Late, Disconnected, NoNode                                int
 	Assignments, Takeovers, Overdue, Optimistic               int
 	Conflicts, Settles, Stale, CeilingRaises, Fetches, Staged int
-	Moves                                                     int
+	Moves, BulkUpdates                                        int
 	Proofs, Purges, Mends                                     int
 	// MajorityDamaged counts the injected corruptions that left a key without a majority of intact copies. Such a key
 	// is unreadable. Overwrites counts the proposals to write over an unreadable key. Rewrites counts the unreadable
@@ -97,7 +97,7 @@ func (c *Counts) fields() []*int {
 		&c.Seeds, &c.Events, &c.Operations, &c.Reads, &c.Writes, &c.Done, &c.Absent, &c.Refused, &c.NoEffect, &c.Unknown, &c.FaultlessWrites,
 		&c.FaultlessUnknown, &c.FinalReads, &c.FinalRetries, &c.Undeterminable, &c.Late, &c.Disconnected, &c.NoNode, &c.Assignments, &c.Takeovers, &c.Overdue, &c.Optimistic, &c.Conflicts,
 		&c.Settles, &c.Stale, &c.CeilingRaises, &c.Fetches, &c.Staged, &c.Repairs, &c.Updates, &c.DamagedReads, &c.Checkpoints, &c.DiskCalls,
-		&c.Proofs, &c.Purges, &c.Mends, &c.Scrubs, &c.Slices, &c.Listings, &c.Cleared, &c.RefusedClearings, &c.MajorityDamaged, &c.Overwrites, &c.Rewrites, &c.Moves,
+		&c.Proofs, &c.Purges, &c.Mends, &c.Scrubs, &c.Slices, &c.Listings, &c.Cleared, &c.RefusedClearings, &c.MajorityDamaged, &c.Overwrites, &c.Rewrites, &c.Moves, &c.BulkUpdates,
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *Counts) String() string {
 	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settle rounds, %d epoch mismatches\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
 	fmt.Fprintf(&b, "replicas: %d ceilings raised, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
 		c.CeilingRaises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamagedReads, c.Checkpoints, c.DiskCalls)
-	fmt.Fprintf(&b, "ring: %d tables in which partitions moved\n", c.Moves)
+	fmt.Fprintf(&b, "ring: %d tables in which partitions moved, %d records copied in bulk\n", c.Moves, c.BulkUpdates)
 	fmt.Fprintf(&b, "deleted: %d proofs of tombstones accepted, %d tombstones purged; %d damaged copies mended\n", c.Proofs, c.Purges, c.Mends)
 	fmt.Fprintf(&b, "majority damage: %d corruptions left a key without a majority of intact copies, %d blind writes proposed, %d keys rewritten after the faults\n", c.MajorityDamaged, c.Overwrites, c.Rewrites)
 	fmt.Fprintf(&b, "scrubs: %d passes, %d slices; suspect leaves: %d listings, %d cleared, %d attempts to clear refused\n", c.Scrubs, c.Slices, c.Listings, c.Cleared, c.RefusedClearings)

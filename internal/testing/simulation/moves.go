@@ -248,6 +248,15 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, finished fu
 				})
 			})
 		}, nil)
+	case repair.CopyLeaves:
+		l := c.Listing()
+		b := repair.NewBulkCopy(n.id, other.id, w.tableOf(n).Sets[l.Partition], l, w.hashOf)
+		w.stepBulkCopy(n, other, b, func() {
+			if !finished() {
+				c.Copied(b.Learned())
+				next()
+			}
+		})
 	case repair.ExamineKeys:
 		w.repairLocalCopies(n, c.Keys(), func(results []repair.Result) {
 			if !finished() {

@@ -44,6 +44,7 @@ type profile struct {
 	maxClockJump                         time.Duration // the largest jump of a wall clock
 	skewedClocks                         bool          // some clocks jump so far ahead that other nodes reject their timestamps
 	repairInterval                       time.Duration // average time between two repairs of stale copies; 0 disables them
+	roundInterval                        time.Duration // average time between two comparisons outside moves; 0 disables them
 	// purgeInterval is the average time between two attempts to purge a tombstone. mendInterval is the average time
 	// between two repairs of damaged copies. A value of 0 disables that activity.
 	purgeInterval, mendInterval time.Duration
@@ -247,6 +248,16 @@ var profiles = []struct {
 	{"one, two, three", func(r *rand.Rand, p *profile) { // replica sets grow and shrink
 		movesProfile(r, p)
 		p.setSizes, p.nodes, p.replicas = []int{1, 2, 3}, 3+r.IntN(2), pick(r, 1, 3)
+	}},
+	{"catch-up", func(r *rand.Rand, p *profile) { // nodes that missed writes copy whole leaves, during deletes and purges
+		ms := time.Millisecond
+		p.roundInterval, p.repairInterval, p.repairStallRate, p.purgeInterval = 25*ms, 0, pick(r, 100, 300), pick[time.Duration](r, 10, 40)*ms
+		p.nodes, p.replicas, p.keys, p.coldKeys, p.leaves = 5, pick(r, 3, 3, 5), 2+r.IntN(3), 2, r.IntN(2)
+		p.floorLag, p.maxStall, p.kinds = pick[time.Duration](r, 60, 150)*ms, pick[time.Duration](r, 50, 200)*ms, pick(r, kindMixes[0], kindMixes[1], kindMixes[5])
+		p.lateRate, p.maxLateDelay, p.slowSyncRate, p.dropRate = pick(r, 0, 40), 150*ms, 0, pick(r, 30, 100)
+		p.thinkTime, p.roundTimeout, p.operations, p.gossipClocks = pick[time.Duration](r, 40, 150)*ms, 100*ms, 30+r.IntN(30), false
+		p.faultInterval, p.faultMix, p.maxClockJump = 200*ms, []fault{stallNode, crashNode, cutLink, clockJump}, 500*ms
+		p.damageRate, p.wipeRate = 0, 0 // a listing can make a damaged leaf suspect, and only other profiles repair leaves
 	}},
 	{"window", func(r *rand.Rand, p *profile) { // delays may exceed register.PromiseWindow, after which promises are forgotten
 		p.thinkTime, p.lateRate, p.maxLateDelay, p.slowSyncRate, p.maxSlowSync = 2*time.Second, 100, 2*register.PromiseWindow, 100, 2*register.PromiseWindow

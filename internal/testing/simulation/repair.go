@@ -59,6 +59,11 @@ func (w *world) schedulePeriodicJobs() {
 			w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.repairRandomCopy(n) }})
 		}
 	})
+	every(w.profile.roundInterval, func() {
+		if n := pick(w.rng, w.nodes...); n.up {
+			w.queue.push(event{at: w.now, node: n, incarnation: anyIncarnation, fn: func() { w.compareAtRandom(n) }})
+		}
+	})
 	every(w.profile.purgeInterval, func() {
 		c := pick(w.rng, w.checkers...)
 		if n := w.node(pick(w.rng, c.members...)); n.up {
