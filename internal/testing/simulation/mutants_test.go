@@ -48,6 +48,7 @@ const (
 	keyUnionFile   = "repair/key_union.go"
 	leafFile       = "repair/leaf.go"
 	copyFile       = "repair/copy.go"
+	bulkFile       = "repair/bulk.go"
 	verifyFile     = "repair/verify.go"
 
 	simReplicaFile = "testing/simulation/replica.go"
@@ -200,6 +201,20 @@ var mutants = []mutant{
 	{name: "releaseAtJoint", desc: "a node that leaves discards its copies before the next set takes over", changes: oneChange(simMovesFile, "if !s.Holds(n.id) && n.store", "if (!s.Holds(n.id) || len(s.Next) > 0 && !slices.Contains(s.Next, n.id)) && n.store"), profile: "moves", seeds: 2000},
 	{name: "publishBlind", desc: "a table is published although its predecessor is no longer the newest table", changes: oneChange(simMovesFile, "next == current || w.newestTable() != current {", "next == current {\n			_ = current"), profile: "moves", seeds: 2000},
 	{name: "failedComplete", desc: "a node considers itself caught up although the repair of some keys has failed", changes: oneChange("repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
+	{name: "bulkNoFence", desc: "a bulk copy reads before the source has answered a fence", changes: oneChange(bulkFile, "now, stamp.Time, SendFence", "now, stamp.Time, CopyBatch"), test: "TestBulkCopyRevivesNoPurgedKey"},
+	{name: "bulkLateEvidence", desc: "a bulk copy takes its evidence from the time after the read", changes: oneChange(bulkFile, "Record: &rec, Evidence: b.evidence}", "Record: &rec, Evidence: b.evidence.Add(now.Sub(b.began))}"), test: "TestBulkCopyRevivesNoPurgedKey"},
+	{name: "bulkAnyClock", desc: "a bulk copy ignores the clock in the fence's answer", changes: oneChange(bulkFile, " || a.Clock < b.evidence", ""), test: "TestBulkCopyRevivesNoPurgedKey"},
+	{name: "bulkNoCeiling", desc: "a fence does not raise the source's ceiling", changes: oneChange(requestFile, "q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):", "false:"), test: "TestBulkCopyRevivesNoPurgedKey"},
+	{name: "bulkPastFloor", desc: "a bulk copy stores a record whatever the receiver's floor", changes: oneChange(requestFile, "if q.Message.Evidence < q.acceptor.floor {", "if false {"), test: "TestBulkCopyRevivesNoPurgedKey"},
+	{name: "bulkAnyBallot", desc: "a bulk copy learns a newer record than the listed one", changes: oneChange(bulkFile, "rec.Ballot != e.Ballot ||", "rec.Ballot.Less(e.Ballot) ||"), test: "TestBulkCopyLearnsNoUnchosenRecord"},
+	{name: "bulkAnyDigest", desc: "a witness counts although its digest is not the hash of the listed entries", changes: oneChange(bulkFile, "return listed[leaf] == leaves[leaf]", "return leaves[leaf] != 0"), profile: "catch-up", seeds: 1000},
+	{name: "bulkSourceAlone", desc: "a bulk copy takes the source for a quorum", changes: oneChange(bulkFile, "return votes.Verdict() != ring.Won", "return false"), profile: "catch-up", seeds: 1000},
+	{name: "bulkOnlyCurrent", desc: "during a move, a bulk copy needs only a majority of the current set", changes: oneChange(bulkFile, "votes := b.set.Votes()", "votes := ring.Set{Current: b.set.Current}.Votes()"), profile: "moves", seeds: 1000},
+	{name: "bulkAnyEpoch", desc: "a witness's digests count regardless of their epoch", changes: oneChange(bulkFile, "d.Epoch == b.set.Epoch && ", ""), pkg: "repair", test: "TestBulkCopyTakesOnlyChosenRecords"},
+	{name: "bulkDamaged", desc: "a damaged copy is copied in bulk", changes: oneChange(bulkFile, "return !e.Damaged && ", "return "), pkg: "repair", test: "TestBulkCopyTakesOnlyChosenRecords"},
+	{name: "bulkSuspect", desc: "a suspect leaf is copied in bulk", changes: oneChange("repair/round.go", " && !local.Suspect && !remote.Suspect", ""), pkg: "repair", test: "TestOnlyWholeSoundLeavesAreCopiedInBulk"},
+	{name: "bulkTombstones", desc: "a tombstone is copied in bulk to a node that has purged it", changes: oneChange(bulkFile, " && (e.Kind == register.Data || len(b.set.Next) > 0)", ""), test: "TestBulkCopyBringsNoPurgedTombstoneBack"},
+	{name: "bulkFailedCounts", desc: "a key counts as copied although its update has failed", changes: oneChange(bulkFile, "if a.Reply == register.Accepted {", "if a.Reply == register.Accepted || true {"), profile: "moves", seeds: 2000},
 }
 
 var caughtRE = regexp.MustCompile(`after (\d+) seeds seed (\d+) fails`)
