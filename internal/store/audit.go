@@ -33,6 +33,11 @@ type audit struct {
 	wanted func(leaf int) bool
 	gen    uint32
 	folder string
+	// inMemory holds the initial state of the keys whose files do not show it: marked copies, and records that await
+	// writeback. A purged key has an entry of kind None.
+	inMemory map[key.Key]inventory.Entry
+	// useCache allows reading from the page cache. A listing sets it. A search for damage must not.
+	useCache bool
 
 	// The store's lock guards the fields below, except audit.files. The maps are indexed by key hash.
 	digest         [leafCount]uint64 // the digest when the audit began
@@ -63,7 +68,10 @@ func shareOf(hash uint64, prior journal.Prior, overridesFile bool) share {
 // audit starts an audit of the leaves for which wanted returns true. The caller must close the audit. This method lists
 // the partition's folders, but reads no file yet.
 func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
-	a := &audit{s: s, part: part, wanted: wanted, shares: make(map[uint64]share), hasNewer: make(map[uint64]bool), unreadable: make(map[uint64]bool)}
+	a := &audit{
+		s: s, part: part, wanted: wanted, inMemory: make(map[key.Key]inventory.Entry),
+		shares: make(map[uint64]share), hasNewer: make(map[uint64]bool), unreadable: make(map[uint64]bool),
+	}
 	s.mu.Lock()
 	p := &s.m.state.parts[part]
 	a.gen, a.folder, a.digest, a.tally = p.gen, folderName(part, p.gen), p.leaves(), p.Tally
@@ -71,11 +79,13 @@ func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 		if m.part == part && wanted(m.leaf) {
 			hash, _ := s.cfg.Locate(k)
 			a.shares[hash] = shareOf(hash, m.prior, true)
+			a.inMemory[k] = inventory.Entry{Key: k, Ballot: m.prior.Ballot, Kind: m.prior.Kind, Length: m.prior.Length, Damaged: true}
 		}
 	}
 	for _, sl := range s.m.slots {
 		if it := sl.durable; it != nil && it.Kind != journal.MarkDamaged && it.Part == part && it.Gen == a.gen && wanted(leafOf(it.hash)) {
 			a.shares[it.hash] = shareOf(it.hash, journal.PriorOf(&it.Rec), true)
+			a.inMemory[it.Key] = s.inventoryEntry(it.Key, &it.Rec)
 		}
 	}
 	s.audits = append(s.audits, a)
@@ -179,7 +189,7 @@ func (a *audit) checkFile(f listedFile, readValues bool, pace func(bytes int64) 
 		if readValues {
 			return a.s.verifyFile(report.path, report.key, pace)
 		}
-		return a.s.readTrailer(report.path, report.key)
+		return a.s.readTrailer(report.path, report.key, !a.useCache)
 	})
 	if report.damage = err; ignoreDamage(err) != nil {
 		return report, err
@@ -213,7 +223,9 @@ func (a *audit) readKey(path string) (key.Key, error) {
 		return "", diskError("open a key file", err)
 	}
 	defer f.Close()
-	f.DropCache()
+	if !a.useCache {
+		f.DropCache()
+	}
 	t, err := keyfile.ReadTrailer(f)
 	if err == nil && a.s.fileName(t.Key) != path[len(parent(path))+1:] {
 		err = fmt.Errorf("the file belongs to a different key, %q", string(t.Key))

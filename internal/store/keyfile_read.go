@@ -61,10 +61,10 @@ func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, e
 	return &openFile{File: f, Trailer: t, name: name}, nil
 }
 
-// openUncached opens a key file so that it is read from the disk, not from the page cache. It reports damage if a value
-// is in the folder for tombstones, or if a tombstone is outside that folder.
-func (s *Store) openUncached(name string, k key.Key) (*openFile, error) {
-	f, err := s.openFile(name, k, true)
+// openChecked is like openFile. It also reports damage if a value is in the folder for tombstones, or if a tombstone is
+// outside that folder.
+func (s *Store) openChecked(name string, k key.Key, bypassCache bool) (*openFile, error) {
+	f, err := s.openFile(name, k, bypassCache)
 	if f != nil && strings.Contains(name, "/"+deletedDir+"/") != (f.Rec.Kind == register.Tombstone) {
 		f.Close()
 		return nil, &register.DamageError{Where: name, What: fmt.Sprintf("the file is in the wrong folder for a %v", f.Rec.Kind)}
@@ -73,8 +73,8 @@ func (s *Store) openUncached(name string, k key.Key) (*openFile, error) {
 }
 
 // readTrailer returns the record in a key file's trailer, or the zero Record if there is no such file.
-func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
-	f, err := s.openUncached(name, k)
+func (s *Store) readTrailer(name string, k key.Key, bypassCache bool) (register.Record, error) {
+	f, err := s.openChecked(name, k, bypassCache)
 	if f == nil || err != nil {
 		return register.Record{}, err
 	}
@@ -86,7 +86,7 @@ func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 // damaged, it returns both the record and an error. If there is no such file, it returns the zero Record and no error.
 // If the pace callback is not nil, verifyFile calls it after each block with the number of bytes read.
 func (s *Store) verifyFile(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
-	f, err := s.openUncached(name, k)
+	f, err := s.openChecked(name, k, true)
 	if f == nil || err != nil {
 		return register.Record{}, err
 	}
