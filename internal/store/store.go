@@ -31,8 +31,9 @@
 // 'All File Systems Are Not Created Equal' (OSDI 2014): nothing depends on the order in which unsynced writes, renames
 // and removals reach the disk.
 //
-// To follow a write, read write.go, machine.go, commit.go, writeback.go, keyfile_write.go and checkpoint.go in this
-// order. After a crash, recover.go takes over. scrub.go searches for damaged and lost files, and trust.go tracks them.
+// To follow a write, read write.go, machine.go, commit.go, writeback.go, keyfile_write.go, keyfile_inline.go and
+// checkpoint.go in this order. After a crash, recover.go takes over. scrub.go searches for damaged and lost files, and
+// trust.go tracks them.
 package store
 
 import (
