@@ -158,6 +158,9 @@ func (s *Store) invalidate(it *item) {
 		st := s.stripe(it.hash)
 		st.seq++
 		st.lastHead = nil
+		if it.Rec.Kind == register.Tombstone {
+			s.tombstones[it.Part].Store(tombstonesPossible)
+		}
 		// Do not cache the new record yet. cacheWritten does that once the key file is written. Several quick writes of
 		// a key can then share one cache update.
 		if s.cache != nil {

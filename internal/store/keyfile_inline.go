@@ -19,11 +19,35 @@ func (s *Store) installInline(job fileJob, target string) error {
 	defer s.blocks.Put(buf)
 	b := append(buf[:0], value...)
 	b = keyfile.AppendTrailer(b, job.key, rec, keyfile.Checksums(value))
+	if job.item.Prior.Kind == register.None && s.createInPlace(target, b) {
+		return nil
+	}
 	if done, err := s.overwrite(target, b); done {
 		return err
 	}
 	return s.replaceKeyFile(target, b)
 }
+
+// createInPlace creates the file of a new key under its final name, which saves a rename. It is safe for the same
+// reasons as overwrite, and also refuses a name that is only a hash. It returns false if the caller must write the file
+// in another way. With Config.SyncEach it always returns false, because a failed sync must not lead to a second try.
+func (s *Store) createInPlace(target string, b []byte) (created bool) {
+	if s.cfg.SyncEach || !namesKey(target) {
+		return false
+	}
+	f, err := s.fs.Create(target)
+	if err != nil {
+		return false
+	}
+	if err := s.writeAndClose(f, target, b); err != nil {
+		_ = s.removeFile(target) // if this fails, the next try overwrites the file
+		return false
+	}
+	return true
+}
+
+// namesKey reports whether the path of a key file alone identifies the key.
+func namesKey(path string) bool { return key.IsDecodable(path[len(parent(path))+1:]) }
 
 // overwrite writes the new contents into the existing file. This costs a fraction of creating a new file and removing
 // the old one. The journal holds the record until the next checkpoint. So if a crash tears the file, recovery can
@@ -39,7 +63,7 @@ func (s *Store) installInline(job fileJob, target string) error {
 //
 // overwrite returns an error only if it fails to sync the file, or to close it after the sync.
 func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error) {
-	if !key.IsDecodable(target[len(parent(target))+1:]) {
+	if !namesKey(target) {
 		return false, nil
 	}
 	f, err := s.fs.OpenReadWrite(target)

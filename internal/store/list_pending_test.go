@@ -127,13 +127,19 @@ func (r *rig) deleteJournalOnly(k key.Key, n uint64) {
 
 // putOtherTombstone writes the tombstone of another key in the partition of "k", and returns that key.
 func (r *rig) putOtherTombstone() key.Key {
-	_, want := simLocate("k")
+	k := neighborOf("k")
+	r.deleteJournalOnly(k, 1)
+	r.writeNextFile()
+	return k
+}
+
+// neighborOf returns another key in the partition of k.
+func neighborOf(k key.Key) key.Key {
+	_, want := simLocate(k)
 	for i := 0; ; i++ {
-		k := key.Key(fmt.Sprint("other", i))
-		if _, part := simLocate(k); part == want {
-			r.deleteJournalOnly(k, 1)
-			r.writeNextFile()
-			return k
+		other := key.Key(fmt.Sprint("other", i))
+		if _, part := simLocate(other); part == want {
+			return other
 		}
 	}
 }

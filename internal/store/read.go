@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"io/fs"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -125,6 +126,7 @@ func (s *Store) readOnce(ctx context.Context, v *view) (register.Record, io.Read
 type view struct {
 	key             key.Key
 	hash            uint64
+	part            int
 	gen             uint32           // the partition's generation, which rises when its records are discarded
 	seq             uint64           // the sequence number of the key's stripe
 	unwritten       *item            // the newest record in the journal, if durable but not yet in the key's file
@@ -141,8 +143,8 @@ func (s *Store) view(k key.Key) (view, error) {
 	defer s.mu.RUnlock()
 	st := s.stripe(hash)
 	v := view{
-		key: k, hash: hash, gen: s.generations[part].Load(), seq: st.seq, unwritten: s.m.unwritten(k), folder: s.folders[part],
-		untrustedReason: s.m.state.trust.untrustedReason(part, hash, k), lastWritten: s.recent.lookup(hash),
+		key: k, hash: hash, part: part, gen: s.generations[part].Load(), seq: st.seq, unwritten: s.m.unwritten(k),
+		folder: s.folders[part], untrustedReason: s.m.state.trust.untrustedReason(part, hash, k), lastWritten: s.recent.lookup(hash),
 	}
 	if st.lastHead != nil && st.lastHead.key == k {
 		v.head = &st.lastHead.rec
@@ -170,7 +172,7 @@ func (s *Store) racedWithWrite(v *view, rec *register.Record, err error) bool {
 
 // readHead reads the key's record, without its value, from its file.
 func (s *Store) readHead(v *view) (register.Record, error) {
-	file, err := s.openKey(v.folder, v.key)
+	file, err := s.openViewed(v)
 	if file == nil || err != nil {
 		return register.Record{}, err
 	}
@@ -187,7 +189,7 @@ func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.Rea
 		file, err = s.openFile(stagePath(v.unwritten.Rec.Value.Stage), v.key, false)
 	}
 	if file == nil && err == nil {
-		file, err = s.openKey(v.folder, v.key)
+		file, err = s.openViewed(v)
 	}
 	if file == nil || err != nil {
 		return register.Record{}, nil, err
@@ -205,4 +207,36 @@ func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.Rea
 		return register.Record{}, nil, err
 	}
 	return rec, newMemoryBody(&rec), nil
+}
+
+// openViewed is like openKey, but spares a new key the search for a tombstone file if its partition has none. The files
+// of an untrusted copy may be in any state, so both are tried.
+func (s *Store) openViewed(v *view) (*openFile, error) {
+	if v.untrustedReason == "" && s.lacksTombstones(v) {
+		return s.openFile(s.keyPath(v.folder, v.key, register.Data), v.key, false)
+	}
+	return s.openKey(v.folder, v.key)
+}
+
+// The values of Store.tombstones. They only rise while the store is open.
+const (
+	tombstonesUnknown = iota
+	tombstonesAbsent
+	tombstonesPossible // set before a tombstone becomes visible
+)
+
+// lacksTombstones reports whether the partition of v had no tombstone file when v was taken. The first call looks at
+// the tombstone folder. The tally would be no proof: overwriting a tombstone file that was restored by hand lowers the
+// count, which could then hide the tombstone of another key.
+func (s *Store) lacksTombstones(v *view) bool {
+	state := &s.tombstones[v.part]
+	if state.Load() == tombstonesUnknown {
+		found := uint32(tombstonesPossible)
+		err := s.fs.Walk(v.folder+"/"+deletedDir, func(string) error { return fs.ErrExist })
+		if err == nil || errors.Is(err, fs.ErrNotExist) {
+			found = tombstonesAbsent
+		}
+		state.CompareAndSwap(tombstonesUnknown, found)
+	}
+	return state.Load() == tombstonesAbsent
 }

@@ -5,8 +5,8 @@
 //   - Its entry is appended to the journal. One sync of the journal serves all writes that wait for it (group commit).
 //   - After the sync the record may be read and acknowledged. Reads are served from memory until the key file is
 //     written.
-//   - The key file is written later (writeback), without a sync of its own. A small file is overwritten in place;
-//     otherwise a temporary file is renamed over the old one.
+//   - The key file is written later (writeback), without a sync of its own. A small file is created or overwritten
+//     in place; otherwise a temporary file is renamed to the final name.
 //
 // A value that is too long for the journal is staged: it is written to a file in the staging folder. That file and its
 // folder are synced before the value's journal entry is written. Once the entry is durable, the staged file is renamed
@@ -78,6 +78,7 @@ type Store struct {
 	syncMu          sync.Mutex   // held while the whole file system is synced
 
 	generations []atomic.Uint32 // per partition, the current generation; changed under mu
+	tombstones  []atomic.Uint32 // per partition, whether it may have tombstone files; see lacksTombstones
 
 	// Each of these channels wakes a worker goroutine when there may be work for it. Each has capacity 1.
 	journalWork    chan struct{}
@@ -131,9 +132,15 @@ func Open(cfg Config) (*Store, error) {
 	s.durableGens = make([]uint32, cfg.Partitions)
 	s.folders = make([]string, cfg.Partitions)
 	s.generations = make([]atomic.Uint32, cfg.Partitions)
+	s.tombstones = make([]atomic.Uint32, cfg.Partitions)
 	for p := range s.folders {
 		s.folders[p] = folderName(p, s.m.state.parts[p].gen)
 		s.generations[p].Store(s.m.state.parts[p].gen)
+	}
+	for _, sl := range s.m.slots { // replayed tombstones may have no file yet
+		if it := sl.durable; it != nil && it.Rec.Kind == register.Tombstone {
+			s.tombstones[it.Part].Store(tombstonesPossible)
+		}
 	}
 	s.space, err = newSpace(cfg.FS, cfg.segmentSize(), cfg.Partitions, s.pendingWrites)
 	if err != nil {
