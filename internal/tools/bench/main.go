@@ -77,6 +77,7 @@ type bench struct {
 	manyKeysCount     int           // number of keys for the 'keys' benchmark
 	valueSize         int           // value size in bytes
 	manyKeysValueSize int           // value size in bytes for the 'keys' benchmark
+	rebuildCases      []rebuildCase
 	dir               string
 	binary            string // path of the daemon
 	baseline          string // path of another build of the daemon, for the 'baseline' benchmark
@@ -93,6 +94,7 @@ func parts() []part {
 		{"allocs", "Allocations per request", (*bench).measureAllocs},
 		{"keys", "Many keys", (*bench).measureManyKeys},
 		{"repair", "A node that was away", (*bench).measureCatchUp},
+		{"rebuild", "A node that has lost its disk", (*bench).measureRebuild},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
@@ -110,8 +112,9 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
+	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
 	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
@@ -142,7 +145,9 @@ func parseFlags(args []string) (*bench, error) {
 	if b.rounds < 1 || b.duration <= 0 || b.manyKeysCount < 1 {
 		return nil, errors.New("-rounds, -length and -keys must be positive")
 	}
-	return b, nil
+	var err error
+	b.rebuildCases, err = parseRebuildCases(*rebuild)
+	return b, err
 }
 
 // run runs the chosen parts in a temporary folder, which is removed at the end.

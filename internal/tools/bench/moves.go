@@ -22,14 +22,15 @@ const (
 	largeClusterKeys   = 10_000 // keys in the large cluster
 	moveTimeout        = 10 * time.Minute
 	moveP99RatioTarget = 2 // highest acceptable ratio of the large cluster's p99 to the small cluster's
-	moveMethods        = http.MethodGet + " " + http.MethodPost
 )
+
+// loadMethods lists the methods of a mixed load, in order. Reads come last, so the copies can be compared afterwards.
+const loadMethods = http.MethodPost + " " + http.MethodGet
 
 // A mover is a cluster of three nodes for this benchmark. A fourth node joins it and leaves again.
 type mover struct {
 	*side
 	*bench
-	fourthID    *struct{ previous, current int }       // the fourth node gets a new ID each time it joins
 	admin       string                                 // the -admin-port flag, with its value
 	joinCommand func(i int, name, dir string) []string // command line of a node that joins
 }
@@ -44,7 +45,6 @@ type event struct {
 func events() []event {
 	return []event{
 		{"a node joins", mover.join, mover.checkJoined},
-		{"its disk is lost, and a replacement joins", mover.replaceNode, mover.checkJoined},
 		{"it is removed", mover.remove, mover.checkRemoved},
 	}
 }
@@ -88,7 +88,7 @@ func (b *bench) measureMoves(ctx context.Context) error {
 		}
 	}
 	for _, e := range events() {
-		for method := range strings.FieldsSeq(moveMethods) {
+		for method := range strings.FieldsSeq(loadMethods) {
 			name := e.title + " | " + method
 			r := rows[name]
 			fmt.Printf("| %s | %.1f | %.1f | **%.2f** | %d | %.0f |\n", name, median(r.small), median(r.large), median(r.ratios), moveP99RatioTarget, median(r.took))
@@ -111,7 +111,7 @@ func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err 
 	if err != nil {
 		return mover{}, nil, err
 	}
-	m = mover{side: &side{name: fmt.Sprint("moves-", keys), targetSettings: load{Port: ports.API, Hosts: numNodes}}, bench: b, fourthID: &struct{ previous, current int }{}, admin: "-admin-port=" + strconv.Itoa(admin[0])}
+	m = mover{side: &side{name: fmt.Sprint("moves-", keys), targetSettings: load{Port: ports.API, Hosts: numNodes}}, bench: b, admin: "-admin-port=" + strconv.Itoa(admin[0])}
 	stop = func() {
 		m.stop()
 		collector.stop()
@@ -130,32 +130,49 @@ func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err 
 // measureEvent starts an event and puts the cluster under load. The load lasts until the event is over and minDuration
 // has passed. It returns the p99 of each method in ms, and how long the load lasted.
 func (m mover) measureEvent(ctx context.Context, e event, minDuration time.Duration) (p99s map[string]float64, took time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
-	defer cancel()
-	began, byMethod := time.Now(), map[string][]time.Duration{}
-	if err := e.begin(m, ctx); err != nil {
+	began, byMethod := time.Now(), latencies{}
+	if err := e.begin(m, ctx); err != nil { // without the timeout, whose end would kill the fourth node
 		return nil, 0, fmt.Errorf("%s: %w", e.title, err)
 	}
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	l := m.withTarget(load{Conns: lightConns, Keys: hotKeys, ValueSize: m.valueSize, Duration: m.duration})
 	for busy := true; busy || time.Since(began) < minDuration; busy = busy && e.checkDone(m) != nil {
-		for method := range strings.FieldsSeq(moveMethods) {
-			r, err := m.runLoad(ctx, m.withTarget(load{Method: method, Conns: lightConns, Keys: hotKeys, ValueSize: m.valueSize, Duration: m.duration, AllLatencies: true}))
-			if err != nil {
-				return nil, 0, fmt.Errorf("%s: %w", e.title, err)
-			}
-			byMethod[method] = append(byMethod[method], r.All...)
+		if err := m.runMethods(ctx, l, byMethod); err != nil {
+			return nil, 0, fmt.Errorf("%s: %w", e.title, err)
 		}
 	}
 	p99s = map[string]float64{}
-	for method, latencies := range byMethod {
-		slices.Sort(latencies)
-		p99s[method] = millis(percentile(latencies, 0.99))
+	for method := range byMethod {
+		p99s[method] = byMethod.p99(method)
 	}
 	return p99s, time.Since(began), nil
 }
 
+// latencies collects the latencies of several loads, by method.
+type latencies map[string][]time.Duration
+
+// p99 returns the p99 of a method, in ms.
+func (l latencies) p99(method string) float64 {
+	slices.Sort(l[method])
+	return millis(percentile(l[method], 0.99))
+}
+
+// runMethods runs l once with each of loadMethods, and adds the latencies to into.
+func (b *bench) runMethods(ctx context.Context, l load, into latencies) error {
+	for method := range strings.FieldsSeq(loadMethods) {
+		l.Method, l.AllLatencies = method, true
+		r, err := b.runLoad(ctx, l)
+		if err != nil {
+			return err
+		}
+		into[method] = append(into[method], r.All...)
+	}
+	return nil
+}
+
 // join starts the fourth node with an empty directory.
 func (m mover) join(ctx context.Context) error {
-	m.fourthID.previous = m.fourthID.current
 	dir := filepath.Join(m.dir, m.name+"-joining")
 	if err := os.RemoveAll(dir); err != nil {
 		return err
@@ -165,13 +182,6 @@ func (m mover) join(ctx context.Context) error {
 		m.servers = append(m.servers, server{p, ""})
 	}
 	return err
-}
-
-// replaceNode kills the fourth node, deletes its data, and starts a replacement.
-func (m mover) replaceNode(ctx context.Context) error {
-	m.servers[numNodes].stop()
-	m.servers = m.servers[:numNodes]
-	return m.join(ctx)
 }
 
 // remove asks the cluster to remove the fourth node, which then exits by itself.
@@ -184,9 +194,9 @@ func (m mover) remove(ctx context.Context) error {
 	return p.cmd.Wait()
 }
 
-// checkJoined returns nil once the node that joined last holds its share of the partitions.
+// checkJoined returns nil once the fourth node holds its share of the partitions.
 func (m mover) checkJoined() error {
-	return m.checkRebalanced(func(id, partitions int) bool { return partitions > 0 && id != m.fourthID.previous })
+	return m.checkRebalanced(func(_, partitions int) bool { return partitions > 0 })
 }
 
 func (m mover) checkRemoved() error {
@@ -227,6 +237,5 @@ func (m mover) checkRebalanced(checkNode func(id, partitions int) bool) error {
 	if s.Rebalance.Left > 0 || !checkNode(id, partitions) {
 		return fmt.Errorf("rebalancing is not finished: %d partitions have yet to move, and %s holds %d partitions", s.Rebalance.Left, nodeName(numNodes), partitions)
 	}
-	m.fourthID.current = id
 	return nil
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"time"
-
-	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
 const (
@@ -65,13 +63,9 @@ func (b *bench) measureOverload(ctx context.Context, s *side, method string, con
 		shedRates, p99s = append(shedRates, float64(r.Shed)/r.Elapsed.Seconds()), append(p99s, float64(r.P99.Milliseconds()))
 		recoveryRatios = append(recoveryRatios, recovery.rate()/baseline.rate())
 	}
-	var maxRSS int64
-	for _, server := range s.servers {
-		_, peak, err := harness.MemoryOf(server.cmd.Process.Pid)
-		if err != nil {
-			return err
-		}
-		maxRSS = max(maxRSS, peak)
+	maxRSS, err := peakMemory(s.servers)
+	if err != nil {
+		return err
 	}
 	fmt.Printf("| %s | %d | %.0f | %.0f | **%.2f** | %.1f | %.0f | %.0f | %.2f | %d |\n", method, conns, median(peakRates), median(overloadRates), median(overloadRatios), goodputTarget,
 		median(shedRates), median(p99s), median(recoveryRatios), maxRSS>>20)

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -93,5 +95,24 @@ func TestTotalCalls(t *testing.T) {
 	}
 	if _, err := totalCalls("strace: nothing\n"); err == nil {
 		t.Error("a table without a total was accepted; want an error")
+	}
+}
+
+func TestParseRebuildCases(t *testing.T) {
+	for text, want := range map[string]string{ // "" stands for an error
+		"":             "few=3000 small=200000 large=2000 load=50000 many=1000000",
+		"small=20,few": "small=20 few=3000",
+		"small=0":      "",
+		"small=":       "",
+		"huge":         "",
+	} {
+		cases, err := parseRebuildCases(text)
+		var got []string
+		for _, c := range cases {
+			got = append(got, fmt.Sprintf("%s=%d", c.name, c.keys))
+		}
+		if strings.Join(got, " ") != want || (err != nil) != (want == "") {
+			t.Errorf("parseRebuildCases(%q) = %v, %v; want %q", text, got, err, want)
+		}
 	}
 }

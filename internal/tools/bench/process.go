@@ -57,13 +57,17 @@ func (p *process) awaitServing(ctx context.Context, url string) error {
 		return errors.Join(err, resp.Body.Close())
 	})
 	if err != nil {
-		output, _ := os.ReadFile(p.logPath) // best effort: the failure to start is the error to report
-		return fmt.Errorf("%s did not start: %w\n%s", p.cmd.Args, err, output[max(0, len(output)-logTailBytes):])
+		return fmt.Errorf("%s did not start: %w\n%s", p.cmd.Args, err, p.logTail())
 	}
 	return nil
 }
 
 const logTailBytes = 2 << 10 // how much of a process's log an error message includes
+
+func (p *process) logTail() []byte {
+	output, _ := os.ReadFile(p.logPath) // best effort: the caller has another error to report
+	return output[max(0, len(output)-logTailBytes):]
+}
 
 // cpuMillis returns the processor time that the process has used so far, in user and kernel mode.
 func (p *process) cpuMillis() (float64, error) {

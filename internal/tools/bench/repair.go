@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
@@ -109,13 +108,20 @@ func (b *bench) loadUntilConverged(ctx context.Context, s *side, l load) (p99 fl
 
 // restartNode restarts the stopped node i and waits until it is ready.
 func (b *bench) restartNode(ctx context.Context, s *side, i int) error {
-	dir := filepath.Join(b.dir, fmt.Sprintf("%s-%d", s.name, 1+i))
-	p, err := b.spawn(ctx, serverCore, dir+".log", s.command(i, nodeName(i), dir)...)
-	if err != nil {
+	if err := b.spawnNode(ctx, s, i); err != nil {
 		return err
 	}
-	s.servers[i].process = p
-	return p.awaitServing(ctx, nodeURL(i, s.targetSettings.Port)+"/_ready")
+	return s.servers[i].awaitServing(ctx, nodeURL(i, s.targetSettings.Port)+"/_ready")
+}
+
+// spawnNode starts a new process for the stopped node i.
+func (b *bench) spawnNode(ctx context.Context, s *side, i int, extraFlags ...string) error {
+	dir := b.nodeDir(s, i)
+	p, err := b.spawn(ctx, serverCore, dir+".log", append(s.command(i, nodeName(i), dir), extraFlags...)...)
+	if err == nil {
+		s.servers[i].process = p
+	}
+	return err
 }
 
 // awaitConverged waits until all nodes show the same digest of their copies.
@@ -125,37 +131,53 @@ func (s *side) awaitConverged(ctx context.Context) error {
 	return harness.Await(ctx, s.checkConverged)
 }
 
-// checkConverged returns nil if all nodes show the same digest of their copies.
+// checkConverged returns nil if all nodes have equally many keys, and show the same digest of their copies.
 func (s *side) checkConverged() error {
-	var first string
+	var first copies
 	for i := range s.servers {
-		digest, err := fetchDigest(nodeURL(i, s.targetSettings.Port))
+		c, err := s.fetchCopies(i)
 		if err != nil {
 			return err
 		}
 		if i == 0 {
-			first = digest
+			first = c
 		}
-		if digest != first {
-			return fmt.Errorf("the copies differ: digest %s on %s, but %s on %s", first, nodeName(0), digest, nodeName(i))
+		if c.digest != first.digest || c.keys != first.keys {
+			return fmt.Errorf("the copies differ: %+v on %s, but %+v on %s", first, nodeName(0), c, nodeName(i))
 		}
 	}
 	return nil
 }
 
-// fetchDigest returns a node's digest of all its copies.
-func fetchDigest(url string) (string, error) {
+// copies describes what one node holds.
+type copies struct {
+	digest string
+	keys   int
+	ready  bool // the node serves requests
+}
+
+// fetchCopies asks the i-th node what it holds.
+func (s *side) fetchCopies(i int) (copies, error) {
+	url := nodeURL(i, s.targetSettings.Port)
 	resp, err := http.Get(url + "/_cluster_status")
 	if err != nil {
-		return "", err
+		return copies{}, err
 	}
 	defer resp.Body.Close()
-	var status struct{ Repair struct{ Digest string } }
+	var status struct {
+		Repair  struct{ Digest string }
+		Members []struct {
+			Ready   bool
+			Storage *struct{ Keys int } // only for the answering node
+		}
+	}
 	if err := json.NewDecoder(resp.Body).Decode(&status); err != nil {
-		return "", err
+		return copies{}, err
 	}
-	if status.Repair.Digest == "" {
-		return "", fmt.Errorf("%s reports no digest", url)
+	for _, m := range status.Members {
+		if m.Storage != nil && status.Repair.Digest != "" {
+			return copies{status.Repair.Digest, m.Storage.Keys, m.Ready}, nil
+		}
 	}
-	return status.Repair.Digest, nil
+	return copies{}, fmt.Errorf("%s reports no digest", url)
 }

@@ -6,6 +6,8 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 )
@@ -87,10 +89,21 @@ func bareMetrics() [numCostKinds][]series {
 // launch starts all nodes of a side, waits until each serves, and writes the given number of keys. The callback returns
 // the command line of the i-th node.
 func (b *bench) launch(ctx context.Context, s *side, readyPath string, keys int, command func(i int, name, dir string) []string) error {
+	if err := b.startServers(ctx, s, readyPath, command); err != nil {
+		return err
+	}
+	if _, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, ValueSize: b.valueSize})); err != nil {
+		return fmt.Errorf("write the initial keys to %s: %w", s.name, err)
+	}
+	return nil
+}
+
+// startServers is like launch, but writes no keys.
+func (b *bench) startServers(ctx context.Context, s *side, readyPath string, command func(i int, name, dir string) []string) error {
 	s.command = command
 	for i := range numNodes {
-		dir, err := b.makeFolder(fmt.Sprintf("%s-%d", s.name, 1+i))
-		if err != nil {
+		dir := b.nodeDir(s, i)
+		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
 		p, err := b.spawn(ctx, serverCore, dir+".log", command(i, nodeName(i), dir)...)
@@ -104,10 +117,12 @@ func (b *bench) launch(ctx context.Context, s *side, readyPath string, keys int,
 			return err
 		}
 	}
-	if _, err := b.runLoad(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, ValueSize: b.valueSize})); err != nil {
-		return fmt.Errorf("write the initial keys to %s: %w", s.name, err)
-	}
 	return nil
+}
+
+// nodeDir returns the data directory of the i-th node of a side.
+func (b *bench) nodeDir(s *side, i int) string {
+	return filepath.Join(b.dir, fmt.Sprintf("%s-%d", s.name, 1+i))
 }
 
 // stop ends all servers that were started.
