@@ -214,7 +214,7 @@ var mutants = []mutant{
 	{name: "bulkDamaged", desc: "a damaged copy is copied in bulk", changes: oneChange(bulkFile, "return !e.Damaged && ", "return "), pkg: "repair", test: "TestBulkCopyTakesOnlyChosenRecords"},
 	{name: "bulkSuspect", desc: "a suspect leaf is copied in bulk", changes: oneChange("repair/round.go", " && !local.Suspect && !remote.Suspect", ""), pkg: "repair", test: "TestOnlyWholeSoundLeavesAreCopiedInBulk"},
 	{name: "bulkTombstones", desc: "a tombstone is copied in bulk to a node that has purged it", changes: oneChange(bulkFile, " && (e.Kind == register.Data || len(b.set.Next) > 0)", ""), test: "TestBulkCopyBringsNoPurgedTombstoneBack"},
-	{name: "bulkFailedCounts", desc: "a key counts as copied although its update has failed", changes: oneChange(bulkFile, "if a.Reply == register.Accepted {", "if a.Reply == register.Accepted || true {"), profile: "moves", seeds: 2000},
+	{name: "bulkFailedCounts", desc: "a key counts as copied although its update has failed", changes: oneChange(bulkFile, "if a.Reply == register.Accepted {", "if a.Reply == register.Accepted || true {"), pkg: "repair", test: "TestEachBatchHasFreshEvidence"},
 }
 
 var caughtRE = regexp.MustCompile(`after (\d+) seeds seed (\d+) fails`)
