@@ -103,6 +103,10 @@ func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 // cluster.
 func (p *Peer) run(ctx context.Context) {
 	defer p.peers.peerStopped(p)
+	select {
+	case <-p.peers.begun: // an earlier handshake would spoil the peer's answer to Recall
+	case <-ctx.Done():
+	}
 	backoff, timeout := connectBackoffMin, connectTimeoutMin
 	for ctx.Err() == nil {
 		if _, known := p.peers.config.Address(p.node); !known {

@@ -166,8 +166,8 @@ func New(c Config) *Peers {
 	return p
 }
 
-// Begin starts serving all requests. Until then, the server answers only Recall. Call Begin once, and only if
-// Config.WaitForBegin was set.
+// Begin starts serving all requests. Until then, the server answers only Recall, and no Peer connects. Call Begin once,
+// and only if Config.WaitForBegin was set.
 func (p *Peers) Begin() { close(p.begun) }
 
 func (p *Peers) lsn() uint64 {

@@ -88,6 +88,26 @@ func TestAnswersCarryProgress(t *testing.T) {
 	}
 }
 
+// A status request may ask for a peer while this node still checks its directory. A handshake at that time would make
+// the peer recall the new start number, and the node would take its own directory for an old copy.
+func TestWaitingNodeDoesNotAnnounceItsStart(t *testing.T) {
+	network := newNetwork(t)
+	network.start(network.config(2, 1))
+	c := network.configWithProgress(1, 9, 8, 80)
+	c.WaitForBegin = true
+	waitingNode := network.start(c)
+	peer := waitingNode.To(2)
+	address, _ := network.address(2)
+	const recalls = 20 // each takes about as long as a handshake
+	for range recalls {
+		if got, err := waitingNode.Recall(t.Context(), 2, address); err != nil || len(got) > 0 {
+			t.Fatalf("Recall = %+v, %v; want nothing", got, err)
+		}
+	}
+	waitingNode.Begin()
+	waitUp(t, peer)
+}
+
 func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	network := newNetwork(t)
 	c := network.configWithProgress(2, 3, 2, 10)
