@@ -96,7 +96,9 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 		}
 		// The decider is the node that schedules partition moves. Only the decider knows what blocks a move. A node
 		// that is cut off from etcd may wrongly claim to be the decider, so prefer a node that is connected to etcd.
-		if !haveConnectedDecider && status.Rebalance != nil && status.Node == status.Rebalance.Decider {
+		// A decider of an older release does not count the copies that are being filled.
+		older := status.Verdict == "" && o.Verdict != ""
+		if !haveConnectedDecider && !older && status.Rebalance != nil && status.Node == status.Rebalance.Decider {
 			o.Rebalance, o.Moves = status.Rebalance, status.Moves
 			if status.Verdict == o.Verdict { // so that the forecasts in both lines agree
 				o.Outlook = status.Outlook

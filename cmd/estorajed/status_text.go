@@ -42,10 +42,12 @@ func (o *overview) summary() []string {
 		if o.Outlook != "" {
 			lines = append(lines, o.Outlook+".")
 		}
-		// During an outage, Etcd.Problem begins with what the verdict has said.
-		said := strings.TrimPrefix(o.Verdict, node.NotAllServed)
-		if problem := strings.TrimPrefix(strings.TrimPrefix(o.Etcd.Problem, said), "; "); problem != "" {
-			lines = append(lines, "Trouble: "+problem+".")
+		problem, label := o.Etcd.Problem, "Trouble: "
+		if outage, ok := strings.CutPrefix(o.Verdict, node.NotAllServed); ok { // Etcd.Problem then begins with the same text
+			problem, label = strings.TrimPrefix(strings.TrimPrefix(problem, outage), "; "), "Also: "
+		}
+		if problem != "" {
+			lines = append(lines, label+problem+".")
 		}
 	}
 	for _, m := range o.Members {

@@ -84,7 +84,7 @@ func planStop(view *cluster.View, wanted int, reports map[ring.NodeID]peer.State
 	case tooFewCopies:
 		return "", fmt.Errorf("%s: each key has only %s, so keys cannot be served without it; waiting does not help", no, countCopies(wanted))
 	case atRisk > 0:
-		return "", admin.NotYetError(fmt.Sprintf("%s now: %d of %d partitions would be left with too few complete copies (%s)", no, atRisk, len(view.Table.Sets), strings.Join(before.causes(), "; ")))
+		return "", admin.NotYetError(fmt.Sprintf("%s now: %d of %d partitions would be left with too few complete copies (%s)", no, atRisk, len(view.Table.Sets), strings.Join(before.findCauses(), "; ")))
 	case votes && len(voters) < minCopiesToSpareOne && min(len(view.Members), view.Settings.MaxVoters) < minCopiesToSpareOne:
 		return "", errors.New(no + ": etcd has too few voters to keep its quorum without it; keys would still be served; waiting does not help")
 	case votes && healthyVoters <= len(voters)/2:

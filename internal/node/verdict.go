@@ -18,6 +18,7 @@ type verdict struct {
 	view       *cluster.View
 	conditions map[ring.NodeID]ring.Condition // of the members that are up
 	wanted     int                            // copies that each partition should have
+	causes     []string                       // the nodes whose copies do not count, by reason
 }
 
 // A verdictCache holds the latest verdict. Judging a large ring takes milliseconds, too long for each probe or scrape.
@@ -34,18 +35,22 @@ func (n *Node) verdict() verdict {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.latest.view != v.view || c.latest.wanted != v.wanted || !maps.Equal(c.latest.conditions, v.conditions) {
-		v.Assessment = v.view.Table.Assess(v.conditions, v.wanted)
-		c.latest = v
+		c.latest = v.judged()
 	}
 	return c.latest
 }
 
-// newVerdict returns the inputs of a verdict. The caller fills in the Assessment, which takes time.
+// newVerdict returns the inputs of a verdict. verdict.judged does the work.
 func newVerdict(view *cluster.View, wanted int, reports map[ring.NodeID]peer.State) verdict {
 	v := verdict{view: view, wanted: wanted, conditions: map[ring.NodeID]ring.Condition{}}
 	for id, report := range reports {
 		v.conditions[id] = conditionOf(report)
 	}
+	return v
+}
+
+func (v verdict) judged() verdict {
+	v.Assessment, v.causes = v.view.Table.Assess(v.conditions, v.wanted), v.findCauses()
 	return v
 }
 
@@ -87,7 +92,7 @@ func (n *Node) assessment() (a ring.Assessment, known bool) {
 }
 
 // NotAllServed begins the verdict during an outage.
-const NotAllServed = "Not all keys can be served: "
+const NotAllServed = "Trouble: "
 
 // String returns the verdict as one sentence, without a full stop.
 func (v verdict) String() string {
@@ -119,29 +124,30 @@ func (v verdict) trouble() string {
 	if len(effects) == 0 {
 		return ""
 	}
-	text := strings.Join(effects, "; ") + " (" + strings.Join(v.causes(), "; ") + ")"
+	text := strings.Join(effects, "; ") + " (" + strings.Join(v.causes, "; ") + ")"
 	if v.Count[ring.Unavailable] > 0 {
 		text += ": start the nodes that are down, or repair the network; if their disks are lost, see 'estorajed forget'"
 	}
 	return text
 }
 
-// causes names the nodes whose copies do not count, and says why.
-func (v verdict) causes() (causes []string) {
-	holders := map[ring.NodeID]bool{}
-	for _, s := range v.view.Table.Sets {
+func (v verdict) findCauses() (causes []string) {
+	nodesByCause := map[string][]ring.NodeID{}
+	for part, s := range v.view.Table.Sets {
+		health := v.view.Table.Redundancy(part, v.conditions, v.wanted).Health
 		for node := range s.Members() {
-			holders[node] = true
+			if cause := v.cause(node, part, health); cause != "" && !slices.Contains(nodesByCause[cause], node) {
+				nodesByCause[cause] = append(nodesByCause[cause], node)
+			}
 		}
 	}
-	namesByCause := map[string][]string{}
-	for node := range holders {
-		if cause := v.cause(node); cause != "" {
-			namesByCause[cause] = append(namesByCause[cause], v.view.NameOf(node))
+	for _, cause := range slices.Sorted(maps.Keys(nodesByCause)) {
+		var names []string
+		for _, node := range nodesByCause[cause] {
+			names = append(names, v.view.NameOf(node))
 		}
-	}
-	for _, cause := range slices.Sorted(maps.Keys(namesByCause)) {
-		causes = append(causes, cause+": "+strings.Join(slices.Sorted(slices.Values(namesByCause[cause])), ", "))
+		slices.Sort(names)
+		causes = append(causes, cause+": "+strings.Join(names, ", "))
 	}
 	if len(causes) == 0 {
 		return []string{"further copies are still to be made"}
@@ -149,7 +155,7 @@ func (v verdict) causes() (causes []string) {
 	return causes
 }
 
-func (v verdict) cause(node ring.NodeID) string {
+func (v verdict) cause(node ring.NodeID, part int, health ring.Health) string {
 	switch c := v.conditions[node]; {
 	case !isMember(v.view, node):
 		return "lost"
@@ -159,9 +165,9 @@ func (v verdict) cause(node ring.NodeID) string {
 		return "disk is full or has failed"
 	case c.StuckAt != 0:
 		return "cannot save the ring"
-	case c.Damaged != "":
+	case c.Damaged.Has(part):
 		return "damaged copies"
-	case c.Incomplete != "":
+	case c.Incomplete.Has(part) && health != ring.Unavailable: // a node that is cut off doubts all its copies
 		return "still copying"
 	}
 	return ""

@@ -74,15 +74,15 @@ func TestVerdictNamesEffectCauseAndOutlook(t *testing.T) {
 			"All keys can be served; 1 of 1 partitions are missing a copy (lost: the former n3)", "The copies will be back once moves go on after 'estorajed resume'",
 		},
 		{
-			replaced, "+-+",
+			replaced, "i-+",
 			rebalance.Status{Misplaced: 1},
-			"Not all keys can be served: the keys of 1 of 1 partitions cannot be served", "The copies will be back once n2 is back or replaced",
+			"Trouble: the keys of 1 of 1 partitions cannot be served (except for eventual reads), because too few of their copies can be reached (lost: the former n3; unreachable: n2)",
+			"The copies will be back once n2 is back or replaced",
 		},
-		{three, "+-f", rebalance.Status{}, "Not all keys can be served: the keys of 1 of 1 partitions cannot be written", "The copies will be back once n2 is back or replaced, and the disk of n3 takes writes again"},
-		{three, "+rr", rebalance.Status{}, "Not all keys can be served: the keys of 1 of 1 partitions cannot be written", "The copies will be back once the disk of n2 takes writes again, and the disk of n3 takes writes again"},
+		{three, "+-f", rebalance.Status{}, "Trouble: the keys of 1 of 1 partitions cannot be written", "The copies will be back once n2 is back or replaced, and the disk of n3 takes writes again"},
+		{three, "+rr", rebalance.Status{}, "Trouble: the keys of 1 of 1 partitions cannot be written", "The copies will be back once the disk of n2 takes writes again, and the disk of n3 takes writes again"},
 	} {
-		v := newVerdict(tc.view, 3, testReports(tc.nodes))
-		v.Assessment = tc.view.Table.Assess(v.conditions, v.wanted)
+		v := newVerdict(tc.view, 3, testReports(tc.nodes)).judged()
 		if got := v.String(); !strings.HasPrefix(got, tc.verdict) || outlook(v, tc.moves) != tc.outlook {
 			t.Errorf("nodes %s:\n got %s. %s\nwant %s. %s", tc.nodes, got, outlook(v, tc.moves), tc.verdict, tc.outlook)
 		}

@@ -338,7 +338,7 @@ func newQuietObserver(t testing.TB, m *observe.Metrics) *observe.Observer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return observe.New(observe.Config{Metrics: m, Tracer: tracer, Logger: nullLogger(), Hash: func(k key.Key) uint64 { return hashOf(string(k)) }})
+	return observe.New(observe.Config{Metrics: m, Tracer: tracer, Logger: nullLogger(), NameOf: nameOf, Hash: func(k key.Key) uint64 { return hashOf(string(k)) }})
 }
 
 // newLoggingObserver returns an observer that samples no traces, but has a log.
@@ -353,5 +353,5 @@ func newLoggingObserver(t *testing.T, m *observe.Metrics, log io.Writer, level s
 	if err != nil {
 		t.Fatal(err)
 	}
-	return observe.New(observe.Config{Metrics: m, Tracer: tracer, Logger: logger, Hash: func(k key.Key) uint64 { return hashOf(string(k)) }})
+	return observe.New(observe.Config{Metrics: m, Tracer: tracer, Logger: logger, NameOf: nameOf, Hash: func(k key.Key) uint64 { return hashOf(string(k)) }})
 }

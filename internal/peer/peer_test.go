@@ -41,6 +41,7 @@ type fakeLocal struct {
 	list    func(l inventory.ListRequest) (inventory.Entries, error)
 	ready   atomic.Bool
 	epoch   atomic.Uint64
+	copies  atomic.Pointer[State] // the rest of what State returns
 	table   []byte
 }
 
@@ -103,7 +104,12 @@ func (f *fakeLocal) List(_ context.Context, l inventory.ListRequest) (inventory.
 }
 
 func (f *fakeLocal) State() State {
-	return State{Ready: f.ready.Load(), Epoch: f.epoch.Load(), Clock: fakeClockTime}
+	var s State
+	if copies := f.copies.Load(); copies != nil {
+		s = *copies
+	}
+	s.Ready, s.Epoch, s.Clock = f.ready.Load(), f.epoch.Load(), fakeClockTime
+	return s
 }
 
 // fakeClockTime is the clock reading that every fakeLocal reports.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -181,6 +182,21 @@ func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
 			t.Errorf("the connected peer has incarnation number %d, want %d", got, start+2)
 		}
 	}
+}
+
+// The state of the largest ring's copies is longer than a handshake may be.
+func TestHeartbeatsCarryStateOfCopies(t *testing.T) {
+	network := newNetwork(t)
+	server := network.start(network.config(2, 1))
+	last := ring.NewPartitions([]int{ring.PartitionsMax - 1})
+	server.local.copies.Store(&State{Full: true, Incomplete: last, Damaged: last, Unreachable: []ring.NodeID{3, 4}})
+	peer := waitUp(t, network.start(network.config(1, 1)).To(2))
+	eventually(t, func() error {
+		if r := peer.status().Report; !r.Full || r.Incomplete != last || r.Damaged != last || !slices.Equal(r.Unreachable, []ring.NodeID{3, 4}) {
+			return fmt.Errorf("full: %v; %d incomplete, %d damaged; unreachable: %v", r.Full, r.Incomplete.Len(), r.Damaged.Len(), r.Unreachable)
+		}
+		return nil
+	})
 }
 
 func TestHeartbeatsCarryStateOfNode(t *testing.T) {

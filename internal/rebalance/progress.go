@@ -24,6 +24,10 @@ type pair struct{ from, to ring.NodeID }
 func newBacklog(v *View, plan *ring.Table) backlog {
 	b := backlog{pairs: map[pair]int{}}
 	filling := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return m.Incomplete == "" })
+	up := map[ring.NodeID]ring.Condition{}
+	for _, m := range v.Members {
+		up[m.ID] = ring.Condition{Up: m.Up}
+	}
 	for part, s := range v.Table.Sets {
 		wanted := s.Current
 		if plan != nil {
@@ -31,7 +35,9 @@ func newBacklog(v *View, plan *ring.Table) backlog {
 		}
 		unfilled := false
 		for _, m := range filling {
-			if m.Incomplete.Has(part) && slices.Contains(s.Current, m.ID) && slices.Contains(wanted, m.ID) {
+			// A node that is cut off doubts all its copies, but has nobody to fill them from.
+			if m.Incomplete.Has(part) && slices.Contains(s.Current, m.ID) && slices.Contains(wanted, m.ID) &&
+				v.Table.Redundancy(part, up, 0).Health != ring.Unavailable {
 				unfilled = true
 				b.pairs[pair{m.ID, m.ID}]++
 			}

@@ -21,7 +21,7 @@ func TestCopiesThatAreBeingFilledCountAsWork(t *testing.T) {
 		c.advance(10)
 		return c.nodes[0].Status()
 	}
-	want := []Transfer{{To: 3, InPlace: true, Partitions: 16, Reason: "its copies are incomplete"}}
+	want := []Transfer{{To: 3, InPlace: true, Partitions: 16, Reason: "its copies are new, or may have missed writes"}}
 	if s := fill(16); s.Left != 16 || s.Misplaced != 0 || s.TimeLeft != 0 || !reflect.DeepEqual(s.Transfers, want) {
 		t.Errorf("at the start: %+v; want 16 partitions left, none misplaced, no forecast, and the transfers %+v", s, want)
 	}

@@ -82,7 +82,7 @@ func (r *Rebalancer) Status() Status {
 	for _, p := range r.backlog.sortedPairs() {
 		t := Transfer{From: p.from, To: p.to, Partitions: r.backlog.pairs[p], Reason: r.moveReason(p.from), WaitReason: r.obstacle(p.to, now)}
 		if p.from == p.to {
-			t.From, t.InPlace, t.Reason = 0, true, "its copies are incomplete"
+			t.From, t.InPlace, t.Reason = 0, true, "its copies are new, or may have missed writes"
 		}
 		s.Transfers = append(s.Transfers, t)
 	}

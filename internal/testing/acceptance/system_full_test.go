@@ -10,9 +10,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -156,4 +158,37 @@ func checkLedgers(t *testing.T, c harness.Client, ledgers []*harness.KeyLedger) 
 			t.Fatal(err)
 		}
 	}
+}
+
+// A new node with too small a disk must not leave the cluster weaker than it was.
+func TestSystemFullNewNodeGivesItsPartitionsBack(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	disk := mountTmpfs(t, "size=48m")
+	c := newAdminCluster(t, 4, "-partitions=16")
+	founders := strings.Join([]string{c.initialClusterEntry(0), c.initialClusterEntry(1), c.initialClusterEntry(2)}, ",")
+	for i, d := range c.Nodes[:3] {
+		d.Flags = append(d.Flags, "-initialCluster="+founders)
+		c.launch(i)
+	}
+	for _, d := range c.Nodes[:3] {
+		awaitReady(t, formTimeout, d)
+	}
+	client, value := c.client(0, 1), strings.Repeat("x", 1<<20)
+	writeAll := func(prefix string) {
+		t.Helper()
+		for i := range 60 {
+			requireStatus(t, http.StatusCreated)(client.Put(t.Context(), fmt.Sprint(prefix, i), value))
+		}
+	}
+	writeAll("before/")
+	small := c.Nodes[3]
+	small.DataPath = filepath.Join(disk, "data")
+	small.Flags = append(small.Flags, "-add", "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(3))
+	c.node(3).start()
+	c.awaitRebalanced(t, 3, func(m node.Member) bool { return m.GaveBack && m.Partitions == 0 })
+	c.expect("status", 0, "node_4 gives its partitions back, because its disk is full")
+	c.expect("plan stop node_2 -wait", 0, "may be stopped")
+	c.Nodes[1].Kill()
+	writeAll("after/")
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -23,31 +24,7 @@ const moveTimeout = 3 * time.Minute
 // TestAlertFiresWhileMovesAreHeld pauses all moves and then changes a node's weight. It needs four nodes: with only
 // three, every node would hold every key regardless of its weight.
 func TestAlertFiresWhileMovesAreHeld(t *testing.T) {
-	r := &rig{t: t, dir: t.TempDir()}
-	const nodes = 4
-	adminPorts, err := freeport.Free(1, harness.Hosts(nodes)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	prometheusPorts, err := freeport.Free(1, harness.Host)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminPort := "-admin-port=" + strconv.Itoa(adminPorts[0])
-	r.startCluster(nodes, adminPort)
-	r.startPrometheus(net.JoinHostPort(harness.Host, strconv.Itoa(prometheusPorts[0])), nil)
-	r.began = time.Now()
-	first := r.cluster.Nodes[0]
-	command := func(args ...string) {
-		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-		defer cancel()
-		out, err := exec.CommandContext(ctx, programPath(t, "estorajed"), append(args, "-host="+first.Host, "-port="+strconv.Itoa(first.Ports.API), adminPort)...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
-		}
-	}
-
+	r, command := newCommandRig(t, 4)
 	command("pause")
 	command("weight", harness.NodeName(0), "2")
 	r.awaitFiring(t, "EstorajedMovesHeld")
@@ -68,6 +45,77 @@ func TestAlertFiresWhileMovesAreHeld(t *testing.T) {
 		return err
 	})
 	r.checkRingAnnotation(t)
+}
+
+// TestAlertsFireInAReplacement replaces a node's disk while moves are paused, as if the copying took long. Then one more
+// node goes down.
+func TestAlertsFireInAReplacement(t *testing.T) {
+	r, command := newCommandRig(t, 3)
+	command("pause")
+	lost := r.cluster.Nodes[2]
+	lost.Kill()
+	if err := os.RemoveAll(lost.DataPath); err != nil {
+		t.Fatal(err)
+	}
+	lost.Flags = append(lost.Flags, "-add")
+	r.start(lost)
+	r.awaitFiring(t, "EstorajedCopiesMissing")
+	// The alert may have begun while the node was down. It must go on now that all nodes are up.
+	eventually(t, dataTimeout, func(ctx context.Context) error {
+		allUp, err := r.queryInstant(ctx, `ALERTS{alertname="EstorajedCopiesMissing",alertstate="firing"} and on () min(min_over_time(estorajed_peer_up[5s])) == 1 and on () sum(estorajed_ready) == 3`)
+		if err == nil && len(allUp) == 0 {
+			err = errors.New("EstorajedCopiesMissing does not fire while all nodes are up")
+		}
+		return err
+	})
+
+	r.cluster.Nodes[1].Kill()
+	r.awaitFiring(t, "EstorajedKeysUnavailable")
+
+	r.start(r.cluster.Nodes[1])
+	eventually(t, startTimeout, func(ctx context.Context) error {
+		connected, err := r.queryInstant(ctx, `sum(estorajed_cluster_connected * estorajed_cluster_has_leader) == 3`)
+		if err == nil && len(connected) == 0 {
+			err = errors.New("etcd has no quorum yet")
+		}
+		return err
+	})
+	command("resume")
+	eventually(t, moveTimeout, func(ctx context.Context) error {
+		left, err := r.queryInstant(ctx, `ALERTS{alertname=~"EstorajedCopiesMissing|EstorajedKeysUnavailable"} or estorajed_ring_spare_copies != 1`)
+		if err == nil && len(left) > 0 {
+			err = fmt.Errorf("the copies should be back, but there is %v", left)
+		}
+		return err
+	})
+}
+
+// newCommandRig starts a cluster and Prometheus. command runs a subcommand of the daemon at the first node.
+func newCommandRig(t *testing.T, nodes int) (r *rig, command func(args ...string)) {
+	t.Helper()
+	r = &rig{t: t, dir: t.TempDir()}
+	adminPorts, err := freeport.Free(1, harness.Hosts(nodes)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	prometheusPorts, err := freeport.Free(1, harness.Host)
+	if err != nil {
+		t.Fatal(err)
+	}
+	adminPort := "-admin-port=" + strconv.Itoa(adminPorts[0])
+	r.startCluster(nodes, adminPort)
+	r.startPrometheus(net.JoinHostPort(harness.Host, strconv.Itoa(prometheusPorts[0])), nil)
+	r.began = time.Now()
+	first := r.cluster.Nodes[0]
+	return r, func(args ...string) {
+		t.Helper()
+		ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
+		defer cancel()
+		out, err := exec.CommandContext(ctx, programPath(t, "estorajed"), append(args, "-host="+first.Host, "-port="+strconv.Itoa(first.Ports.API), adminPort)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%v: %v\n%s", args, err, out)
+		}
+	}
 }
 
 // checkRingAnnotation expects the dashboards to mark the changes of the ring.
