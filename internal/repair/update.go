@@ -137,7 +137,7 @@ func (r *Repairer) fetchValue(ctx context.Context, k key.Key, rec *register.Reco
 			if err == nil {
 				return b, nil
 			}
-			cause = fmt.Errorf("read at %v: %w", node, err)
+			cause = fmt.Errorf("read the value: %w", err) // the error of a peer names that peer
 		}
 	}
 	return nil, cause

@@ -75,7 +75,7 @@ func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request
 			return &register.NotWrittenError{Cause: local.error} // another source would not help
 		}
 		if fetchErr != nil {
-			err = fmt.Errorf("%w; from %v: %w", err, from, fetchErr)
+			err = fmt.Errorf("%w; %w", err, fetchErr) // the error of a peer names that peer
 			continue
 		}
 		rec.Value = value
