@@ -10,7 +10,6 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/stack"
 )
 
 // copyLeaves carries out the steps of a BulkCopy, and returns the keys that it has copied.
@@ -77,7 +76,6 @@ func (r *Repairer) copyBatch(ctx context.Context, source ring.NodeID, b *BulkCop
 	var wg sync.WaitGroup
 	for i, e := range b.Batch() {
 		wg.Go(func() {
-			stack.Grow()
 			ctx, end := r.reportBegin(ctx, CauseRound)
 			a, err := r.copyEntry(ctx, from, b, e)
 			end(err)

@@ -18,6 +18,8 @@ const (
 	maxSlowdown = 1.5
 	// The speed may double while the slowdown is at most this factor.
 	harmlessSlowdown = 1.25
+	// A speed that caused this slowdown is approached slowly the next time. A smaller slowdown is often just noise.
+	harmfulSlowdown = 2
 
 	loadInterval = 500 * time.Millisecond // interval at which a node that repairs asks its peers for their load
 	loadAgeMax   = 3 * time.Second        // an older report of load is ignored
@@ -36,7 +38,7 @@ const (
 type governor struct {
 	busy      map[ring.NodeID]loadReport // the latest reports of busy nodes, including this one
 	speed     float64                    // multiplier for the base rates; 0 is treated as 1
-	tooFast   float64                    // the speed at which clients last noticed repair
+	tooFast   float64                    // the speed that last caused harmfulSlowdown
 	throttled bool                       // the speed has delayed repair since it was last adjusted
 	window    time.Time                  // the window of latency in which the speed was last adjusted
 }
@@ -83,8 +85,10 @@ func (g *governor) tick(now time.Time, working bool) {
 	case !working:
 		g.speed, g.tooFast = 1, 0
 	case pauseLeft(window.Add(-windowLength)) > 0: // the reports are about a pause, so they say nothing about the speed
-	case slowdown == 0 || slowdown > maxSlowdown:
+	case slowdown >= harmfulSlowdown:
 		g.speed, g.tooFast = max(g.speed/2, 1), g.speed
+	case slowdown == 0 || slowdown > maxSlowdown:
+		g.speed = max(g.speed/2, 1)
 	case !g.throttled:
 	case slowdown <= harmlessSlowdown && (2*g.speed < g.tooFast || g.speed >= g.tooFast):
 		g.speed = min(2*g.speed, speedMax)
