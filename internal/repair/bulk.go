@@ -17,6 +17,7 @@ const batchBytesMax = 512 << 10
 type Listing struct {
 	Epoch     uint64
 	Partition int
+	Leaves    int // number of leaves in a partition
 	Entries   []inventory.Entry
 	Lacking   []key.Key // the keys whose copies are newer at the source, sorted
 }
@@ -40,8 +41,9 @@ type BulkCopy struct {
 	set          ring.Set
 	part         int
 	hash         func(key.Key) uint64
-	listed       map[key.Key]inventory.Entry // one entry for each listed key
-	digests      map[ring.NodeID][]uint64    // the witnesses' leaves
+	listed       []uint64                 // by leaf: the hash of the listed entries
+	groups       []int                    // the groups of leaves that have wanted keys, sorted
+	digests      map[ring.NodeID][]uint64 // by witness: its digest of each leaf; 0 outside b.groups
 	step         BulkStep
 
 	wanted   []inventory.Entry // still to be copied, after the current batch
@@ -66,13 +68,20 @@ const (
 func NewBulkCopy(self, source ring.NodeID, set ring.Set, l Listing, hash func(key.Key) uint64) *BulkCopy {
 	b := &BulkCopy{
 		self: self, source: source, set: set, part: l.Partition, hash: hash,
-		listed: newestEntries(l.Entries), digests: map[ring.NodeID][]uint64{},
+		listed: make([]uint64, l.Leaves), digests: map[ring.NodeID][]uint64{},
+	}
+	// Hash the very entries that will be copied. The source's own digest might cover other records than these.
+	entries := newestEntries(l.Entries)
+	for k, e := range entries {
+		b.listed[b.leafOf(k)] ^= inventory.RecordHash(hash(k), e.Ballot)
 	}
 	for _, k := range l.Lacking {
-		if e := b.listed[k]; b.suits(e) {
-			b.wanted = append(b.wanted, e)
+		if e := entries[k]; b.suits(e) {
+			b.wanted, b.groups = append(b.wanted, e), append(b.groups, b.leafOf(k)/b.leavesPerGroup())
 		}
 	}
+	slices.Sort(b.groups)
+	b.groups = slices.Compact(b.groups)
 	if len(b.wanted) == 0 || set.Epoch != l.Epoch {
 		b.step = BulkDone
 	}
@@ -100,6 +109,10 @@ func (b *BulkCopy) suits(e inventory.Entry) bool {
 	return !e.Damaged && e.Length <= register.InlineMax && (e.Kind == register.Data || len(b.set.Next) > 0)
 }
 
+func (b *BulkCopy) leafOf(k key.Key) int { return inventory.LeafOf(b.hash(k), len(b.listed)) }
+
+func (b *BulkCopy) leavesPerGroup() int { return len(b.listed) / inventory.Fanout }
+
 // Step returns what to do next.
 func (b *BulkCopy) Step() BulkStep { return b.step }
 
@@ -108,10 +121,10 @@ func (b *BulkCopy) Witnesses() []ring.NodeID {
 	return ring.Without(slices.Collect(b.set.Members()), []ring.NodeID{b.self, b.source})
 }
 
-// DigestRequest asks for all leaves of the partition.
+// DigestRequest asks for the leaves of the wanted keys.
 func (b *BulkCopy) DigestRequest() inventory.DigestRequest {
 	req := inventory.DigestRequest{Epoch: b.set.Epoch, Depth: 2}
-	for group := range inventory.Fanout {
+	for _, group := range b.groups {
 		req.Indexes = append(req.Indexes, b.part*inventory.Fanout+group)
 	}
 	return req
@@ -119,42 +132,30 @@ func (b *BulkCopy) DigestRequest() inventory.DigestRequest {
 
 // Witnessed records a witness's answer to DigestRequest.
 func (b *BulkCopy) Witnessed(from ring.NodeID, d inventory.Digests) {
-	if d.Epoch == b.set.Epoch && len(d.Values) > 0 {
-		b.digests[from] = d.Values
+	n := b.leavesPerGroup()
+	if d.Epoch != b.set.Epoch || len(d.Values) != n*len(b.groups) {
+		return
+	}
+	b.digests[from] = make([]uint64, len(b.listed))
+	for i, group := range b.groups {
+		copy(b.digests[from][group*n:], d.Values[i*n:(i+1)*n])
 	}
 }
 
 // Asked keeps only the entries that are known to be chosen. Call it when no more answers are expected.
 func (b *BulkCopy) Asked() {
-	agrees := map[ring.NodeID]func(key.Key) bool{}
-	for node, leaves := range b.digests {
-		agrees[node] = b.compare(leaves)
-	}
 	b.wanted = slices.DeleteFunc(b.wanted, func(e inventory.Entry) bool {
 		votes := b.set.Votes()
 		votes.Ack(b.source)
-		for node, holds := range agrees {
-			if holds(e.Key) {
+		leaf := b.leafOf(e.Key)
+		for node, leaves := range b.digests {
+			if leaves[leaf] == b.listed[leaf] {
 				votes.Ack(node)
 			}
 		}
 		return votes.Verdict() != ring.Won
 	})
 	b.endBatch()
-}
-
-// compare returns a function that reports whether a listed key's leaf has the same hash in the listing as in leaves.
-// It hashes the very entries that will be copied. The source's own digest might cover other records than those.
-func (b *BulkCopy) compare(leaves []uint64) func(key.Key) bool {
-	listed := make([]uint64, len(leaves))
-	for _, e := range b.listed {
-		hash := b.hash(e.Key)
-		listed[inventory.LeafOf(hash, len(leaves))] ^= inventory.RecordHash(hash, e.Ballot)
-	}
-	return func(k key.Key) bool {
-		leaf := inventory.LeafOf(b.hash(k), len(leaves))
-		return listed[leaf] == leaves[leaf]
-	}
 }
 
 // NextBatch selects at least one and at most keysMax entries as the next batch, and returns them.

@@ -29,10 +29,16 @@ func digestsOf(epoch uint64, entries ...inventory.Entry) inventory.Digests {
 // witnessed returns node 1's BulkCopy from node 2 in epoch 7, after the witnesses have answered.
 func witnessed(set ring.Set, entries []inventory.Entry, answers map[ring.NodeID]inventory.Digests) *BulkCopy {
 	lacking, _, _ := differences(nil, entries)
-	b := NewBulkCopy(1, 2, set, Listing{Epoch: 7, Entries: entries, Lacking: lacking}, letterHash)
+	b := NewBulkCopy(1, 2, set, Listing{Epoch: 7, Leaves: leavesPerPartition, Entries: entries, Lacking: lacking}, letterHash)
 	if b.Step() == AskWitnesses {
 		for _, node := range b.Witnesses() {
-			b.Witnessed(node, answers[node])
+			all, ok := answers[node]
+			if !ok {
+				continue
+			}
+			d := ComputeDigests(&ring.Table{Epoch: 7, Sets: []ring.Set{set}}, func(int) []uint64 { return all.Values }, b.DigestRequest())
+			d.Epoch = all.Epoch
+			b.Witnessed(node, d)
 		}
 		b.Asked()
 	}

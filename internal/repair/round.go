@@ -27,6 +27,7 @@ type Comparison struct {
 	awaited       bool         // the wait for writes in flight is over
 	pendingParts  []int        // partitions that differ and are still to be examined
 	pendingGroups []int        // groups of leaves that differ and are still to be examined
+	leaves        int          // number of leaves in a partition, once leaves have been compared
 	listings      []inventory.ListRequest
 	listed        *Listing  // a listing whose lacking keys are still to be copied in bulk
 	keys          []key.Key // keys that are still to be examined
@@ -149,6 +150,7 @@ func (c *Comparison) compareLeaves(local, remote []uint64) {
 	batch := nextBatch(c.pendingGroups)
 	c.pendingGroups = c.pendingGroups[len(batch):]
 	leavesPerGroup := len(local) / len(batch)
+	c.leaves = leavesPerGroup * inventory.Fanout
 	for i, place := range batch {
 		part, group := place/inventory.Fanout, place%inventory.Fanout
 		for leaf := range leavesPerGroup {
@@ -196,7 +198,7 @@ func (c *Comparison) Listed(local, remote inventory.Entries) {
 	lacking, newerHere, damaged := differences(local.List, remote.List)
 	c.incomplete[l.Partition] = c.incomplete[l.Partition] || damaged
 	if len(lacking) > 0 && l.Slices == 0 && !local.Suspect && !remote.Suspect { // only whole, sound leaves have a digest
-		c.listed = &Listing{Epoch: remote.Epoch, Partition: l.Partition, Entries: remote.List, Lacking: lacking}
+		c.listed = &Listing{Epoch: remote.Epoch, Partition: l.Partition, Leaves: c.leaves, Entries: remote.List, Lacking: lacking}
 	} else {
 		c.queueKeys(l.Partition, lacking)
 	}

@@ -63,6 +63,7 @@ func (s *bulkScript) list() {
 	rec := s.stored(s.source, 0)
 	e := inventory.Entry{Key: s.c.key, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length}
 	l := repair.Listing{Epoch: 1, Partition: s.c.part, Entries: []inventory.Entry{e}, Lacking: []key.Key{e.Key}}
+	l.Leaves = len(s.source.store.Digest(s.c.part))
 	s.bulk = repair.NewBulkCopy(s.receiver.id, s.source.id, s.setOf(s.receiver, s.c), l, s.hashOf)
 	if s.bulk.Step() == repair.AskWitnesses {
 		s.await(func(done func()) { s.askWitnesses(s.receiver, s.bulk, done) })
