@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,7 +17,8 @@ import (
 
 // testNodesAreReplacedAndRemoved deletes a node's data directory and replaces the node with an empty one of the same
 // name. Then a fourth node joins, and nodes are removed until only the first is left. Clients read and write
-// throughout. No request may fail, no key may be lost, and etcd must always have enough voters.
+// throughout. No request may fail, no key may be lost, and etcd must always have enough voters. No node's
+// status may contradict what its clients get.
 func testNodesAreReplacedAndRemoved(t *testing.T) {
 	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
@@ -42,23 +44,11 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	client := c.client(0, 1)
-	for i := range drainKeys {
-		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.putColdKeys(t)
 	load := c.traffic(t, func(i int) bool { return i == 0 })
+	finishWatch := c.watchVerdicts(t)
 
-	lost := c.Nodes[2]
-	lost.Kill()
-	if err := os.RemoveAll(lost.DataPath); err != nil {
-		t.Fatal(err)
-	}
-	lost.Flags = append(lost.Flags, "-add")
-	if err := lost.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	c.replaceDisk(t, 2)
 	c.awaitRebalanced(t, 2, func(m node.Member) bool { return m.Partitions == 32 })
 	c.awaitVoters(3)
 
@@ -73,6 +63,7 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	c.remove(t, 2, adminFlag)
 	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0) })
 
+	finishWatch()
 	requests := load.stop()
 	if err := c.Nodes[0].Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -86,10 +77,107 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 			t.Errorf("%v", r.err)
 		}
 	}
+	client := c.client(0, 1)
 	for k := range drainKeys {
 		if got, err := client.Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
 			t.Fatalf("cold/%d: %q, %v", k, got.Body, err)
 		}
+	}
+}
+
+// TestPausedReplacementCountsAsMissing replaces a disk while moves are paused, so the new node stays empty. Then one
+// more node fails. With real amounts of data, these states last long even without a pause.
+func TestPausedReplacementCountsAsMissing(t *testing.T) {
+	t.Parallel()
+	ports, err := freeport.Free(1, harness.Hosts(3)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	c := startTestCluster(t, 3, "-partitions=16", adminFlag)
+	command := func(name string) {
+		t.Helper()
+		eventually(t, drainTimeout, func() error { // etcd may still be electing a leader
+			if out, err := exec.CommandContext(t.Context(), binary, name, adminFlag, c.portFlag()).CombinedOutput(); err != nil {
+				return fmt.Errorf("%s: %w: %s", name, err, out)
+			}
+			return nil
+		})
+	}
+	c.putColdKeys(t)
+	command("pause")
+	c.replaceDisk(t, 2)
+	wantCopiesMissing(t, c.awaitVerdicts(t, harness.ServedAgreed, 0, 1, 2))
+
+	c.Nodes[1].Kill()
+	c.awaitVerdicts(t, harness.OutageAgreed, 0, 2)
+
+	c.launch(1)
+	command("resume")
+	c.awaitAllCopies(t)
+	if keys := c.storedKeys(t, 2); keys < drainKeys {
+		t.Errorf("no copy is reported missing, but the new node has %d of %d keys", keys, drainKeys)
+	}
+}
+
+// TestRestartInMidFillStillShowsMissingCopies restarts a replacement that has only some of its keys. The new process
+// must not take those for all.
+func TestRestartInMidFillStillShowsMissingCopies(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 3, "-partitions=16")
+	c.putColdKeys(t)
+	const slowRepair = "-repair-rate=16KiB" // four keys a second
+	c.replaceDisk(t, 2, slowRepair)
+	eventually(t, drainTimeout, func() error {
+		if keys := c.storedKeys(t, 2); keys < drainKeys/40 {
+			return fmt.Errorf("the new node has only %d keys", keys)
+		}
+		return nil
+	})
+	restart := func() {
+		t.Helper()
+		c.Nodes[2].Kill()
+		if err := c.Nodes[2].Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restart()
+	verdicts := c.awaitVerdicts(t, harness.ServedAgreed, 0, 1, 2)
+	if keys := c.storedKeys(t, 2); keys >= drainKeys {
+		t.Fatalf("the new node has all %d keys already; this test needs a slower repair", keys)
+	}
+	wantCopiesMissing(t, verdicts)
+
+	c.Nodes[2].Flags = slices.DeleteFunc(c.Nodes[2].Flags, func(flag string) bool { return flag == slowRepair })
+	restart()
+	c.awaitAllCopies(t)
+	if keys := c.storedKeys(t, 2); keys < drainKeys {
+		t.Errorf("no copy is reported missing, but the new node has %d of %d keys", keys, drainKeys)
+	}
+}
+
+// putColdKeys writes drainKeys keys through the first node.
+func (c testCluster) putColdKeys(t *testing.T) {
+	t.Helper()
+	client := c.client(0, 1)
+	for i := range drainKeys {
+		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// replaceDisk kills the i-th node, and starts it again with an empty directory, -add and the given flags.
+func (c testCluster) replaceDisk(t *testing.T, i int, flags ...string) {
+	t.Helper()
+	lost := c.Nodes[i]
+	lost.Kill()
+	if err := os.RemoveAll(lost.DataPath); err != nil {
+		t.Fatal(err)
+	}
+	lost.Flags = append(append(lost.Flags, "-add"), flags...)
+	if err := lost.Start(t.Context()); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -19,19 +19,17 @@ import (
 func TestOneDiskIsLeft(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
-	client := c.client(0, 1)
-	for i := range drainKeys {
-		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.putColdKeys(t)
 	eventually(t, repairTimeout, c.checkDigestsEqual) // a write needs only two nodes, so the survivor may still lack some
-	c.Kill()
 	for _, d := range c.Nodes[1:] {
+		d.Kill()
 		if err := os.RemoveAll(d.DataPath); err != nil {
 			t.Fatal(err)
 		}
 	}
+	c.awaitVerdicts(t, harness.OutageAgreed, 0)
+	c.Nodes[0].Kill()
+	finishWatch := c.watchVerdicts(t)
 	rescue := func(args ...string) (string, int) {
 		t.Helper()
 		command := exec.CommandContext(t.Context(), binary, append(append([]string{"rescue"}, args...), c.Nodes[0].Args()[1:]...)...)
@@ -64,6 +62,7 @@ func TestOneDiskIsLeft(t *testing.T) {
 		c.awaitRebalanced(t, i+1, func(m node.Member) bool { return m.Partitions == 16 })
 	}
 	c.awaitVoters(3)
+	finishWatch()
 	for i := range c.Nodes {
 		for k := range drainKeys {
 			if got, err := c.client(i, 1).Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
@@ -106,6 +105,7 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 		}
 		c.awaitRebalanced(t, 1, holdsAll)
 	}
+	finishWatch := c.watchVerdicts(t)
 	wipeSecond()
 	join()
 	wipeSecond()
@@ -118,6 +118,7 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	join()
+	finishWatch()
 	for i := range c.Nodes {
 		for k := range drainKeys {
 			if got, err := c.client(i, 1).Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
@@ -179,6 +180,7 @@ func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	for _, d := range c.Nodes[3:] {
 		d.Kill()
 	}
+	c.awaitVerdicts(t, harness.OutageAgreed, 0, 1, 2)
 	forget := func(name string, want string, flags ...string) {
 		t.Helper()
 		eventually(t, drainTimeout, func() error {
@@ -192,4 +194,7 @@ func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	forget("node_4", `without node_4: no key is lost; and if the disk of node_5 is gone, too: \d+ partitions keep at most half`)
 	forget("node_4", "node_4 is no longer a member", "-yes")
 	forget("node_5", "which may lack the newest writes")
+	c.awaitVerdicts(t, harness.OutageAgreed, 0, 1, 2)
+	forget("node_5", "node_5 is no longer a member", "-yes")
+	c.awaitVerdicts(t, harness.ServedAgreed, 0, 1, 2)
 }

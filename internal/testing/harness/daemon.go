@@ -12,6 +12,8 @@
 //
 // Second, several clients read and write the same keys (see [HistoryClient]). A Recorder collects their requests and
 // answers, and the porcupine library checks that this history is linearizable.
+//
+// A [VerdictChecker] checks that a node's status tells the truth about which keys can be served.
 package harness
 
 import (

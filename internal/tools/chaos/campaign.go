@@ -69,6 +69,7 @@ type campaign struct {
 	mu       sync.Mutex // guards the fields below
 	report   *report
 	requests []clientRequest // requests for the hot keys of the current step
+	judgedAt []time.Time     // by node: when it was last probed under a steady verdict, or gave no verdict
 }
 
 // run runs steps until the time is up, and then makes the final checks. It returns an error only if this tool fails.
@@ -78,16 +79,21 @@ func (c *campaign) run(ctx context.Context, steps *schedule, duration time.Durat
 		return err
 	}
 	c.historyChecks.SetLimit(1)
+	stopWatching := c.watchVerdicts(ctx)
 	var err error
 	for n := 0; (time.Since(c.began) < duration || duration >= minFullCampaign && steps.incomplete()) && err == nil && !c.hasViolations(); n++ {
 		err = c.filterViolation(c.runStep(ctx, n, c.keepDamageAtOneNode(ctx, steps.next())))
 	}
+	stopWatching()
 	_ = c.historyChecks.Wait() // always nil: campaign.checkLinearizable adds its findings to the report
 	c.report.duration = time.Since(c.began)
 	if err != nil {
 		return err
 	}
-	return c.filterViolation(c.runFinalChecks(ctx))
+	if err := c.filterViolation(c.runFinalChecks(ctx)); err != nil {
+		return err
+	}
+	return c.report.checkVerdictsJudged()
 }
 
 // start starts the nodes and the balancer, and waits until the cluster is healthy.
@@ -201,7 +207,6 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 		return err
 	}
 	ended := time.Now()
-	c.lastWrite = ended
 	during, after := longestOutage(c.requests, injected, healed), longestOutage(c.requests, healed, ended)
 	c.report.addStep(s, during, after, recovered.Sub(healed))
 	c.printf("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
@@ -275,6 +280,7 @@ func (c *campaign) runFaults(ctx context.Context, s step) (injected, healed, rec
 			return injected, healed, recovered, err
 		}
 	}
+	inEffect := time.Now()
 	if err = sleep(ctx, s.duration); err != nil {
 		return injected, healed, recovered, err
 	}
@@ -283,6 +289,7 @@ func (c *campaign) runFaults(ctx context.Context, s step) (injected, healed, rec
 			return injected, healed, recovered, fmt.Errorf("%s had no effect: %w", f, err)
 		}
 	}
+	c.holdForVerdicts(ctx, s, inEffect)
 	for _, f := range s.faults {
 		if err = c.heal(ctx, f); err != nil {
 			return injected, healed, recovered, err

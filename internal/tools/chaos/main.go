@@ -14,6 +14,8 @@
 // marked 'beyond' in the report, inject worse faults. During such a step the cluster may refuse requests, but must not
 // give wrong answers.
 //
+// Throughout, each node's verdict in /_cluster_status is compared with what reads and writes at that node get.
+//
 // The campaign needs root, because each node runs in a network namespace and keeps its data on a mounted ext4 image.
 // The campaign itself also runs in private namespaces; see runInNamespaces.
 package main

@@ -71,6 +71,7 @@ type report struct {
 	requests   map[string]*[harness.NumResults]int // number of requests, by kind of request and by result
 	causes     map[string]int                      // failed requests by cause
 	faults     map[string]*faultStats              // by name of the fault
+	verdicts   [harness.NumFindings]int            // comparisons of a node's status with requests, by finding
 	notes      []string                            // results of the final checks
 	violations []error                             // guarantees that the product violated
 }
@@ -154,6 +155,9 @@ func (r *report) write(w io.Writer) {
 		}
 	}
 	fmt.Fprintln(w)
+	fmt.Fprintf(w, "- the nodes' verdicts were compared with reads and writes of every partition: %d rightly said that all keys can be served, "+
+		"%d rightly reported an outage, %d were wrong; %d checks were undecided\n",
+		r.verdicts[harness.ServedAgreed], r.verdicts[harness.OutageAgreed], r.verdicts[harness.Contradicted], r.verdicts[harness.Undecided])
 	for _, note := range r.notes {
 		fmt.Fprintf(w, "- %s\n", note)
 	}

@@ -62,6 +62,7 @@ func TestReport(t *testing.T) {
 	r.addStep(killStep, time.Second, 2*time.Second, 3*time.Second)
 	r.addStep(killStep, 3*time.Second, time.Second, time.Second)
 	r.addStep(step{faults: []fault{{kind: clusterPowerCut}}, safetyOnly: true}, 7*time.Second, 0, 0)
+	r.verdicts[harness.ServedAgreed], r.verdicts[harness.OutageAgreed] = 9, 4
 	r.notes = []string{"10 keys"}
 	var b strings.Builder
 	r.write(&b)
@@ -71,6 +72,7 @@ func TestReport(t *testing.T) {
 		"\n20.00 % of all outcomes are unknown.\n",
 		"| kill -9 | 2 | 3.0 s | 2.0 s | 3.0 s |\n| power cut on all nodes (beyond) | 1 | 7.0 s | 0.0 s | 0.0 s |\n",
 		"| connection refused | 1 |\n",
+		"9 rightly said that all keys can be served, 4 rightly reported an outage, 0 were wrong",
 		"- 10 keys\n- **no guarantee was violated**\n",
 	} {
 		if !strings.Contains(b.String(), want) {
