@@ -28,6 +28,7 @@ const (
 	formerKey    = agreedPrefix + "former"    // JSON: names of the nodes that were removed
 	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
 	namesKey     = agreedPrefix + "names"     // JSON: the names that the nodes of expelledKey had, by number
+	forgottenKey = agreedPrefix + "forgotten" // JSON of View.Forgotten
 	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after etcd was rebuilt; see rescue.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: Member.Start
@@ -127,6 +128,9 @@ func (snap keySnapshot) view() (v View, err error) {
 	}
 	if snap[namesKey] != nil && err == nil {
 		err = snap.decode(namesKey, &v.Names)
+	}
+	if snap[forgottenKey] != nil && err == nil {
+		err = snap.decode(forgottenKey, &v.Forgotten)
 	}
 	return v, err
 }

@@ -42,6 +42,7 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if member, err := findMember(ctx, etcd, view.Members[i].VoterID); err != nil || member != nil {
 		return errors.Join(errConflict, err) // wait until autopilot.go has removed the node as an etcd member
 	}
+	view.Forgotten = nil
 	// The node keeps running until it learns of its removal, so it need not be down.
 	return c.unregister(ctx, etcd, snap, view, intent, view.Members[i:i+1], nil)
 }
@@ -133,6 +134,7 @@ func (c *Cluster) Forget(ctx context.Context, names []string, confirmed bool) (r
 			return ring.Loss{}, errors.Join(errConflict, err)
 		}
 		members, nodes, allDown = append(members, m), append(nodes, m.Node), append(allDown, absent(alivePrefix+name))
+		view.Forgotten = insertSorted(view.Forgotten, name)
 	}
 	table, loss := view.dropCopies(nodes...)
 	if !confirmed {
@@ -143,6 +145,19 @@ func (c *Cluster) Forget(ctx context.Context, names []string, confirmed bool) (r
 		return loss, err
 	}
 	return loss, c.unregister(ctx, etcd, snap, view, intent, members, allDown, clientv3.OpPut(tableKey, string(value)))
+}
+
+// AcceptSize empties View.Forgotten: the cluster is meant to be as small as it is.
+func (c *Cluster) AcceptSize(ctx context.Context) error {
+	etcd, err := c.etcdClient()
+	if err != nil {
+		return err
+	}
+	snap, _, err := c.readSnapshot(ctx, etcd)
+	if err != nil {
+		return fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
+	}
+	return c.commit(ctx, etcd, snap.unchanged(forgottenKey), clientv3.OpPut(forgottenKey, mustMarshal(nil)))
 }
 
 // unregister deletes the members' registrations from etcd. The given conditions and changes join the same transaction.

@@ -40,7 +40,7 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 		}
 	}
 	for _, name := range lost {
-		after.Former = insertSorted(after.Former, name)
+		after.Former, after.Forgotten = insertSorted(after.Former, name), insertSorted(after.Forgotten, name)
 	}
 	table, loss := v.dropCopies(nodes...)
 	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueGap, Sets: slices.Clone(table.Sets)}

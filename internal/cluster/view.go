@@ -21,6 +21,16 @@ type View struct {
 	Expelled      []ring.NodeID // numbers of the nodes that were removed or replaced
 	// Names has the names that the expelled nodes had. It lacks the nodes that an older release has expelled.
 	Names map[ring.NodeID]string
+	// Forgotten names the nodes that 'forget' or 'rescue' has given up since a node was last removed on purpose. The
+	// cluster did not choose to shrink, so their copies count as missing until other nodes hold them.
+	Forgotten []string
+}
+
+// Unreplaced returns the forgotten nodes that have no successor of the same name.
+func (v *View) Unreplaced() []string {
+	return slices.DeleteFunc(slices.Clone(v.Forgotten), func(name string) bool {
+		return slices.ContainsFunc(v.Members, func(m Member) bool { return m.Name == name })
+	})
 }
 
 // NameOf names a node in a message. The name of a node that is no longer a member may belong to its successor by now.
@@ -48,18 +58,22 @@ func (v *View) expel(m Member) {
 
 // putExpelled returns the changes that store the expelled nodes in etcd.
 func (v *View) putExpelled() []clientv3.Op {
-	return []clientv3.Op{clientv3.OpPut(expelledKey, mustMarshal(v.Expelled)), clientv3.OpPut(namesKey, mustMarshal(v.Names))}
+	return []clientv3.Op{
+		clientv3.OpPut(expelledKey, mustMarshal(v.Expelled)), clientv3.OpPut(namesKey, mustMarshal(v.Names)),
+		clientv3.OpPut(forgottenKey, mustMarshal(v.Forgotten)),
+	}
 }
 
 // A viewJSON is the JSON form of a View. Other releases read it, so fields may only be added.
 type viewJSON struct {
-	Settings Settings               `json:"settings"`
-	Members  []Member               `json:"members"`
-	Table    []byte                 `json:"table"` // encoded by ring.Table.Encode
-	Revision int64                  `json:"table_revision"`
-	Former   []string               `json:"former,omitempty"`
-	Expelled []ring.NodeID          `json:"expelled,omitempty"`
-	Names    map[ring.NodeID]string `json:"names,omitempty"`
+	Settings  Settings               `json:"settings"`
+	Members   []Member               `json:"members"`
+	Table     []byte                 `json:"table"` // encoded by ring.Table.Encode
+	Revision  int64                  `json:"table_revision"`
+	Former    []string               `json:"former,omitempty"`
+	Expelled  []ring.NodeID          `json:"expelled,omitempty"`
+	Names     map[ring.NodeID]string `json:"names,omitempty"`
+	Forgotten []string               `json:"forgotten,omitempty"`
 }
 
 func (v *View) MarshalJSON() ([]byte, error) {
@@ -67,7 +81,7 @@ func (v *View) MarshalJSON() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled, v.Names})
+	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled, v.Names, v.Forgotten})
 }
 
 func (v *View) UnmarshalJSON(text []byte) error {
@@ -76,6 +90,6 @@ func (v *View) UnmarshalJSON(text []byte) error {
 		return err
 	}
 	table, err := ring.Decode(t.Table)
-	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled, t.Names}
+	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled, t.Names, t.Forgotten}
 	return err
 }

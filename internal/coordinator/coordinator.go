@@ -122,6 +122,7 @@ type Coordinator struct {
 	events        Events
 
 	running      atomic.Int64 // operations under way; at most maxOperations
+	uploads      atomic.Int64 // those of them that are receiving a client's value
 	turns        turns
 	lineage      Lineage
 	slow         slowNodes
@@ -285,7 +286,7 @@ func (c *Coordinator) canCoordinate(node ring.NodeID) bool {
 // Status reports how many operations are running, and how many writes are waiting for their turn.
 func (c *Coordinator) Status() Status {
 	keys, waiting := c.turns.status()
-	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
+	return Status{Operations: int(c.running.Load()), Uploads: int(c.uploads.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
 }
 
 // Wait waits for messages that are still in flight after their operation has ended. Each message times out after

@@ -35,7 +35,9 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	}
 	defer c.running.Add(-1)
 	_, set := c.locate(k)
+	c.uploads.Add(1)
 	value, err := c.stage(ctx, k, set, body, size)
+	c.uploads.Add(-1)
 	if err != nil {
 		return register.Outcome{}, err
 	}

@@ -35,8 +35,12 @@ type parts struct {
 	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 
-// busy reports whether client operations are in progress, in which case repair slows down.
-func (p *parts) busy() bool { return p.coord.Status().Operations > 0 }
+// busy reports whether client operations are in progress, in which case repair slows down. An upload does not count
+// until its value has arrived: one slow client would hold up the repair of the whole cluster.
+func (p *parts) busy() bool {
+	s := p.coord.Status()
+	return s.Operations > s.Uploads
+}
 
 // instrumentation adds metrics, traces and logs to calls between components. The build tag 'unobserved' disables this
 // instrumentation.

@@ -44,6 +44,14 @@ func (slowPeer) AskAsync(ctx context.Context, k key.Key, m register.Message, _ t
 	return func() {}
 }
 
+// A slowBody is the body of a client that sends nothing for a while, and then goes away.
+type slowBody struct{}
+
+func (slowBody) Read([]byte) (int, error) {
+	time.Sleep(time.Second)
+	return 0, io.ErrUnexpectedEOF
+}
+
 // wallClock is a fake that takes its timestamps directly from time.Now.
 type wallClock struct{}
 
@@ -70,6 +78,10 @@ func TestRepairRoundsDoNotCountAsBusy(t *testing.T) {
 		}{
 			{"mend", func() error { return p.coord.Mend(t.Context(), "k") }, false},
 			{"settle", func() error { return p.coord.Settle(t.Context(), "k") }, false},
+			{"slow upload", func() error {
+				_, err := p.coord.Write(t.Context(), "k", register.Change{Kind: register.Data}, slowBody{}, -1)
+				return err
+			}, false},
 			{"read", func() error { _, _, err := p.coord.Read(t.Context(), "k", false); return err }, true},
 		} {
 			done := make(chan error)

@@ -117,6 +117,9 @@ func countHolders(members []ring.Member) (count int) {
 }
 
 func (c commands) Remove(ctx context.Context, node string) (string, error) {
+	if view := c.view.Load(); view != nil && slices.Contains(view.Unreplaced(), node) {
+		return "the cluster goes on with the nodes that it has; the copies of forgotten nodes no longer count as missing", c.cluster.AcceptSize(ctx)
+	}
 	copies := 0
 	err := c.updateIntent(ctx, "remove "+node, func(intent *cluster.Intent, members []cluster.Member) (err error) {
 		lost := func(m cluster.Member) bool { return c.isLost(m.Node) }

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -15,7 +17,7 @@ func (n *Node) report() peer.State {
 	p, view := n.parts.Load(), n.view.Load()
 	name, ready := n.reportedState()
 	s := peer.State{
-		Name: name, Ready: ready, Epoch: view.Table.Epoch, Clock: p.replica.Status().Clock, Full: n.diskFull(),
+		Name: name, Ready: ready, Epoch: view.Table.Epoch, Clock: p.replica.Status().Clock, Full: n.diskFull(), Behind: p.repair.NodesBehind(),
 		Incomplete: ring.NewPartitions(p.repair.Incomplete()), Damaged: ring.NewPartitions(p.store.UntrustedPartitions()),
 	}
 	for _, m := range view.Members {
@@ -38,27 +40,65 @@ func conditionOf(report peer.State) ring.Condition {
 	return c
 }
 
-// fullFor is how long a disk counts as full after it has refused a write. It may still have room for shorter values.
-const fullFor = 10 * time.Second
+// A disk counts as full for fullFor after it has refused a write, unless it has room for fullRoom bytes. With more room,
+// only unusually long values are refused.
+const (
+	fullFor  = 10 * time.Second
+	fullRoom = 2 << 20
+)
 
 // A fullDetector tells from a store's status whether its disk is too full for the writes that it gets.
 type fullDetector struct {
 	mu        sync.Mutex // guards the fields below
 	refusals  int64
 	refusedAt time.Time
-	freeThen  int64 // free bytes at that time
 }
-
-// roomRegained is how much space must be freed to end fullFor early.
-const roomRegained = 16 << 20
 
 func (d *fullDetector) full(s store.Status, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if s.Refusals > d.refusals {
-		d.refusals, d.refusedAt, d.freeThen = s.Refusals, now, s.Usage.Free
+		d.refusals, d.refusedAt = s.Refusals, now
 	}
-	return s.Full || now.Sub(d.refusedAt) < fullFor && s.Usage.Free < d.freeThen+roomRegained
+	return s.Full || now.Sub(d.refusedAt) < fullFor && s.Usage.Free-s.Usage.ReserveBytes < fullRoom
 }
 
-func (n *Node) diskFull() bool { return n.fullDetector.full(n.parts.Load().store.Status(), time.Now()) }
+// diskFull reports whether this node's disk refuses ordinary writes, or the copies that the node should have.
+func (n *Node) diskFull() bool {
+	p := n.parts.Load()
+	return n.fullDetector.full(p.store.Status(), time.Now()) || p.repair.OutOfSpace()
+}
+
+// writesRefused returns why this node refuses all writes of its clients, whatever the other nodes could do. The result
+// is "" if it takes them.
+func (n *Node) writesRefused() string {
+	p := n.parts.Load()
+	switch status := p.store.Status(); {
+	case status.Failed != nil:
+		return "its disk has failed"
+	case status.Full && p.replica.Status().CeilingStuck:
+		return "its disk is so full that it cannot begin a write"
+	}
+	return ""
+}
+
+// watchMissedWrites tells repair when this node has missed writes although it kept running. That happens while it is
+// frozen or cut off from a peer, which the peer then reports, and while its disk is full.
+func (n *Node) watchMissedWrites(ctx context.Context) error {
+	tick := time.NewTicker(peer.HeartbeatInterval / 2)
+	defer tick.Stop()
+	p := n.parts.Load()
+	for wasFull, wasReported := false, false; ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-tick.C:
+		}
+		full := n.fullDetector.full(p.store.Status(), time.Now())
+		reported := slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return slices.Contains(s.Report.Behind, n.identity.Node) })
+		if wasFull && !full || reported && !wasReported {
+			p.repair.FellBehind()
+		}
+		wasFull, wasReported = full, reported
+	}
+}

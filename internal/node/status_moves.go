@@ -87,6 +87,9 @@ func outlook(v verdict, status rebalance.Status) string {
 			events = append(events, "the damaged keys of "+m.Name+" are repaired")
 		}
 	}
+	if names := v.awaited(); len(names) > 0 {
+		events = append(events, fmt.Sprintf("a node joins with -add (to go on with fewer copies instead: estorajed remove %s)", names[0]))
+	}
 	switch {
 	case status.Misplaced > 0 && (status.Paused || status.Canceled):
 		events = append(events, "moves go on after 'estorajed resume'")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -22,55 +23,66 @@ func (c commands) PlanStop(ctx context.Context, node string) (string, error) {
 	if !c.serving() {
 		return "", admin.NotYetError(fmt.Sprintf("cannot tell whether %s may be stopped: %s", node, c.waitReason()))
 	}
-	silent := c.silentPeers(ctx)
+	answers := c.askAll(ctx)
 	v := c.verdict()
 	_, m, err := nodeIntentFor(&cluster.Intent{}, v.view.Members, node)
 	if err != nil {
 		return "", err
 	}
 	reports := c.reports(v.view)
-	for id, r := range reports {
-		// A node that is shutting down still answers, but not for long.
-		if silent[id] || r.Name == observe.States.Values[observe.StateDraining] || r.Name == observe.States.Values[observe.StateStopping] {
-			delete(reports, id)
+	behind := map[ring.NodeID]bool{}
+	for _, r := range reports {
+		for _, id := range r.Behind {
+			behind[id] = true
 		}
 	}
-	return planStop(v.view, v.wanted, reports, c.etcdStatus(v.view, reports).Voters, m)
+	for id, r := range reports {
+		switch answer, answered := answers[id]; {
+		case !answered, r.Name == observe.States.Values[observe.StateDraining], r.Name == observe.States.Values[observe.StateStopping]:
+			delete(reports, id) // a node that is shutting down still answers, but not for long
+		case r.Incomplete == "" && (answer.CatchingUpFor > 0 || behind[id]):
+			// The node runs an earlier release, or has only just fallen behind. Any of its copies may be incomplete.
+			r.Incomplete = ring.AllPartitions(len(v.view.Table.Sets))
+			reports[id] = r
+		}
+	}
+	return planStop(v.view, c.cluster.Intent(), reports, c.etcdStatus(v.view, reports).Voters, m)
 }
 
-const pingTimeout = 2 * time.Second
+const askAllTimeout = 2 * time.Second
 
-// silentPeers returns the peers that do not answer a request. Heartbeats would take a moment to miss a node that has
-// only just gone.
-func (n *Node) silentPeers(ctx context.Context) map[ring.NodeID]bool {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+// askAll asks each member how far it has caught up, and returns the answers. Heartbeats would take a moment to miss a
+// node that has only just gone.
+func (n *Node) askAll(ctx context.Context) map[ring.NodeID]inventory.Digests {
+	ctx, cancel := context.WithTimeout(ctx, askAllTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
-	var mu sync.Mutex // guards silent
-	silent := map[ring.NodeID]bool{}
+	var mu sync.Mutex // guards answers
+	answers := map[ring.NodeID]inventory.Digests{}
 	for _, m := range n.view.Load().Members {
 		wg.Go(func() {
-			_, err := n.askMoves(ctx, m.Node)
-			mu.Lock()
-			defer mu.Unlock()
-			silent[m.Node] = err != nil
+			if d, err := n.askMoves(ctx, m.Node); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[m.Node] = d
+			}
 		})
 	}
 	wg.Wait()
-	return silent
+	return answers
 }
 
 // planStop judges the cluster as it would be without m. reports has the nodes that are up. The answer is yes if each of
 // m's partitions keeps a quorum of complete copies, and etcd keeps its quorum.
-func planStop(view *cluster.View, wanted int, reports map[ring.NodeID]peer.State, voters []Voter, m cluster.Member) (string, error) {
+func planStop(view *cluster.View, intent cluster.Intent, reports map[ring.NodeID]peer.State, voters []Voter, m cluster.Member) (string, error) {
+	wanted := min(view.Settings.Replicas, countHolders(intent.RingMembers(view.Members)))
 	before := newVerdict(view, wanted, reports)
 	after := maps.Clone(before.conditions)
 	delete(after, m.Node)
-	atRisk, tooFewCopies := 0, false
+	atRisk := 0
 	for part, s := range view.Table.Sets {
 		if s.Holds(m.Node) && view.Table.Redundancy(part, after, wanted).Spare < 0 {
 			atRisk++
-			tooFewCopies = tooFewCopies || wanted < minCopiesToSpareOne
 		}
 	}
 	healthyVoters, votes := 0, false
@@ -81,7 +93,9 @@ func planStop(view *cluster.View, wanted int, reports map[ring.NodeID]peer.State
 	}
 	no := m.Name + " must not be stopped"
 	switch {
-	case tooFewCopies:
+	case atRisk > 0 && intent.IsDraining(m):
+		return "", admin.NotYetError(fmt.Sprintf("%s now: %d of %d partitions need it, and have not moved to other nodes yet", no, atRisk, len(view.Table.Sets)))
+	case atRisk > 0 && wanted < minCopiesToSpareOne:
 		return "", fmt.Errorf("%s: each key has only %s, so keys cannot be served without it; waiting does not help", no, countCopies(wanted))
 	case atRisk > 0:
 		return "", admin.NotYetError(fmt.Sprintf("%s now: %d of %d partitions would be left with too few complete copies (%s)", no, atRisk, len(view.Table.Sets), strings.Join(before.findCauses(), "; ")))

@@ -19,6 +19,9 @@ type verdict struct {
 	conditions map[ring.NodeID]ring.Condition // of the members that are up
 	wanted     int                            // copies that each partition should have
 	causes     []string                       // the nodes whose copies do not count, by reason
+
+	refusal   string                    // why this node refuses writes that others would take; "" if it does not
+	elsewhere [ring.Unavailable + 1]int // if refusal is set: Count, as it is for requests at other nodes
 }
 
 // A verdictCache holds the latest verdict. Judging a large ring takes milliseconds, too long for each probe or scrape.
@@ -30,14 +33,25 @@ type verdictCache struct {
 // verdict judges the cluster. The node must know its cluster.
 func (n *Node) verdict() verdict {
 	view := n.view.Load()
-	v := newVerdict(view, min(view.Settings.Replicas, countHolders(n.cluster.Intent().RingMembers(view.Members))), n.reports(view))
+	holders := countHolders(n.cluster.Intent().RingMembers(view.Members))
+	v := newVerdict(view, min(view.Settings.Replicas, holders+len(view.Unreplaced())), n.reports(view))
+	refusal := n.writesRefused()
 	c := &n.verdictCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.latest.view != v.view || c.latest.wanted != v.wanted || !maps.Equal(c.latest.conditions, v.conditions) {
 		c.latest = v.judged()
 	}
-	return c.latest
+	return c.latest.withoutWrites(refusal)
+}
+
+// withoutWrites returns the verdict of a node that refuses all writes for the given reason, which may be "".
+func (v verdict) withoutWrites(reason string) verdict {
+	if partitions := len(v.view.Table.Sets); reason != "" && v.Count[ring.ReadOnly]+v.Count[ring.Unavailable] < partitions {
+		v.refusal, v.elsewhere = reason, v.Count
+		v.Count = [...]int{ring.ReadOnly: partitions - v.Count[ring.Unavailable], ring.Unavailable: v.Count[ring.Unavailable]}
+	}
+	return v
 }
 
 // newVerdict returns the inputs of a verdict. verdict.judged does the work.
@@ -107,6 +121,11 @@ func (v verdict) String() string {
 
 // trouble says what is wrong with the copies, and why. It returns "" if nothing is.
 func (v verdict) trouble() string {
+	if v.refusal != "" {
+		others := v
+		others.refusal, others.Count = "", v.elsewhere
+		return joinNonEmpty("this node takes no writes, because "+v.refusal+": send them to other nodes", others.trouble())
+	}
 	var effects []string
 	for _, e := range []struct {
 		health ring.Health
@@ -149,10 +168,21 @@ func (v verdict) findCauses() (causes []string) {
 		slices.Sort(names)
 		causes = append(causes, cause+": "+strings.Join(names, ", "))
 	}
+	if names := v.awaited(); len(names) > 0 {
+		causes = append(causes, "forgotten: "+strings.Join(names, ", "))
+	}
 	if len(causes) == 0 {
 		return []string{"further copies are still to be made"}
 	}
 	return causes
+}
+
+// awaited returns the forgotten nodes, if the members are too few to hold their copies.
+func (v verdict) awaited() []string {
+	if len(v.view.Members) < v.wanted {
+		return v.view.Unreplaced()
+	}
+	return nil
 }
 
 func (v verdict) cause(node ring.NodeID, part int, health ring.Health) string {

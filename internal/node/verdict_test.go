@@ -89,6 +89,14 @@ func TestVerdictNamesEffectCauseAndOutlook(t *testing.T) {
 	}
 }
 
+func TestNodeThatTakesNoWritesSaysSo(t *testing.T) {
+	v := newVerdict(testView(3, 1, 2, 3), 3, testReports("f++")).judged().withoutWrites("its disk is full")
+	const want = "Trouble: this node takes no writes, because its disk is full: send them to other nodes; 1 of 1 partitions are missing a copy (disk is full or has failed: n1)"
+	if v.String() != want || v.Count[ring.ReadOnly] != 1 || v.Count[ring.Degraded] != 0 {
+		t.Errorf("%s, %v; want %s, and one read-only partition", v, v.Count, want)
+	}
+}
+
 func TestPlanStop(t *testing.T) {
 	const yes, notYet, never = "yes", "not yet", "never"
 	three := testView(3, 1, 2, 3)
@@ -112,14 +120,15 @@ func TestPlanStop(t *testing.T) {
 		{"only the node itself is cut off", three, "c++", "+++", 2, yes, "n2 may be stopped now"},
 		{"only etcd would lose its quorum", three, "+++", "++-", 1, notYet, "etcd would have no quorum, with 1 of 3 voters healthy"},
 		{"a node without a vote", testView(4, 1, 2, 4), "++++", "++-", 4, yes, "n4 may be stopped now"},
-		{"the only voter", &cluster.View{Settings: cluster.Settings{MaxVoters: 1}, Members: three.Members, Table: three.Table}, "+++", "+", 1, never, "too few voters"},
+		{"the only voter", &cluster.View{Settings: cluster.Settings{Replicas: 3, MaxVoters: 1}, Members: three.Members, Table: three.Table}, "+++", "+", 1, never, "too few voters"},
+		{"the only copy is being drained", &cluster.View{Settings: cluster.Settings{Replicas: 1}, Members: testView(5).Members, Table: testView(5, 5).Table}, "+++++", "+++", 5, notYet, "have not moved"},
 		{"two nodes", testView(2, 1, 2), "++", "++", 1, never, "each key has only 2 copies"},
 	} {
 		var voters []Voter
 		for i, letter := range tc.voters {
 			voters = append(voters, Voter{Name: fmt.Sprint("n", i+1), Healthy: letter == '+', Former: letter == 'x'})
 		}
-		text, err := planStop(tc.view, min(3, len(tc.view.Members)), testReports(tc.nodes), voters, tc.view.Members[tc.stop-1])
+		text, err := planStop(tc.view, cluster.Intent{Nodes: map[string]cluster.NodeIntent{"n5": {Drain: true}}}, testReports(tc.nodes), voters, tc.view.Members[tc.stop-1])
 		answer := yes
 		if err != nil {
 			answer, text = never, err.Error()
@@ -164,9 +173,10 @@ func TestDiskIsFullWhileItRefusesWrites(t *testing.T) {
 		{"nothing was refused", 0, 0, 1, false},
 		{"a long value was refused", 0, 1, 1, true},
 		{"a moment later", time.Second, 1, 1, true},
-		{"space was freed", time.Second, 1, 1 + roomRegained, false},
-		{"another refusal", time.Second, 2, 1, true},
-		{"no refusal for a while", fullFor, 2, 1, false},
+		{"space was freed", time.Second, 1, fullRoom, false},
+		{"only a very long value was refused", time.Second, 2, 50 << 20, false},
+		{"another refusal", time.Second, 3, 1, true},
+		{"no refusal for a while", fullFor, 3, 1, false},
 	} {
 		now = now.Add(step.after)
 		s := store.Status{Refusals: step.refusals}

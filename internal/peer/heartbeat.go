@@ -96,9 +96,7 @@ func (s *session) recordPeerState(state *wire.State) {
 	reported := &State{
 		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), Name: state.GetName(),
 		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
-	}
-	for _, node := range state.GetUnreachable() {
-		reported.Unreachable = append(reported.Unreachable, ring.NodeID(node))
+		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
 	}
 	s.reported.Store(reported)
 	s.peer.peers.recordProgress(s.peer.node, state.GetMark(), state.GetEpoch())
@@ -117,14 +115,18 @@ func (s *session) state() State {
 // state returns the state that this node reports to its peers.
 func (p *Peers) state() *wire.State {
 	s := p.config.Local.State()
-	state := &wire.State{
+	return &wire.State{
 		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn(),
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
+		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind),
 	}
-	for _, node := range s.Unreachable {
-		state.Unreachable = append(state.Unreachable, uint32(node))
+}
+
+func convertAll[To, From ~uint32](list []From) (converted []To) {
+	for _, v := range list {
+		converted = append(converted, To(v))
 	}
-	return state
+	return converted
 }
 
 // Pulse answers another node's heartbeats until that node closes the stream. Pulse need not watch for this node's

@@ -67,6 +67,7 @@ type State struct {
 	Incomplete  ring.Partitions // see ring.Condition
 	Damaged     ring.Partitions // see ring.Condition
 	Unreachable []ring.NodeID   // the members that the node cannot reach
+	Behind      []ring.NodeID   // the members that have yet to receive writes that they missed, from this node
 }
 
 // Local serves requests from other nodes. It is safe for concurrent use.

@@ -116,5 +116,12 @@ func (t *progressTracker) timeLeft(now time.Time) time.Duration {
 		return 0
 	}
 	first, last := t.samples[0], t.samples[len(t.samples)-1]
-	return max(now.Sub(first.at)/time.Duration(first.left-last.left)*time.Duration(last.left), time.Second)
+	var longestStep time.Duration
+	for i, s := range t.samples[1:] {
+		longestStep = max(longestStep, s.at.Sub(t.samples[i].at))
+	}
+	// The time since the last sample went into the next step. What exceeds any earlier step lowers the pace instead.
+	spent := min(now.Sub(last.at), longestStep)
+	perPartition := (now.Sub(first.at) - spent) / time.Duration(first.left-last.left)
+	return max(perPartition*time.Duration(last.left)-spent, time.Second)
 }

@@ -25,8 +25,8 @@ func TestCopiesThatAreBeingFilledCountAsWork(t *testing.T) {
 	if s := fill(16); s.Left != 16 || s.Misplaced != 0 || s.TimeLeft != 0 || !reflect.DeepEqual(s.Transfers, want) {
 		t.Errorf("at the start: %+v; want 16 partitions left, none misplaced, no forecast, and the transfers %+v", s, want)
 	}
-	if s := fill(12); s.Left != 12 || s.Done != 4 || s.TimeLeft != 57*time.Second {
-		t.Errorf("4 partitions took 19 s: %+v; want 12 left, which take 57 s", s)
+	if s := fill(12); s.Left != 12 || s.Done != 4 || s.TimeLeft != 21*time.Second {
+		t.Errorf("4 partitions took 10 s, until 9 s ago: %+v; want 12 left, which take 21 s more", s)
 	}
 	if s := fill(0); s.Left != 0 || s.Done != 0 || s.TimeLeft != 0 || len(s.Transfers) != 0 {
 		t.Errorf("at the end: %+v; want nothing left", s)
@@ -90,5 +90,35 @@ func TestMovesToAFullNodeAreRolledBack(t *testing.T) {
 	c.advance(int(fullRetryDelay.Seconds()))
 	if c.held(4) != 64 {
 		t.Errorf("after the delay, node_4 holds %d partitions, want 64", c.held(4))
+	}
+}
+
+func TestFullNodeGetsPartitionsAtOnceAfterARestart(t *testing.T) {
+	c := newFakeCluster(t, 4, 64)
+	c.view.Members[3].Weight, c.incomplete[4] = 2000, true
+	c.advance(2)
+	c.view.Members[3].Full = true
+	c.advance(2)
+	c.view.Members[3].Full, c.view.Members[3].Up, c.incomplete[4] = false, false, false
+	c.advance(1)
+	c.view.Members[3].Up = true
+	if c.advance(10); c.held(4) != 64 {
+		t.Errorf("node_4 holds %d partitions, want 64", c.held(4))
+	}
+}
+
+// Large partitions are finished in steps. Between two steps, the forecast must count down.
+func TestForecastCountsDownBetweenPartitions(t *testing.T) {
+	var tracker progressTracker
+	began := time.Unix(1e9, 0)
+	for second := range 40 {
+		now := began.Add(time.Duration(second) * time.Second)
+		tracker.update(16-second/10*4, false, now)
+		if got, want := tracker.timeLeft(now), time.Duration(40-second)*time.Second; second >= 10 && got != want {
+			t.Errorf("after %d s, the forecast is %v, want %v", second, got, want)
+		}
+	}
+	if stuck := tracker.timeLeft(began.Add(time.Hour)); stuck < 10*time.Minute {
+		t.Errorf("after an hour without progress, the forecast is %v; want it to have grown", stuck)
 	}
 }

@@ -234,6 +234,9 @@ func (r *Rebalancer) recordView(v View, now time.Time) {
 		if m.Full && slices.ContainsFunc(v.Table.Sets, func(s ring.Set) bool { return s.Joins(m.ID) }) {
 			r.lastFull[m.ID] = now
 		}
+		if !m.Up || m.State != ring.Active { // a node that comes back, or is undrained, has been looked after
+			delete(r.lastFull, m.ID)
+		}
 	}
 	r.recordBacklog(now)
 }

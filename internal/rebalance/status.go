@@ -129,8 +129,10 @@ func (r *Rebalancer) moveReason(leaving ...ring.NodeID) string {
 // obstacle says why a node cannot finish copying. It returns "" if no reason is known.
 func (r *Rebalancer) obstacle(n ring.NodeID, now time.Time) string {
 	switch {
-	case r.isFull(n, now):
+	case r.member(n).Full:
 		return r.config.Name(n) + " cannot take more: its disk is full"
+	case r.isFull(n, now):
+		return fmt.Sprintf("%s ran out of disk space; the next try is in %v", r.config.Name(n), (fullRetryDelay - now.Sub(r.lastFull[n])).Round(time.Second))
 	case r.obstacles[n] != "":
 		return fmt.Sprintf("%s cannot finish copying yet: %s", r.config.Name(n), r.obstacles[n])
 	}
@@ -210,7 +212,7 @@ func (r *Rebalancer) blockedReason(now time.Time) string {
 		}
 		wanted := r.plan.table.Sets[part].Current
 		if full := slices.DeleteFunc(ring.Without(wanted, s.Current), func(n ring.NodeID) bool { return !r.isFull(n, now) }); len(full) > 0 {
-			return fmt.Sprintf("%s should take partitions, but its disk is full: free some space, or lower its weight; moves to it are rolled back, and tried again after %v", r.names(full), fullRetryDelay)
+			return fmt.Sprintf("%s should take partitions, but its disk is full with them, so those moves were rolled back: give it more space, or lower its weight", r.names(full))
 		}
 		if down := slices.DeleteFunc(slices.Clone(wanted), func(n ring.NodeID) bool { return r.member(n).Up }); len(down) > (len(wanted)-1)/2 {
 			return r.names(down) + " must be up before partitions can move, as the new holders would otherwise have no quorum"

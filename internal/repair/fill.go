@@ -3,14 +3,19 @@ package repair
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 const (
 	fillConcurrency = 4               // fills that run at once
 	hintsWaitMax    = maxPostponement // longest time for which fills wait for the replay of hints to this node
+	briefReplay     = 2 * time.Second // a node whose hints take longer to replay counts as behind
 )
 
 // fillLoop completes this node's copies. It runs the fills that the Filler hands out.
@@ -51,11 +56,11 @@ func (r *Repairer) fillLoop(ctx context.Context) {
 }
 
 // updateFiller tells the Filler about the ring table and the peers, and tells the schedule whether this node is
-// catching up. It reports whether the node has just been cut off.
+// catching up. It reports whether the node has just been cut off, or has fallen behind otherwise.
 func (r *Repairer) updateFiller() (cutOff bool) {
 	r.mu.Lock()
 	r.filler.Update(r.config.Table())
-	cutOff = r.filler.copies.noteCutOff(r.upCache())
+	cutOff, r.fellBehind = r.filler.copies.noteCutOff(r.upCache()) || r.fellBehind, false
 	took := r.schedule.setCatchingUp(time.Now(), r.filler.copies.catchingUp())
 	r.mu.Unlock()
 	if took > 0 && r.config.Events.CaughtUp != nil && len(r.peerIDs()) > 0 {
@@ -118,6 +123,43 @@ func (r *Repairer) recordComparison(ctx context.Context, fill Fill, c *Compariso
 	defer r.mu.Unlock()
 	r.filler.Compared(fill, c)
 	return nil
+}
+
+// FellBehind notes that this node has missed writes although it kept running. Its copies are incomplete until they have
+// been compared again.
+func (r *Repairer) FellBehind() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.filler.Update(r.config.Table())
+	r.filler.copies.resetAll()
+	r.fellBehind = true
+}
+
+// NodesBehind returns the nodes that are up, but have yet to receive writes that they missed. A node that was only late
+// with some answers is left out, as their replay takes just a moment.
+func (r *Repairer) NodesBehind() (nodes []ring.NodeID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for node, q := range r.hints.queues {
+		if r.isUp(node) && (q.result.WasDown || !q.began.IsZero() && time.Since(q.began) > briefReplay) {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// OutOfSpace reports whether a copy stays incomplete because this node's disk has refused one of its values.
+func (r *Repairer) OutOfSpace() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.filler.Update(r.config.Table())
+	for s, retry := range r.filler.retries {
+		// A Paxos round may fail for the full disks of other nodes.
+		if _, others := errors.AsType[*register.QuorumError](retry.err); !others && errors.Is(retry.err, register.ErrFull) && r.filler.needs(s) {
+			return true
+		}
+	}
+	return false
 }
 
 // Incomplete returns, in ascending order, the partitions that this node holds and whose local copies are not known to

@@ -120,6 +120,9 @@ func TestNodeWithAFullDiskStaysIncompleteAndSaysWhy(t *testing.T) {
 	}, func(t *testing.T, c *cluster) {
 		c.sleep(time.Minute)
 		last := c.nodes[2]
+		if !last.OutOfSpace() || c.nodes[0].OutOfSpace() {
+			t.Errorf("out of space: the full node %v, another node %v", last.OutOfSpace(), c.nodes[0].OutOfSpace())
+		}
 		if d := last.Repairer.Digests(1, inventory.DigestRequest{}); last.complete() || !strings.Contains(d.Obstacle, register.ErrFull.Error()) {
 			t.Errorf("the incomplete partitions are %v, and the obstacle is %q; want all, and the full disk", last.Incomplete(), d.Obstacle)
 		}

@@ -21,6 +21,11 @@ const (
 	// A speed that caused this slowdown is approached slowly the next time. A smaller slowdown is often just noise.
 	harmfulSlowdown = 2
 
+	// Few but long requests keep a node busy, yet never give a p99. Once a pause has brought no baseline either, the
+	// speed creeps up to blindSpeedMax.
+	blindSpeedMax = 8
+	blindAfter    = pauseInterval + 2*windowLength
+
 	loadInterval = 500 * time.Millisecond // interval at which a node that repairs asks its peers for their load
 	loadAgeMax   = 3 * time.Second        // an older report of load is ignored
 	// adjustDelay is the time after a window's end by which all nodes have reported their latency in that window.
@@ -32,15 +37,16 @@ const (
 // If one rises too far, the governor halves the rate.
 //
 // If no busy node knows its slowdown, the rate falls back to the base rates, keysPerSecondBusy and bytesPerSecondBusy.
-// These are so low that few clients notice the repair.
+// These are so low that few clients notice the repair. See also blindSpeedMax.
 //
 // A governor reads no clock and is not safe for concurrent use.
 type governor struct {
-	busy      map[ring.NodeID]loadReport // the latest reports of busy nodes, including this one
-	speed     float64                    // multiplier for the base rates; 0 is treated as 1
-	tooFast   float64                    // the speed that last caused harmfulSlowdown
-	throttled bool                       // the speed has delayed repair since it was last adjusted
-	window    time.Time                  // the window of latency in which the speed was last adjusted
+	busy       map[ring.NodeID]loadReport // the latest reports of busy nodes, including this one
+	speed      float64                    // multiplier for the base rates; 0 is treated as 1
+	tooFast    float64                    // the speed that last caused harmfulSlowdown
+	throttled  bool                       // the speed has delayed repair since it was last adjusted
+	measuredAt time.Time                  // when the slowdown was last known, or when there was no load or no work
+	window     time.Time                  // the window of latency in which the speed was last adjusted
 }
 
 type loadReport struct {
@@ -81,10 +87,15 @@ func (g *governor) tick(now time.Time, working bool) {
 	for _, report := range g.busy {
 		slowdown = max(slowdown, report.slowdown)
 	}
+	if slowdown > 0 || !working || len(g.busy) == 0 || g.measuredAt.IsZero() {
+		g.measuredAt = now
+	}
 	switch g.speed = max(g.speed, 1); {
 	case !working:
 		g.speed, g.tooFast = 1, 0
 	case pauseLeft(window.Add(-windowLength)) > 0: // the reports are about a pause, so they say nothing about the speed
+	case now.Sub(g.measuredAt) > blindAfter:
+		g.speed = min(speedCreep*g.speed, blindSpeedMax)
 	case slowdown >= harmfulSlowdown:
 		g.speed, g.tooFast = max(g.speed/2, 1), g.speed
 	case slowdown == 0 || slowdown > maxSlowdown:

@@ -115,3 +115,12 @@ func TestTrickleOfRequestsIsNoLoad(t *testing.T) {
 		}
 	}
 }
+
+func TestLoadWithoutAP99DoesNotHoldRepairAtTheBaseRate(t *testing.T) {
+	n := newBusySource(speedMax, 0)
+	n.monitor.p99 = func() (reads, writes time.Duration) { return 0, 0 }
+	n.run(2*pauseInterval, true, true)
+	if speed := n.run(pauseInterval, true, true); speed != blindSpeedMax {
+		t.Errorf("the mean speed is %v, want %v", speed, blindSpeedMax)
+	}
+}

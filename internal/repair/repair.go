@@ -114,6 +114,7 @@ type Repairer struct {
 	latency      latencyMonitor
 	governor     governor
 	filler       *Filler
+	fellBehind   bool // FellBehind was called since the last poll of fillLoop
 	purgeRetries PurgeRetries
 	blocked      map[Obstacle]int // damaged keys that sweepLoop could not repair in its latest pass, by obstacle
 }

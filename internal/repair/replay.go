@@ -18,7 +18,7 @@ import (
 func (r *Repairer) replayLoop(ctx context.Context) {
 	var wg sync.WaitGroup
 	for sleep(ctx, pollInterval) {
-		for _, node := range r.nodesBehind() {
+		for _, node := range r.claimReplays() {
 			wg.Go(func() {
 				r.replayTo(ctx, node)
 				r.mu.Lock()
@@ -30,9 +30,9 @@ func (r *Repairer) replayLoop(ctx context.Context) {
 	wg.Wait()
 }
 
-// nodesBehind returns the live nodes that have missed some writes and have no replay under way. It marks these nodes as
+// claimReplays returns the live nodes that have missed some writes and have no replay under way. It marks these nodes as
 // replaying.
-func (r *Repairer) nodesBehind() (list []ring.NodeID) {
+func (r *Repairer) claimReplays() (list []ring.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for node, q := range r.hints.queues {

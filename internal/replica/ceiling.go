@@ -135,6 +135,7 @@ func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bo
 	}
 	began := time.Now()
 	err := r.store.RaiseCeiling(ctx, ceiling)
+	r.ceilingStuck.Store(err != nil)
 	if r.events.CeilingRaised != nil {
 		r.events.CeilingRaised(ceiling, time.Since(began), onDemand, err)
 	}

@@ -79,4 +79,6 @@ type Status struct {
 	Proven   int           // tombstones that all replicas have confirmed and that await purging
 	Promises int           // keys for which the acceptor keeps state in memory, such as a promise
 	Waiting  int           // requests that are queued behind another request for the same key
+
+	CeilingStuck bool // the latest attempt to raise the ceiling has failed, so this node cannot begin a write
 }

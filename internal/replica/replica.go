@@ -62,9 +62,10 @@ type Replica struct {
 	wall         func() time.Time
 	events       Events
 
-	active     atomic.Bool   // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
-	ceilingSem chan struct{} // held by the goroutine that raises the ceiling; capacity 1
-	purging    atomic.Bool   // tombstones are being removed
+	active       atomic.Bool   // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
+	ceilingSem   chan struct{} // held by the goroutine that raises the ceiling; capacity 1
+	ceilingStuck atomic.Bool   // the latest attempt to raise the ceiling has failed
+	purging      atomic.Bool   // tombstones are being removed
 
 	mu       sync.Mutex // guards the fields below; never held during I/O
 	clock    register.Clock
@@ -348,5 +349,7 @@ func (r *Replica) Status() Status {
 		Promises: r.acceptor.Promises(),
 		Proven:   r.acceptor.Proven(),
 		Waiting:  r.waiting,
+
+		CeilingStuck: r.ceilingStuck.Load(),
 	}
 }

@@ -20,6 +20,15 @@ func NewPartitions(parts []int) Partitions {
 	return Partitions(set)
 }
 
+// AllPartitions returns the set of all partitions of a ring of the given size.
+func AllPartitions(size int) Partitions {
+	parts := make([]int, size)
+	for part := range parts {
+		parts[part] = part
+	}
+	return NewPartitions(parts)
+}
+
 // Has reports whether the set contains the partition.
 func (p Partitions) Has(part int) bool { return part/8 < len(p) && p[part/8]&(1<<(part%8)) != 0 }
 

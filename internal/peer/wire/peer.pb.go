@@ -587,6 +587,7 @@ type State struct {
 	Incomplete    []byte   `protobuf:"bytes,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	Damaged       []byte   `protobuf:"bytes,8,opt,name=damaged,proto3" json:"damaged,omitempty"`                 // the partitions in which the node has damaged keys, in the same form
 	Unreachable   []uint32 `protobuf:"varint,9,rep,packed,name=unreachable,proto3" json:"unreachable,omitempty"` // the members that the node cannot reach
+	Behind        []uint32 `protobuf:"varint,10,rep,packed,name=behind,proto3" json:"behind,omitempty"`          // the members that have yet to receive writes that they missed, from this node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -680,6 +681,13 @@ func (x *State) GetDamaged() []byte {
 func (x *State) GetUnreachable() []uint32 {
 	if x != nil {
 		return x.Unreachable
+	}
+	return nil
+}
+
+func (x *State) GetBehind() []uint32 {
+	if x != nil {
+		return x.Behind
 	}
 	return nil
 }
@@ -2622,7 +2630,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\xe1\x01\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xf9\x01\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -2634,7 +2642,9 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"incomplete\x18\a \x01(\fR\n" +
 	"incomplete\x12\x18\n" +
 	"\adamaged\x18\b \x01(\fR\adamaged\x12 \n" +
-	"\vunreachable\x18\t \x03(\rR\vunreachable\"d\n" +
+	"\vunreachable\x18\t \x03(\rR\vunreachable\x12\x16\n" +
+	"\x06behind\x18\n" +
+	" \x03(\rR\x06behind\"d\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os/exec"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/freeport"
@@ -76,6 +77,27 @@ func TestPlanStopWaitsUntilTheOthersHaveAllKeys(t *testing.T) {
 	}
 }
 
+// A node that was frozen has not restarted, and has not seen the others go away. It has missed writes all the same.
+func TestNodeThatWasFrozenCountsAsIncomplete(t *testing.T) {
+	t.Parallel()
+	const keys = 200
+	c := newAdminCluster(t, 3, "-partitions=32", "-repair-rate=200KiB")
+	c.start(nil)
+	c.expect("plan stop node_2 -wait", 0, "may be stopped")
+	c.signal(2, syscall.SIGSTOP)
+	eventually(t, outageTimeout, func() error { return c.checkMemberState(0, 2, "down") })
+	client := c.client(0, 1)
+	for i := range keys {
+		requireStatus(t, http.StatusCreated)(client.Put(t.Context(), fmt.Sprint("key", i), "value"))
+	}
+	c.signal(2, syscall.SIGCONT)
+	eventually(t, outageTimeout, func() error { return c.try("health", 0, "still copying: node_3") })
+	c.expect("plan stop node_2 -wait", 0, "node_2 may be stopped now")
+	if got := c.storedKeys(t, 2); got != keys {
+		t.Errorf("the answer was yes when node_3 had %d of %d keys", got, keys)
+	}
+}
+
 func TestForgetTakesSeveralNodesAndNamesTheRest(t *testing.T) {
 	t.Parallel()
 	c := newAdminCluster(t, 5, "-partitions=32", "-max-voters=1")
@@ -89,5 +111,9 @@ func TestForgetTakesSeveralNodesAndNamesTheRest(t *testing.T) {
 	c.expect("forget node_3 node_4 -yes", 0, "still down: node_5")
 	c.expect("status", 0, "Trouble: ")
 	eventually(t, drainTimeout, func() error { return c.try("forget node_5 -yes", 0, "node_5 is no longer a member") })
+	eventually(t, drainTimeout, func() error {
+		return c.try("status", 0, "All keys can be served; 32 of 32 partitions are missing a copy (forgotten: node_3, node_4, node_5).\n")
+	})
+	c.expect("remove node_3", 0, "no longer count as missing")
 	eventually(t, drainTimeout, func() error { return c.try("status", 0, "2 of 2 nodes serve. All keys can be served.\n") })
 }
