@@ -25,6 +25,7 @@ type localCopy struct {
 	held       bool
 	incomplete bool
 	joined     bool          // the copy began empty, and has not been complete since
+	cutOff     bool          // a majority is unreachable, so no comparison can count now
 	resetAt    uint64        // value of completeness.resets when compared was last discarded
 	compared   []ring.NodeID // current holders whose records this node has, including itself
 }
@@ -61,7 +62,7 @@ func (c *completeness) noteCutOff(isUp func(ring.NodeID) bool) (fellBehind bool)
 				unreachable++
 			}
 		}
-		if unreachable > len(lc.set.Current)/2 {
+		if lc.cutOff = unreachable > len(lc.set.Current)/2; lc.cutOff {
 			fellBehind = fellBehind || !lc.incomplete
 			c.reset(lc)
 		}

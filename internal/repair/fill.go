@@ -86,7 +86,7 @@ func (r *Repairer) awaitsHints(ctx context.Context, w *hintsWait) bool {
 	w.wanted = r.filler.copies.catchingUp()
 	r.mu.Unlock()
 	if !w.wanted || !pending {
-		return w.wanted
+		return false
 	}
 	if w.began.IsZero() {
 		w.began = time.Now()

@@ -100,7 +100,8 @@ func (f *Filler) Next(now time.Time, isUp func(ring.NodeID) bool) (Fill, bool) {
 }
 
 func (f *Filler) needs(s source) bool {
-	return f.copies.copies[s.part].needs(s.node) || f.moves.needs(s.node, s.part)
+	lc := &f.copies.copies[s.part]
+	return lc.needs(s.node) && !lc.cutOff || f.moves.needs(s.node, s.part)
 }
 
 // Compared records the result of a fill's comparison, which must have reached ComparisonDone. See Fill.NeedsFloor.

@@ -81,12 +81,23 @@ func TestComparisonFromBeforeACutOffDoesNotCount(t *testing.T) {
 	if !f.copies.catchingUp() {
 		t.Fatal("the copy is complete, although the others may have written since the comparison began")
 	}
+	f.copies.noteCutOff(allUp)
 	fillAll(f, 5)
 	if f.copies.noteCutOff(func(n ring.NodeID) bool { return n == 2 }) || f.copies.catchingUp() {
 		t.Error("the copy is incomplete, although the node reaches a majority")
 	}
 	if !f.copies.noteCutOff(func(ring.NodeID) bool { return false }) || !f.copies.catchingUp() {
 		t.Error("the copy is complete, although the node is cut off")
+	}
+}
+
+// Each comparison would be discarded at once, so the node would repeat it without a pause.
+func TestMinorityRunsNoFills(t *testing.T) {
+	f, onlySecond := NewFiller(1), func(n ring.NodeID) bool { return n == 2 }
+	f.Update(tableOf(1, "12345", ""))
+	f.copies.noteCutOff(onlySecond)
+	if fill, ok := f.Next(time.Time{}, onlySecond); ok {
+		t.Errorf("got the fill %+v, want none until a majority is back", fill)
 	}
 }
 
