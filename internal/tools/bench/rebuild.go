@@ -20,7 +20,11 @@ const (
 	fewKeysTarget        = 20 * time.Second
 )
 
-const largeValueSize = 1 << 20
+const (
+	largeValueSize = 1 << 20
+	// maxLoadedRefill is how long a refill stays under load. At its lowest pace, it would not end for many minutes.
+	maxLoadedRefill = time.Minute
+)
 
 // A rebuildCase is one measurement of the part 'rebuild'. Each case has a cluster of its own.
 type rebuildCase struct {
@@ -88,8 +92,8 @@ func (b *bench) measureRebuild(ctx context.Context) error {
 		fmt.Println(strings.Join(report.verdicts, "\n"))
 	}
 	if len(report.latencies) > 0 {
-		fmt.Printf("\n| %d connections to | operation | usual p99, ms | p99 during the refill, ms | ratio | target |\n", lightConns)
-		fmt.Println("| --- | --- | ---: | ---: | ---: | ---: |")
+		fmt.Printf("\n| %d connections to | operation | usual p99, ms | p99 during the refill, ms | ratio | target | refill under load, keys/s |\n", lightConns)
+		fmt.Println("| --- | --- | ---: | ---: | ---: | ---: | ---: |")
 		fmt.Println(strings.Join(report.latencies, "\n"))
 	}
 	return nil
@@ -163,7 +167,7 @@ func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) 
 		title string
 		hosts int
 	}{{"all nodes", numNodes}, {"the sources", numNodes - 1}} {
-		usual, during := latencies{}, latencies{}
+		usual, during := latencies{}, &loadedRefill{latencies: latencies{}}
 		for range r.rounds {
 			if err := r.runMethods(ctx, r.lightLoad(target.hosts), usual); err != nil {
 				return err
@@ -177,20 +181,32 @@ func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) 
 			return err
 		}
 		for method := range strings.FieldsSeq(loadMethods) {
-			if len(during[method]) == 0 {
+			if len(during.latencies[method]) == 0 {
 				return fmt.Errorf("the refill was too short to measure %s; use more keys", method)
 			}
-			report.latencies = append(report.latencies, fmt.Sprintf("| %s | %s | %.1f | %.1f | **%.2f** | %d |",
-				target.title, method, usual.p99(method), during.p99(method), during.p99(method)/usual.p99(method), moveP99RatioTarget))
+			report.latencies = append(report.latencies, fmt.Sprintf("| %s | %s | %.1f | %.1f | **%.2f** | %d | %.0f |",
+				target.title, method, usual.p99(method), during.p99(method), during.p99(method)/usual.p99(method), moveP99RatioTarget,
+				float64(during.keys)/during.took.Seconds()))
 		}
 	}
 	return nil
 }
 
-// loadDuringRefill runs a short load of each method. It adds a load's latencies to into only if the new node gained
-// keys meanwhile. Otherwise the wait before the first key would make the p99 look better than it is.
-func (r *refiller) loadDuringRefill(ctx context.Context, hosts int, into latencies) error {
+// A loadedRefill sums up the loads during which the new node gained keys. The other loads, such as those before the
+// first key, would make the p99 look better than it is.
+type loadedRefill struct {
+	latencies
+	keys int // gained by the new node
+	took time.Duration
+}
+
+// loadDuringRefill runs a short load of each method. After maxLoadedRefill, it leaves the cluster idle.
+func (r *refiller) loadDuringRefill(ctx context.Context, hosts int, into *loadedRefill) error {
+	if into.took >= maxLoadedRefill {
+		return pause(ctx)
+	}
 	for method := range strings.FieldsSeq(loadMethods) {
+		began := time.Now()
 		before, _ := r.fetchCopies(newNode) // a node that does not answer yet has no keys, and is not ready
 		l := r.lightLoad(hosts)
 		if l.Method = method; !before.ready {
@@ -201,7 +217,8 @@ func (r *refiller) loadDuringRefill(ctx context.Context, hosts int, into latenci
 			return err
 		}
 		if after, _ := r.fetchCopies(newNode); after.keys > before.keys {
-			into[method] = append(into[method], result.All...)
+			into.latencies[method] = append(into.latencies[method], result.All...)
+			into.keys, into.took = into.keys+after.keys-before.keys, into.took+time.Since(began)
 		}
 	}
 	return nil
