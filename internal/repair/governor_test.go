@@ -124,3 +124,13 @@ func TestLoadWithoutAP99DoesNotHoldRepairAtTheBaseRate(t *testing.T) {
 		t.Errorf("the mean speed is %v, want %v", speed, blindSpeedMax)
 	}
 }
+
+// A node that returns takes its share of the writes, which may raise the latency for good. That is not repair's doing.
+func TestFirstPauseReplacesTheBaselineFromBeforeARepair(t *testing.T) {
+	n := newBusySource(speedMax, 0)
+	n.run(3*windowLength, false, false)
+	n.monitor.p99 = func() (reads, writes time.Duration) { return 3 * readP99, writeP99 }
+	if n.run(pauseInterval+8*windowLength, true, true); n.governor.speed != speedMax {
+		t.Errorf("the speed is %v after the first pause, want it to have doubled up to %v", n.governor.speed, speedMax)
+	}
+}

@@ -18,6 +18,10 @@ const (
 	// measured.
 	pauseGrace = 500 * time.Millisecond
 
+	// unseenLatency stands for the part of a client's p99 that the coordinator does not measure: network, HTTP and the
+	// wait for a processor. Without it, jitter that no client notices would count as a slowdown.
+	unseenLatency = time.Millisecond
+
 	baselineWindows = 3   // the baseline is the median of this many windows without repair
 	hangSlowdown    = 100 // reported if requests are in progress, but too few finish to measure their latency
 )
@@ -39,6 +43,7 @@ type latencyMonitor struct {
 	window    time.Time                            // when the current window began
 	disturbed bool                                 // repair was at work in the current window
 	graceOver bool                                 // the current window is a pause whose grace has ended
+	paused    bool                                 // the repair that is under way has had a pause
 	samples   uint8                                // the latest samples, one bit each; 1 means a request in progress
 	quiet     [2][]time.Duration                   // latest p99s without repair, for reads and for writes
 	measured  bool                                 // the latest window had enough requests for a p99
@@ -66,6 +71,12 @@ func (m *latencyMonitor) tick(now time.Time, inProgress bool) {
 
 func (m *latencyMonitor) endWindow(measured p99s) {
 	m.measured, m.slowdown = measured != p99s{} || m.measured && m.graceOver, 0 // the grace shortens a window
+	// Repair often begins because a node has returned. That changes the usual latency, too. So the windows from before
+	// the repair serve only until the first pause.
+	if m.graceOver && !m.paused {
+		m.quiet = [2][]time.Duration{}
+	}
+	m.paused = m.graceOver || m.paused && m.disturbed
 	for i, p99 := range measured {
 		switch {
 		case m.disturbed && !m.graceOver:
@@ -77,7 +88,7 @@ func (m *latencyMonitor) endWindow(measured p99s) {
 		switch baseline := m.baseline(i); {
 		case baseline == 0:
 		case p99 > 0:
-			m.slowdown = max(m.slowdown, float64(p99)/float64(baseline))
+			m.slowdown = max(m.slowdown, float64(p99+unseenLatency)/float64(baseline+unseenLatency))
 		case m.mostlyInProgress():
 			m.slowdown = hangSlowdown
 		}
