@@ -19,7 +19,7 @@ const (
 	// The speed may double while the slowdown is at most this factor.
 	harmlessSlowdown = 1.25
 	// A speed that caused this slowdown is approached slowly the next time. A smaller slowdown is often just noise.
-	harmfulSlowdown = 2
+	harmfulSlowdown = 1.8
 
 	// Few but long requests keep a node busy, yet never give a p99. Once a pause has brought no baseline either, the
 	// speed creeps up to blindSpeedMax.

@@ -206,6 +206,7 @@ func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 					for _, m := range c.nodes {
 						m.busy.Store(true)
 					}
+					c.sleep(3 * time.Second) // a node counts as busy only after some samples
 					c.nodes[tc.downNode].down.Store(false)
 					took[due] = c.waitUntil(2*time.Minute, "all keys are repaired", func() bool {
 						for i := range missed {

@@ -100,17 +100,18 @@ func (r *Repairer) acquireTokens(ctx context.Context, a amount) bool {
 		}
 	}
 	for unpaid := 1.0; unpaid > 0; {
-		var wait time.Duration
-		if wait, unpaid = r.reserve(a, unpaid); wait > 0 && !sleep(ctx, wait) {
+		var wait, paid time.Duration
+		if wait, paid, unpaid = r.reserve(a, unpaid); wait > 0 && !sleep(ctx, wait) {
+			r.refund(paid)
 			return false
 		}
 	}
 	return ctx.Err() == nil
 }
 
-// reserve pays an installment for the unpaid fraction of an amount. It returns how long to wait, and the fraction that
-// is still unpaid. While the governor has paused repair, it pays nothing.
-func (r *Repairer) reserve(a amount, unpaid float64) (wait time.Duration, left float64) {
+// reserve pays an installment for the unpaid fraction of an amount. It returns how long to wait, what it has paid,
+// and the fraction that is still unpaid. While the governor has paused repair, it pays nothing.
+func (r *Repairer) reserve(a amount, unpaid float64) (wait, paid time.Duration, left float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
@@ -118,7 +119,7 @@ func (r *Repairer) reserve(a amount, unpaid float64) (wait time.Duration, left f
 	r.latency.disturb()
 	l := r.limits(now)
 	if pause := pauseLeft(now); l.speed > 0 && pause > 0 {
-		return pause, unpaid
+		return pause, 0, unpaid
 	}
 	cost := time.Duration(unpaid * float64(l.cost(a)))
 	if cost > installmentMax {
@@ -129,7 +130,14 @@ func (r *Repairer) reserve(a amount, unpaid float64) (wait time.Duration, left f
 	if wait > 0 && l.cost(a) > (rateLimits{bytes: l.bytes, peers: l.peers}).cost(a) {
 		r.governor.throttled = true
 	}
-	return wait, left
+	return wait, cost, left
+}
+
+// refund takes back the installment of a caller that has given up, so that later callers do not wait for it.
+func (r *Repairer) refund(paid time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.bucket.paidUntil = r.bucket.paidUntil.Add(-paid)
 }
 
 // limits returns the current limits. The caller holds r.mu.
