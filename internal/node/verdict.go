@@ -145,7 +145,7 @@ func (v verdict) trouble() string {
 	}
 	text := strings.Join(effects, "; ") + " (" + strings.Join(v.causes, "; ") + ")"
 	if v.Count[ring.Unavailable] > 0 {
-		text += ": start the nodes that are down, or repair the network; if their disks are lost, see 'estorajed forget'"
+		text += ": start them, or repair the network; if their disks are lost, see 'estorajed forget'"
 	}
 	return text
 }
