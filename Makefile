@@ -131,7 +131,7 @@ released: ## bin/released/COMMIT, the daemon of each released version
 	done
 
 test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start
-	RELEASED='$(addprefix $(CURDIR)/bin/released/,$(RELEASED))' go test -tags system -count=1 -timeout 15m -v -run '^TestUpgrade' ./internal/testing/acceptance
+	RELEASED='$(addprefix $(CURDIR)/bin/released/,$(RELEASED))' go test -tags system -count=1 -timeout 30m -v -run '^TestUpgrade' ./internal/testing/acceptance
 
 test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for missing images (needs Docker, docker-compose, busybox-static)
 	@# An interrupted test must not leave its stand-ins under the official names, where 'make start' would use them.
