@@ -9,10 +9,10 @@ import (
 // A completeness tracks which of this node's partitions are known to have every chosen record. It serves reports to the
 // operator, and tells the Filler what to copy. Moves do not rest on it; they rest on Verification.
 //
-// A partition becomes incomplete at startup, when this node joins it, when this node is cut off from a majority of its
-// current holders, and when it learns that it has missed writes. Every chosen record is on such a majority. So the
-// partition is complete again once later comparisons cover a majority of the current holders. This node counts if it is
-// one of them.
+// A partition becomes incomplete at startup, and when this node joins it or learns that it has missed writes. So does a
+// partition in which this node is cut off from a majority of the current holders. Every chosen record is on such a
+// majority. So the partition is complete again once later comparisons cover a majority of the current holders. This
+// node counts if it is one of them.
 type completeness struct {
 	node   ring.NodeID
 	copies []localCopy // by partition
