@@ -129,3 +129,17 @@ func TestFillsShareNoPartitionAndBackOff(t *testing.T) {
 		t.Errorf("retried: %v, the obstacle is %q; want a retry that removes the obstacle", ok, f.obstacle())
 	}
 }
+
+// A copy that began empty took no part in earlier purges. So it needs its source's floor, even if its move has ended.
+func TestFillOfAJoinedCopyNeedsTheFloorAfterTheMove(t *testing.T) {
+	for _, joined := range []bool{false, true} {
+		f := NewFiller(1)
+		if joined {
+			f.Update(tableOf(7, "234", "123"))
+		}
+		f.Update(tableOf(8, "123", ""))
+		if fill, ok := f.Next(time.Unix(1, 0), func(ring.NodeID) bool { return true }); !ok || fill.NeedsFloor != joined {
+			t.Errorf("joined: %v; there is a fill: %v, and it needs the floor: %v", joined, ok, fill.NeedsFloor)
+		}
+	}
+}
