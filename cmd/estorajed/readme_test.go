@@ -16,7 +16,7 @@ import (
 const (
 	root            = "../../"
 	rootReadme      = root + "README.md"
-	packagingReadme = root + "packaging/README.md"
+	packagingReadme = root + "packaging/docs/settings.md"
 	internalReadme  = root + "internal/README.md"
 )
 
