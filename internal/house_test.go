@@ -20,12 +20,13 @@ const anyPackage = "*"
 func layers() map[string][]string {
 	return map[string][]string{
 		// pure: no network or disk access
-		"key":       {},
-		"ring":      {"key"},
-		"register":  {"ring"},
-		"stack":     {},
-		"valueio":   {},
-		"inventory": {"key", "register"},
+		"key":          {},
+		"ring":         {"key"},
+		"register":     {"ring"},
+		"stack":        {},
+		"valueio":      {},
+		"inventory":    {"key", "register"},
+		"api/apitypes": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
 		"store":         {"key", "register", "inventory", "valueio", "store/journal", "store/keyfile", "store/vfs"},
 		"store/journal": {"key", "register"},
@@ -46,7 +47,7 @@ func layers() map[string][]string {
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":     {},
-		"api":       {"key", "ring", "register", "security", "socket", "stack"},
+		"api":       {"api/apitypes", "key", "ring", "register", "security", "socket", "stack"},
 		"telemetry": {},
 		"observe":   {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
 		"node":      {anyPackage},

@@ -18,7 +18,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
 
 const maxResponseSize = 16 << 20 // maximum size of a node's response, in bytes
@@ -38,7 +38,7 @@ func (c Config) client() (client, error) {
 }
 
 // forNode returns a client for the API of another node. With TLS, the node's certificate must list the dialed host.
-func (c client) forNode(n api.Node) client {
+func (c client) forNode(n apitypes.Node) client {
 	if n.Scheme != "https" || c.tls == nil {
 		return client{}
 	}

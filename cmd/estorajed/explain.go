@@ -10,12 +10,12 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
 
 // explain prints the nodes that are replicas of a key, and the state of each node's copy.
 func (v *viewCommand) explain(ctx context.Context, c client, address string, stdout io.Writer) error {
-	var placement api.Placement
+	var placement apitypes.Placement
 	if err := c.get(ctx, address, "/_nodes/"+url.PathEscape(v.key)+"?copies=true", &placement); err != nil {
 		return err
 	}
@@ -42,8 +42,8 @@ func (v *viewCommand) explain(ctx context.Context, c client, address string, std
 
 // keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It does so only
 // if every replica reports the key as absent. Otherwise it returns "".
-func (v *viewCommand) keyHint(copies []api.Copy) string {
-	if slices.ContainsFunc(copies, func(c api.Copy) bool { return c.State != "none" }) {
+func (v *viewCommand) keyHint(copies []apitypes.Copy) string {
+	if slices.ContainsFunc(copies, func(c apitypes.Copy) bool { return c.State != "none" }) {
 		return ""
 	}
 	k := v.key
@@ -57,7 +57,7 @@ func (v *viewCommand) keyHint(copies []api.Copy) string {
 }
 
 // summarizeCopies says whether a key's copies agree, and whether clients can read the key.
-func summarizeCopies(copies []api.Copy) string {
+func summarizeCopies(copies []apitypes.Copy) string {
 	states := map[[2]string]int{}
 	known := 0
 	for _, c := range copies {

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
 
 // 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It generates
@@ -45,7 +45,7 @@ func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 		return failUsage(stderr, err)
 	}
 	// -host may name a load balancer or a remote node, so require the server's certificate to list that host.
-	apiClient = apiClient.forNode(api.Node{Scheme: "https"})
+	apiClient = apiClient.forNode(apitypes.Node{Scheme: "https"})
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	g := &loadGenerator{

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
 
 // An overview is a cluster as one node sees it, together with what each of the other nodes says about itself.
 type overview struct {
-	node.Status
+	apitypes.Status
 	Members []nodeRow `json:"members"`
 
 	nodesByTokenDigest map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
@@ -22,7 +22,7 @@ type overview struct {
 
 // A nodeRow is one node of an overview.
 type nodeRow struct {
-	node.Member
+	apitypes.Member
 	Rate       float64 `json:"requests_per_second"`
 	Missed     int     `json:"missed_keys"` // keys whose writes this node missed; the highest count that a peer reports
 	CatchingUp bool    `json:"catching_up"`
@@ -72,7 +72,7 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 	if err := c.get(ctx, address, "/_cluster_status", &o.Status); err != nil {
 		return nil, err
 	}
-	statuses := make([]node.Status, len(o.Status.Members))
+	statuses := make([]apitypes.Status, len(o.Status.Members))
 	var wg sync.WaitGroup
 	for i, m := range o.Status.Members {
 		o.Members = append(o.Members, nodeRow{Member: m, fetchedAt: time.Now()})
@@ -123,7 +123,7 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 }
 
 // addSelfReport fills in the fields that only the node itself knows, using the status that it returned.
-func (r *nodeRow) addSelfReport(status node.Status) {
+func (r *nodeRow) addSelfReport(status apitypes.Status) {
 	for _, self := range status.Members {
 		if self.Name == r.Name && status.Node == r.Name {
 			r.Storage, r.Expected, r.Requests = self.Storage, self.Expected, self.Requests

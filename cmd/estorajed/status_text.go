@@ -10,7 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
 
 // write prints the overview for people: the verdict, a table of the nodes, etcd and the ring, and the moves.
@@ -43,7 +43,7 @@ func (o *overview) summary() []string {
 			lines = append(lines, o.Outlook+".")
 		}
 		problem, label := o.Etcd.Problem, "Trouble: "
-		if outage, ok := strings.CutPrefix(o.Verdict, node.NotAllServed); ok { // Etcd.Problem then begins with the same text
+		if outage, ok := strings.CutPrefix(o.Verdict, apitypes.NotAllServed); ok { // Etcd.Problem then begins with the same text
 			problem, label = strings.TrimPrefix(strings.TrimPrefix(problem, outage), "; "), "Also: "
 		}
 		if problem != "" {
@@ -243,7 +243,7 @@ func (o *overview) writeMoves(w io.Writer) error {
 	return table.Flush()
 }
 
-func route(t node.Transfer) string {
+func route(t apitypes.Transfer) string {
 	switch {
 	case t.From == "":
 		return "to " + t.To

@@ -37,6 +37,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
@@ -92,10 +93,10 @@ type Config struct {
 	// response. Problem returns "" if there is no such problem. Problem may be nil.
 	Problem func() string
 	Metrics http.Handler
-	Nodes   func() []Node                         // for /_nodes_discovery and /_nodes_discovery_plain
-	Locate  func(key.Key) (Placement, error)      // for /_nodes/{key}
-	Copies  func(context.Context, key.Key) []Copy // for /_nodes/{key}?copies=true
-	Status  func() any                            // for /_cluster_status: encoded as JSON
+	Nodes   func() []apitypes.Node                         // for /_nodes_discovery and /_nodes_discovery_plain
+	Locate  func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
+	Copies  func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
+	Status  func() any                                     // for /_cluster_status: encoded as JSON
 	// Remove implements DELETE /_nodes/delete/{node}. The named node hands its partitions to other nodes and leaves the
 	// cluster. Remove returns a status message, or the reason for a refusal.
 	Remove func(ctx context.Context, node string) (string, error)

@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -38,8 +39,8 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 		t.Fatal(err)
 	}
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "up 1\n") })
-	c.Nodes = func() []Node { return nil }
-	c.Locate = func(key.Key) (Placement, error) { return Placement{}, nil }
+	c.Nodes = func() []apitypes.Node { return nil }
+	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
 	c.Status = func() any { return 1 }
 	c.Remove = func(context.Context, string) (string, error) { return "it begins", nil }
 	return c, bearer

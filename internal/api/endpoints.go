@@ -10,9 +10,9 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // Each request's route, one of these constants, is passed to Events.Started and Events.Finished. RouteReserved covers
@@ -102,7 +102,7 @@ func (x *exchange) metrics() error {
 }
 
 func (x *exchange) discovery() error {
-	x.sendJSON(http.StatusOK, map[string][]Node{"nodes": x.server.config.Nodes()})
+	x.sendJSON(http.StatusOK, map[string][]apitypes.Node{"nodes": x.server.config.Nodes()})
 	return nil
 }
 
@@ -146,35 +146,8 @@ func (x *exchange) locate() error {
 	return nil
 }
 
-// A Node is a member of the cluster that serves the API.
-type Node struct {
-	ID      ring.NodeID `json:"id"`
-	Name    string      `json:"name"`
-	Address string      `json:"address"`          // host:port of its API
-	Scheme  string      `json:"scheme,omitempty"` // "https", or "" for http
-}
-
-// Placement describes a key's partition and replicas.
-type Placement struct {
-	Partition int    `json:"partition"`
-	Epoch     uint64 `json:"epoch"`            // version of the table that assigns partitions to nodes
-	Replicas  []Node `json:"replicas"`         // in preference order
-	Copies    []Copy `json:"copies,omitempty"` // in the order of Replicas; set only for ?copies=true
-}
-
-// A Copy describes one replica's copy of a key.
-type Copy struct {
-	Node   string `json:"node"`
-	State  string `json:"state"`            // value, deleted, none, damaged or unknown
-	Reason string `json:"reason,omitempty"` // why the state is damaged or unknown
-	ETag   string `json:"etag,omitempty"`   // the same on all replicas that hold the same version
-	Bytes  int64  `json:"bytes,omitempty"`
-	Type   string `json:"content_type,omitempty"`
-	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks
-}
-
-// SetFromAnswer fills in c from a replica's answer, or from err if the request to the replica failed.
-func (c *Copy) SetFromAnswer(a register.Answer, err error) {
+// DescribeCopy fills in c from a replica's answer, or from err if the request to the replica failed.
+func DescribeCopy(c *apitypes.Copy, a register.Answer, err error) {
 	_, damaged := errors.AsType[*register.DamageError](err)
 	switch {
 	case damaged:

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -27,11 +28,11 @@ func TestEndpointsAnswer(t *testing.T) {
 		}
 		io.WriteString(w, "up 1\n")
 	})
-	nodes := []Node{{1, "n1", "127.0.0.1:8000", ""}, {2, "n2", "127.0.0.2:8000", ""}}
-	c.Nodes = func() []Node { return nodes }
-	c.Locate = func(k key.Key) (Placement, error) {
+	nodes := []apitypes.Node{{ID: 1, Name: "n1", Address: "127.0.0.1:8000"}, {ID: 2, Name: "n2", Address: "127.0.0.2:8000"}}
+	c.Nodes = func() []apitypes.Node { return nodes }
+	c.Locate = func(k key.Key) (apitypes.Placement, error) {
 		located = k
-		return Placement{Partition: 311, Epoch: 4, Replicas: nodes[1:]}, nil
+		return apitypes.Placement{Partition: 311, Epoch: 4, Replicas: nodes[1:]}, nil
 	}
 	c.Status = func() any { return map[string]any{"members": nodes[:1]} }
 	s := newTestServer(t, c)
@@ -138,17 +139,17 @@ func TestCopyReportShowsReplicaState(t *testing.T) {
 		name string
 		a    register.Answer
 		err  error
-		want Copy
+		want apitypes.Copy
 	}{
-		{"a value", shown(register.Data), nil, Copy{State: "value", ETag: entityTag(version), Bytes: 5, Type: "text/plain", Time: "2026-12-18T05:27:08Z"}},
-		{"a tombstone", shown(register.Tombstone), nil, Copy{State: "deleted", ETag: entityTag(version), Time: "2026-12-18T05:27:08Z"}},
-		{"nothing", shown(register.None), nil, Copy{State: "none"}},
-		{"damage", register.Answer{}, &register.DamageError{Where: "f", What: "rot"}, Copy{State: "damaged", Reason: (&register.DamageError{Where: "f", What: "rot"}).Error()}},
-		{"no answer", register.Answer{}, errors.New("it is down"), Copy{State: "unknown", Reason: "it is down"}},
-		{"stale epoch", register.Answer{Reply: register.Stale}, nil, Copy{State: "unknown", Reason: "the replica refused the request: stale"}},
+		{"a value", shown(register.Data), nil, apitypes.Copy{State: "value", ETag: entityTag(version), Bytes: 5, Type: "text/plain", Time: "2026-12-18T05:27:08Z"}},
+		{"a tombstone", shown(register.Tombstone), nil, apitypes.Copy{State: "deleted", ETag: entityTag(version), Time: "2026-12-18T05:27:08Z"}},
+		{"nothing", shown(register.None), nil, apitypes.Copy{State: "none"}},
+		{"damage", register.Answer{}, &register.DamageError{Where: "f", What: "rot"}, apitypes.Copy{State: "damaged", Reason: (&register.DamageError{Where: "f", What: "rot"}).Error()}},
+		{"no answer", register.Answer{}, errors.New("it is down"), apitypes.Copy{State: "unknown", Reason: "it is down"}},
+		{"stale epoch", register.Answer{Reply: register.Stale}, nil, apitypes.Copy{State: "unknown", Reason: "the replica refused the request: stale"}},
 	} {
-		var got Copy
-		if got.SetFromAnswer(tc.a, tc.err); got != tc.want {
+		var got apitypes.Copy
+		if DescribeCopy(&got, tc.a, tc.err); got != tc.want {
 			t.Errorf("%s: got %+v, want %+v", tc.name, got, tc.want)
 		}
 	}

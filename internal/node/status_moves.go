@@ -6,32 +6,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Rebalance is the progress of moving partitions between nodes, and of filling their copies.
-type Rebalance struct {
-	Decider         string     `json:"decides"`                    // the node that starts and completes moves
-	Hold            string     `json:"hold,omitempty"`             // "paused", "canceled", or empty
-	Left            int        `json:"partitions_left"`            // partitions that still have to move, or to be filled
-	Done            int        `json:"partitions_done"`            // partitions finished since this rebalancing began
-	ExpectedSeconds float64    `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
-	WaitReason      string     `json:"waits,omitempty"`            // why no new move can start right now
-	Transfers       []Transfer `json:"transfers,omitempty"`        // the partitions that are left, by pairs of nodes
-}
-
-// A Transfer sums up the partitions that one node has yet to take over from another, begun or not.
-type Transfer struct {
-	From       string `json:"from,omitempty"` // empty if no node gives these partitions up
-	To         string `json:"to,omitempty"`   // empty if the partitions go on with fewer copies
-	Partitions int    `json:"partitions"`
-	Reason     string `json:"reason"`
-	WaitReason string `json:"waits,omitempty"`
-}
-
-func (s *Status) describeMoves(status rebalance.Status, name func(ring.NodeID) string) {
+func describeMoves(s *apitypes.Status, status rebalance.Status, name func(ring.NodeID) string) {
 	joinNames := func(nodes ...ring.NodeID) string {
 		var names []string
 		for _, n := range nodes {
@@ -41,7 +22,7 @@ func (s *Status) describeMoves(status rebalance.Status, name func(ring.NodeID) s
 		}
 		return strings.Join(names, ", ")
 	}
-	s.Rebalance = &Rebalance{
+	s.Rebalance = &apitypes.Rebalance{
 		Decider: joinNames(status.Decider), Left: status.Left, Done: status.Done,
 		ExpectedSeconds: status.TimeLeft.Round(time.Second).Seconds(), WaitReason: status.WaitReason,
 	}
@@ -56,7 +37,9 @@ func (s *Status) describeMoves(status rebalance.Status, name func(ring.NodeID) s
 			m.Partition, joinNames(m.Set.Current...), joinNames(m.Set.Next...), m.Reason, m.Age.Round(time.Second), m.WaitReason))
 	}
 	for _, t := range status.Transfers {
-		s.Rebalance.Transfers = append(s.Rebalance.Transfers, Transfer{joinNames(t.From), joinNames(t.To), t.Partitions, t.Reason, t.WaitReason})
+		s.Rebalance.Transfers = append(s.Rebalance.Transfers, apitypes.Transfer{
+			From: joinNames(t.From), To: joinNames(t.To), Partitions: t.Partitions, Reason: t.Reason, WaitReason: t.WaitReason,
+		})
 		if t.InPlace {
 			s.Moves = append(s.Moves, joinNonEmpty(fmt.Sprintf("%s is copying the missing keys of %d partitions", name(t.To), t.Partitions), t.WaitReason))
 		}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/observe"
@@ -74,7 +75,7 @@ func (n *Node) askAll(ctx context.Context) map[ring.NodeID]inventory.Digests {
 
 // planStop judges the cluster as it would be without m. reports has the nodes that are up. The answer is yes if each of
 // m's partitions keeps a quorum of complete copies, and etcd keeps its quorum.
-func planStop(view *cluster.View, intent cluster.Intent, reports map[ring.NodeID]peer.State, voters []Voter, m cluster.Member) (string, error) {
+func planStop(view *cluster.View, intent cluster.Intent, reports map[ring.NodeID]peer.State, voters []apitypes.Voter, m cluster.Member) (string, error) {
 	wanted := min(view.Settings.Replicas, countHolders(intent.RingMembers(view.Members)))
 	before := newVerdict(view, wanted, reports)
 	after := maps.Clone(before.conditions)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -105,13 +106,10 @@ func (n *Node) assessment() (a ring.Assessment, known bool) {
 	return ring.Assessment{}, false
 }
 
-// NotAllServed begins the verdict during an outage.
-const NotAllServed = "Trouble: "
-
 // String returns the verdict as one sentence, without a full stop.
 func (v verdict) String() string {
 	if !v.Served() {
-		return NotAllServed + v.trouble()
+		return apitypes.NotAllServed + v.trouble()
 	}
 	if v.Count[ring.Degraded] > 0 {
 		return "All keys can be served; " + v.trouble()

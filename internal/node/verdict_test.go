@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/rebalance"
@@ -124,9 +125,9 @@ func TestPlanStop(t *testing.T) {
 		{"the only copy is being drained", &cluster.View{Settings: cluster.Settings{Replicas: 1}, Members: testView(5).Members, Table: testView(5, 5).Table}, "+++++", "+++", 5, notYet, "have not moved"},
 		{"two nodes", testView(2, 1, 2), "++", "++", 1, never, "each key has only 2 copies"},
 	} {
-		var voters []Voter
+		var voters []apitypes.Voter
 		for i, letter := range tc.voters {
-			voters = append(voters, Voter{Name: fmt.Sprint("n", i+1), Healthy: letter == '+', Former: letter == 'x'})
+			voters = append(voters, apitypes.Voter{Name: fmt.Sprint("n", i+1), Healthy: letter == '+', Former: letter == 'x'})
 		}
 		text, err := planStop(tc.view, cluster.Intent{Nodes: map[string]cluster.NodeIntent{"n5": {Drain: true}}}, testReports(tc.nodes), voters, tc.view.Members[tc.stop-1])
 		answer := yes

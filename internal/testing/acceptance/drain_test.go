@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -46,7 +46,7 @@ func testDrainUnderLoad(t *testing.T) {
 	load := c.traffic(t, func(i int) bool { return i != stopped })
 
 	command("drain", harness.NodeName(drained))
-	c.awaitRebalanced(t, drained, func(m node.Member) bool { return m.Drained && m.Partitions == 0 })
+	c.awaitRebalanced(t, drained, func(m apitypes.Member) bool { return m.Drained && m.Partitions == 0 })
 	eventually(t, drainTimeout, func() error {
 		if held := c.storedKeys(t, drained); held != 0 {
 			return fmt.Errorf("the drained node has %d keys, want 0", held)
@@ -54,16 +54,16 @@ func testDrainUnderLoad(t *testing.T) {
 		return nil
 	})
 	command("undrain", harness.NodeName(drained))
-	c.awaitRebalanced(t, drained, func(m node.Member) bool { return !m.Drained && m.Partitions == 24 })
+	c.awaitRebalanced(t, drained, func(m apitypes.Member) bool { return !m.Drained && m.Partitions == 24 })
 
 	if err := c.Nodes[stopped].Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitRebalanced(t, stopped, func(m node.Member) bool { return m.State == "down" && m.Partitions == 0 })
+	c.awaitRebalanced(t, stopped, func(m apitypes.Member) bool { return m.State == "down" && m.Partitions == 0 })
 	if err := c.Nodes[stopped].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitRebalanced(t, stopped, func(m node.Member) bool { return m.Ready && !m.Drained && m.Partitions == 24 })
+	c.awaitRebalanced(t, stopped, func(m apitypes.Member) bool { return m.Ready && !m.Drained && m.Partitions == 24 })
 
 	requests := load.stop()
 	t.Logf("clients sent %d requests", len(requests))
@@ -98,10 +98,10 @@ func testDrainUnderLoad(t *testing.T) {
 
 // awaitRebalanced waits until no partitions are moving and the i-th node's status satisfies cond. It queries the first
 // node.
-func (c testCluster) awaitRebalanced(t *testing.T, i int, cond func(m node.Member) bool) {
+func (c testCluster) awaitRebalanced(t *testing.T, i int, cond func(m apitypes.Member) bool) {
 	t.Helper()
 	eventually(t, drainTimeout, func() error {
-		var s node.Status
+		var s apitypes.Status
 		if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func (c testCluster) awaitRebalanced(t *testing.T, i int, cond func(m node.Membe
 // storedKeys returns how many keys the i-th node has on its disk.
 func (c testCluster) storedKeys(t *testing.T, i int) int {
 	t.Helper()
-	var s node.Status
+	var s apitypes.Status
 	if err := c.getJSON(t.Context(), i, "_cluster_status", &s); err != nil {
 		t.Fatal(err)
 	}

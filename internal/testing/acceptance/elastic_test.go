@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -49,7 +49,7 @@ func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
 			u.ledgerClients = append(u.ledgerClients, harness.NewLedgerClient([]harness.Server{u.balancer}, fmt.Sprintf("owned/%d/", len(u.ledgerClients)), mixedKeys, harness.RequestTimeout, rng, u.recordResult))
 		}
 		awaitFullShare := func(i int) { // waits until the i-th node has its share of partitions and none are moving
-			u.awaitRebalanced(t, i, func(m node.Member) bool { return m.Ready && m.Partitions >= elasticPartitions*3/len(u.Nodes) })
+			u.awaitRebalanced(t, i, func(m apitypes.Member) bool { return m.Ready && m.Partitions >= elasticPartitions*3/len(u.Nodes) })
 		}
 		for i := range initialNodes {
 			all[i].Flags = append(all[i].Flags, adminFlag)

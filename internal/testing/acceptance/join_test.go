@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -42,7 +42,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 			t.Fatal(err)
 		}
 		share := 32 * min(3, i+1) / (i + 1)
-		c.awaitRebalanced(t, i, func(m node.Member) bool { return m.Partitions == share })
+		c.awaitRebalanced(t, i, func(m apitypes.Member) bool { return m.Partitions == share })
 		load.add(c.client(i, outageClients), outageClients)
 	}
 	requests := load.stop()

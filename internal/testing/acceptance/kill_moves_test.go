@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -50,7 +50,7 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 		for _, i := range victims {
 			done := false
 			eventually(t, drainTimeout, func() error {
-				var s node.Status
+				var s apitypes.Status
 				if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 					return err
 				}
@@ -87,7 +87,7 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	kill(48, 1, 3, 2)
-	c.awaitRebalanced(t, 3, func(m node.Member) bool { return m.Partitions == 48 })
+	c.awaitRebalanced(t, 3, func(m apitypes.Member) bool { return m.Partitions == 48 })
 	if out, err := exec.CommandContext(t.Context(), binary, "remove", harness.NodeName(3), adminFlag, c.portFlag()).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -116,7 +116,7 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 
 // checkSeesAllNodes returns an error unless the i-th node is connected with all others.
 func (c testCluster) checkSeesAllNodes(t *testing.T, i int) error {
-	var s node.Status
+	var s apitypes.Status
 	if err := c.getJSON(t.Context(), i, "_cluster_status", &s); err != nil {
 		return err
 	}

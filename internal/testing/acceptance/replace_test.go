@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -49,13 +49,13 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	finishWatch := c.watchVerdicts(t)
 
 	c.replaceDisk(t, 2)
-	c.awaitRebalanced(t, 2, func(m node.Member) bool { return m.Partitions == 32 })
+	c.awaitRebalanced(t, 2, func(m apitypes.Member) bool { return m.Partitions == 32 })
 	c.awaitVoters(3)
 
 	if err := c.Nodes[3].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitRebalanced(t, 3, func(m node.Member) bool { return m.Partitions == 24 })
+	c.awaitRebalanced(t, 3, func(m apitypes.Member) bool { return m.Partitions == 24 })
 	load.add(harness.NewClient(c.startBalancer(), 2*outageClients), 2*outageClients)
 	c.remove(t, 1, adminFlag)
 	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0, 2, 3) })
@@ -200,7 +200,7 @@ func (c testCluster) remove(t *testing.T, i int, adminFlag string) {
 
 // checkVoters returns an error unless the first node reports exactly the given nodes as etcd voters, all healthy.
 func (c testCluster) checkVoters(t *testing.T, want ...int) error {
-	var s node.Status
+	var s apitypes.Status
 	if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 		return err
 	}

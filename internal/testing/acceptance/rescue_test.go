@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -59,7 +59,7 @@ func TestOneDiskIsLeft(t *testing.T) {
 		if err := d.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.awaitRebalanced(t, i+1, func(m node.Member) bool { return m.Partitions == 16 })
+		c.awaitRebalanced(t, i+1, func(m apitypes.Member) bool { return m.Partitions == 16 })
 	}
 	c.awaitVoters(3)
 	finishWatch()
@@ -84,7 +84,7 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	holdsAll := func(m node.Member) bool { return m.Partitions == 16 }
+	holdsAll := func(m apitypes.Member) bool { return m.Partitions == 16 }
 	c.awaitRebalanced(t, 1, holdsAll)
 	for i := range drainKeys {
 		if _, err := c.client(i%2, 1).Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
@@ -142,7 +142,7 @@ func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c.awaitRebalanced(t, 1, func(m node.Member) bool { return m.Partitions == 16 })
+	c.awaitRebalanced(t, 1, func(m apitypes.Member) bool { return m.Partitions == 16 })
 	if _, err := c.client(0, 1).Put(t.Context(), "key", "value"); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -186,7 +186,7 @@ func TestSystemFullNewNodeGivesItsPartitionsBack(t *testing.T) {
 	small.DataPath = filepath.Join(disk, "data")
 	small.Flags = append(small.Flags, "-add", "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(3))
 	c.node(3).start()
-	c.awaitRebalanced(t, 3, func(m node.Member) bool { return m.GaveBack && m.Partitions == 0 })
+	c.awaitRebalanced(t, 3, func(m apitypes.Member) bool { return m.GaveBack && m.Partitions == 0 })
 	c.expect("status", 0, "node_4 gives its partitions back, because its disk is full")
 	c.expect("plan stop node_2 -wait", 0, "may be stopped")
 	c.Nodes[1].Kill()

@@ -1,0 +1,30 @@
+// Package apitypes holds the JSON bodies of the HTTP API. It imports nothing, so a client needs none of the server's
+// code. The names of the fields are released: they may be added to, but never changed.
+package apitypes
+
+// A Node is a member of the cluster that serves the API.
+type Node struct {
+	ID      uint32 `json:"id"`
+	Name    string `json:"name"`
+	Address string `json:"address"`          // host:port of its API
+	Scheme  string `json:"scheme,omitempty"` // "https", or "" for http
+}
+
+// Placement describes a key's partition and replicas.
+type Placement struct {
+	Partition int    `json:"partition"`
+	Epoch     uint64 `json:"epoch"`            // version of the table that assigns partitions to nodes
+	Replicas  []Node `json:"replicas"`         // in preference order
+	Copies    []Copy `json:"copies,omitempty"` // in the order of Replicas; set only for ?copies=true
+}
+
+// A Copy describes one replica's copy of a key.
+type Copy struct {
+	Node   string `json:"node"`
+	State  string `json:"state"`            // value, deleted, none, damaged or unknown
+	Reason string `json:"reason,omitempty"` // why the state is damaged or unknown
+	ETag   string `json:"etag,omitempty"`   // the same on all replicas that hold the same version
+	Bytes  int64  `json:"bytes,omitempty"`
+	Type   string `json:"content_type,omitempty"`
+	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks
+}

@@ -1,0 +1,123 @@
+package apitypes
+
+// A Status is the response body of /_cluster_status: the cluster as this node sees it.
+type Status struct {
+	Cluster        string `json:"cluster"`
+	Node           string `json:"node"` // the node that answers
+	Epoch          uint64 `json:"epoch"`
+	Partitions     int    `json:"partitions"`
+	Replicas       int    `json:"replicas"`            // number of copies of the least replicated partition
+	WantedReplicas int    `json:"configured_replicas"` // the setting -replicas
+
+	// The verdict; see ring.Health. Each partition is counted under its worst state.
+	Verdict     string `json:"verdict"` // one sentence
+	Degraded    int    `json:"degraded_partitions"`
+	Damaged     int    `json:"damaged_partitions"`
+	ReadOnly    int    `json:"read_only_partitions"`
+	Unavailable int    `json:"unavailable_partitions"`
+	Complete    int    `json:"complete_copies"`     // reachable complete copies of the worst partition
+	Survives    int    `json:"failures_survived"`   // further nodes that may fail, whichever they are
+	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
+	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
+
+	Waiting   string     `json:"waiting,omitempty"`
+	Members   []Member   `json:"members"`
+	Moves     []string   `json:"moves"` // one line per moving partition, and one per node that is filling its copies
+	Rebalance *Rebalance `json:"rebalance,omitempty"`
+	Etcd      Etcd       `json:"etcd"`
+	Repair    *Repair    `json:"repair,omitempty"` // the answering node's repair state
+	Tokens    string     `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
+}
+
+// NotAllServed begins the verdict during an outage.
+const NotAllServed = "Trouble: "
+
+// Repair says how a node's copies compare with those of the others.
+type Repair struct {
+	Digest     string       `json:"digest"` // hash of all local copies; equal on nodes that hold the same data
+	CatchingUp bool         `json:"catching_up"`
+	Peers      []PeerCopies `json:"peers"`
+}
+
+// PeerCopies says how a node's copies compare with another node's.
+type PeerCopies struct {
+	Name      string `json:"name"`
+	OwedKeys  int    `json:"owed_keys"`            // keys whose writes the peer missed and has not received yet
+	Differing int    `json:"differing_partitions"` // partitions that differed at the last comparison
+	// AgreedSeconds is the time since the copies of both nodes last matched. It is 0 until the first match after the
+	// peer came up.
+	AgreedSeconds float64 `json:"agreed_seconds,omitempty"`
+}
+
+// A Member describes one node in a Status. Expected, Storage and Requests are set only for the answering node.
+type Member struct {
+	Node
+	State       string  `json:"state"` // "down", "unknown", or one of observe.States
+	Ready       bool    `json:"ready"`
+	Reason      string  `json:"reason,omitempty"` // why it is not ready
+	DownSeconds float64 `json:"down_seconds,omitempty"`
+	Weight      float64 `json:"weight"`
+	Drained     bool    `json:"drained,omitempty"`   // a drain or a removal is in effect
+	Leaving     bool    `json:"leaves,omitempty"`    // the node is being removed from the cluster
+	Full        bool    `json:"full,omitempty"`      // its disk refuses writes for lack of space
+	GaveBack    bool    `json:"gave_back,omitempty"` // it is drained because its disk filled up while it joined
+	Zone        string  `json:"zone,omitempty"`
+	Version     string  `json:"version"`
+	Start       uint64  `json:"start"`           // how often the node has started on its current data directory
+	Epoch       uint64  `json:"epoch,omitempty"` // epoch of the node's ring table
+
+	Partitions int      `json:"partitions"`                      // partitions that the node holds
+	Incomplete int      `json:"incomplete_partitions,omitempty"` // those of them that it is still filling
+	Primary    int      `json:"primary"`                         // partitions whose first replica is this node
+	Expected   float64  `json:"expected_partitions,omitempty"`   // the node's fair share of partitions
+	Storage    *Storage `json:"storage,omitempty"`               // the node's disk
+	Requests   uint64   `json:"requests_total,omitempty"`        // requests for keys since startup
+}
+
+// Storage is the state of a node's disk.
+type Storage struct {
+	Keys       int64 `json:"keys"`
+	Tombstones int64 `json:"tombstones"`
+	Bytes      int64 `json:"bytes"`
+	FreeBytes  int64 `json:"free_bytes"`
+	SizeBytes  int64 `json:"size_bytes"`
+}
+
+// Etcd is the state of etcd, as seen by the answering node.
+type Etcd struct {
+	IsVoter   bool    `json:"votes"` // the answering node is a voter
+	Voters    []Voter `json:"voters"`
+	HasLeader bool    `json:"has_leader"`
+	Connected bool    `json:"connected"` // the answering node has a working watch on etcd
+	Problem   string  `json:"trouble,omitempty"`
+	Revision  int64   `json:"revision"`
+	Bytes     int64   `json:"bytes"`
+}
+
+// A Voter is a node that runs a member of etcd.
+type Voter struct {
+	Name    string `json:"name"`
+	Healthy bool   `json:"healthy"`
+	Leader  bool   `json:"leader,omitempty"`
+	Former  bool   `json:"former,omitempty"` // the node is gone for good; a successor may have its name
+}
+
+// Rebalance is the progress of moving partitions between nodes, and of filling their copies.
+type Rebalance struct {
+	Decider         string     `json:"decides"`                    // the node that starts and completes moves
+	Hold            string     `json:"hold,omitempty"`             // "paused", "canceled", or empty
+	Left            int        `json:"partitions_left"`            // partitions that still have to move, or to be filled
+	Done            int        `json:"partitions_done"`            // partitions finished since this rebalancing began
+	ExpectedSeconds float64    `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
+	WaitReason      string     `json:"waits,omitempty"`            // why no new move can start right now
+	Transfers       []Transfer `json:"transfers,omitempty"`        // the partitions that are left, by pairs of nodes
+}
+
+// A Transfer sums up the partitions that one node has yet to take over from another, begun or not.
+type Transfer struct {
+	From       string `json:"from,omitempty"` // empty if no node gives these partitions up
+	To         string `json:"to,omitempty"`   // empty if the partitions go on with fewer copies
+	Partitions int    `json:"partitions"`
+	Reason     string `json:"reason"`
+	WaitReason string `json:"waits,omitempty"`
+}
