@@ -6,6 +6,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
@@ -91,6 +92,27 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 	t.Logf("%d operations acknowledged, %d power cuts, %.0f checkpoints between them", load.total(), powerCuts, checkpoints)
 	if checkpoints == 0 {
 		t.Error("no checkpoint completed before a power cut, so checkpoints were not tested")
+	}
+}
+
+// Parallel tests start programs all the time. Until its exec, each child holds a copy of every open file.
+func TestSystemImageUnmountsWhileProgramsStart(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	disk := newTestImage(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	var starter sync.WaitGroup
+	defer starter.Wait()
+	defer cancel()
+	starter.Go(func() {
+		for ctx.Err() == nil {
+			_ = harness.RunTool("true")
+		}
+	})
+	for range 20 {
+		disk.must(disk.Mount())
+		disk.must(disk.CutPower())
+		disk.must(disk.Unmount())
 	}
 }
 

@@ -1,9 +1,11 @@
 package harness
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -41,9 +43,17 @@ func (i Image) Create(size int64) error {
 // Mount mounts the file system on Dir.
 func (i Image) Mount() error { return RunTool("mount", "-o", "loop", i.File, i.Dir) }
 
-// Unmount unmounts the file system. No process may have a file open there.
+// busyTimeout bounds the wait for a file system to be released.
+const busyTimeout = 10 * time.Second
+
+// Unmount unmounts the file system. No process may keep a file open there.
+//
+// A child of this process holds a copy of every open file until its exec. So a file that was just closed can keep the
+// file system busy for a moment, and Unmount waits for that.
 func (i Image) Unmount() error {
-	if err := unix.Unmount(i.Dir, 0); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), busyTimeout)
+	defer cancel()
+	if err := Await(ctx, func() error { return unix.Unmount(i.Dir, 0) }); err != nil {
 		return fmt.Errorf("unmount %s: %w", i.Dir, err)
 	}
 	return nil
