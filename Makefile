@@ -147,7 +147,7 @@ debian-tree: ## the Debian root file system that make test-package boots; TREE=f
 	}
 
 test-package: debian-tree ## the Debian package on three machines, from install to purge (needs root, systemd-container, iproute2, lintian and groff-base); TREE as above
-	go test -tags system -count=1 -run Roff ./cmd/estorajed
+	go test -tags system -count=1 -run Roff ./internal/cli
 	@for version in v0-test1 v0-test2; do $(MAKE) -s deb ARCH=$$(go env GOHOSTARCH) VERSION=$$version DEBS=bin/deb/$$version || exit; done
 	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 15m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging
 

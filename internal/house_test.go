@@ -51,6 +51,9 @@ func layers() map[string][]string {
 		"telemetry": {},
 		"observe":   {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
 		"node":      {anyPackage},
+		// entry: the command line
+		"config": {"ring", "cluster"},
+		"cli":    {"config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},
@@ -88,7 +91,7 @@ func allowedImporters() map[string][]string {
 	return map[string][]string{
 		"github.com/prometheus/":          telemetry,
 		"go.opentelemetry.io/":            telemetry,
-		"github.com/hashicorp/go-hclog":   telemetry,
+		"github.com/hashicorp/go-hclog":   append([]string{"cli"}, telemetry...),
 		"go.etcd.io/":                     {"cluster"},
 		"go.uber.org/zap":                 {"cluster"},
 		"google.golang.org/grpc":          {"peer", "peer/wire", "cluster", "telemetry"},

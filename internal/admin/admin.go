@@ -1,7 +1,7 @@
 // Package admin serves the commands that change the cluster. The API port is open to all clients, so these commands use
 // a separate listener that is reachable only from this machine.
 //
-// Handler defines the routes. node/commands.go carries the commands out, and cmd/estorajed/change.go sends them.
+// Handler defines the routes. node/commands.go carries the commands out, and cli/change.go sends them.
 package admin
 
 import (

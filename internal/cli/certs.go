@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/security"
+)
+
+// defaultCertsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.
+const defaultCertsFolder = "certs"
+
+// certsCommand is the command 'estorajed certs'. It issues a certificate for each node or client named in its
+// arguments. Without arguments, it issues one for each node of -initialCluster.
+type certsCommand struct {
+	args       []string // positional arguments: NAME=HOST,HOST... for nodes, NAME for clients
+	forClients bool
+}
+
+// parseCerts separates the arguments of 'estorajed certs' from the flags. For any other command it returns args
+// unchanged and a nil command.
+func parseCerts(args []string) ([]string, *certsCommand, error) {
+	if len(args) == 0 || args[0] != "certs" {
+		return args, nil, nil
+	}
+	c, rest := &certsCommand{}, slices.Clone(args[1:])
+	c.forClients = takeSwitch(&rest, "client")
+	for i := positionalIndex(rest); i >= 0; i = positionalIndex(rest) {
+		c.args = append(c.args, rest[i])
+		rest = slices.Delete(rest, i, i+1)
+	}
+	if c.forClients && len(c.args) == 0 {
+		return nil, nil, errors.New("-client needs the names of the clients: estorajed certs -client NAME")
+	}
+	return rest, c, nil
+}
+
+func (cmd *certsCommand) run(c config.Config, stdout, stderr io.Writer) int {
+	holders, err := cmd.holders(c)
+	if err != nil {
+		return failUsage(stderr, err)
+	}
+	folder := defaultCertsFolder
+	// Only -certs on the command line changes the output folder. The same setting in the environment or the
+	// configuration file is ignored here, because it names the folder from which a node loads its own certificates.
+	if s := c.Setting("certs"); s.OnCommandLine() && c.Certificates != "" {
+		folder = c.Certificates
+	}
+	newCA, err := security.Issue(folder, holders)
+	if err != nil {
+		return failUsage(stderr, err)
+	}
+	if newCA {
+		fmt.Fprintf(stdout, "%s: a new CA. Anyone with ca.key can issue certificates. Store it safely, away from the nodes: you need it to renew or add certificates.\n", folder)
+	}
+	for _, h := range holders {
+		description := "client " + h.Name
+		if len(h.Hosts) > 0 {
+			description = "node " + h.Name + ", for " + strings.Join(h.Hosts, ", ")
+		}
+		fmt.Fprintf(stdout, "%s: %s\n", filepath.Join(folder, h.Name), description)
+	}
+	if cmd.forClients {
+		fmt.Fprintf(stdout, "\nGive each client its folder: curl --cacert ca.crt --cert tls.crt --key tls.key https://...\n")
+		return exitSuccess
+	}
+	fmt.Fprintf(stdout, "\nCopy each node's folder to its machine, and start the node with -certs set to that folder.\nClients need ca.crt: curl --cacert %s https://...\n", filepath.Join(folder, "ca.crt"))
+	return exitSuccess
+}
+
+// holders lists the nodes or clients that get a certificate.
+func (cmd *certsCommand) holders(c config.Config) (list []security.Holder, err error) {
+	add := func(name string, hosts ...string) error {
+		if _, err := config.ParseNodeName(name); err != nil || strings.Trim(name, ".") == "" {
+			return fmt.Errorf("%s: %w", config.Quote(name), cmp.Or(err, errors.New("not a name")))
+		}
+		for _, h := range hosts {
+			if _, err := config.ParseReachableHost(h); err != nil {
+				return fmt.Errorf("%s: %s: %w", name, config.Quote(h), err)
+			}
+		}
+		list = append(list, security.Holder{Name: name, Hosts: hosts})
+		return nil
+	}
+	for _, arg := range cmd.args {
+		name, hosts, found := strings.Cut(arg, "=")
+		switch {
+		case cmd.forClients && found:
+			err = fmt.Errorf("%s: a client has no host: write its name alone", config.Quote(arg))
+		case cmd.forClients:
+			err = add(name)
+		case !found || hosts == "":
+			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", config.Quote(arg))
+		default:
+			err = add(name, nodeHosts(name, strings.Split(hosts, ",")...)...)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if len(list) > 0 {
+		return list, nil
+	}
+	for _, member := range c.InitialCluster {
+		hosts := []string{member.Host}
+		if member.Name == c.Name && c.Host != member.Host {
+			hosts = append(hosts, c.Host)
+		}
+		if err := add(member.Name, nodeHosts(member.Name, hosts...)...); err != nil {
+			return nil, err
+		}
+	}
+	if len(list) == 0 {
+		hostname, _ := os.Hostname()
+		if c, err = c.WithName("", hostname); err == nil {
+			err = add(c.Name, nodeHosts(c.Name, c.Host)...)
+		}
+	}
+	return list, err
+}
+
+// nodeHosts returns the hosts that a node's certificate must cover. These are the given hosts, the node's name and the
+// loopback addresses. The name and the loopback addresses let subcommands connect from the node's own machine.
+func nodeHosts(name string, hosts ...string) []string {
+	for _, extra := range []string{name, "localhost", "127.0.0.1", "::1"} {
+		if _, err := config.ParseHost(extra); err == nil && !slices.Contains(hosts, extra) {
+			hosts = append(hosts, extra)
+		}
+	}
+	return hosts
+}
+
+// openCertificates reads this node's certificates. It returns nil if -certs is not set.
+func openCertificates(c config.Config) (*security.Certificates, error) {
+	if c.Certificates == "" && c.UsesPeerTLS() {
+		return nil, c.Setting("initialCluster").WrapError(errors.New("https:// needs certificates: create them by running 'estorajed certs' with the same -initialCluster, then set -certs to this node's folder"))
+	}
+	if c.Certificates == "" {
+		return nil, nil
+	}
+	loaded, err := security.OpenCertificates(c.Certificates)
+	if err != nil {
+		return nil, c.Setting("certs").WrapError(err)
+	}
+	return loaded, nil
+}

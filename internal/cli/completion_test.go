@@ -1,0 +1,229 @@
+package cli
+
+import (
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/estorajed/estorajed/internal/config"
+)
+
+// choices returns the allowed values of a flag that accepts only a fixed set, and nil for any other flag. It sets an
+// invalid value and extracts the list from the error message.
+func choices(f config.Flag) []string {
+	err := f.Set(&config.Config{}, "?")
+	if err == nil {
+		return nil
+	}
+	match := regexp.MustCompile(`^must be ((?:\w+, )*\w+) or (\w+)$`).FindStringSubmatch(err.Error())
+	if match == nil {
+		return nil
+	}
+	return append(strings.Split(match[1], ", "), match[2])
+}
+
+// switches returns the command's own flags, as listed in its usage line. Completion treats them as taking no value.
+func (c command) switches() []string {
+	return regexp.MustCompile(`-[a-z]+`).FindAllString(c.usage, -1)
+}
+
+// distinctCommands returns each command once. For a command with several usage lines, the first one stands.
+func distinctCommands() []command {
+	return slices.CompactFunc(commands(), func(a, b command) bool { return a.name == b.name })
+}
+
+// bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
+// calls none of that package's functions.
+func bashCompletion(groups []config.FlagGroup) string {
+	var names, freeForm []string
+	flags := []string{"-help", "-version"}
+	var commandCases, valueCases strings.Builder
+	for _, c := range distinctCommands() {
+		names = append(names, c.name)
+		if s := c.switches(); len(s) > 0 {
+			fmt.Fprintf(&commandCases, "\t%s) flags+=' %s' ;;\n", c.name, strings.Join(s, " "))
+		}
+	}
+	for _, g := range groups {
+		for _, f := range g.Flags {
+			flags = append(flags, "-"+f.Name)
+			action := ""
+			switch choices := strings.Join(choices(f), " "); {
+			case f.Placeholder == "":
+				action = "[[ $joined ]] && words='" + choices + "'"
+			case f.Placeholder == "FILE":
+				action = "compopt -o default; return"
+			case f.Placeholder == "FOLDER":
+				action = "compopt -o dirnames; return"
+			case choices != "":
+				action = "words='" + choices + "'"
+			default: // the value is free-form, so there is nothing to suggest
+				freeForm = append(freeForm, "-"+f.Name)
+				continue
+			}
+			fmt.Fprintf(&valueCases, "\t-%s) %s ;;\n", f.Name, action)
+		}
+	}
+	return fmt.Sprintf(`# Completion of estorajed for bash. Written by 'make rewrite'.
+
+_estorajed() {
+	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
+	local flags='%s'
+	COMPREPLY=()
+	# Readline splits -name=value into three words: the flag, '=' and the value.
+	if [[ $word == = ]]; then
+		word= joined=yes
+	elif [[ $before == = ]]; then
+		before=${COMP_WORDS[COMP_CWORD - 2]} joined=yes
+	fi
+	case ${before/#--/-} in
+%s	%s) return ;;
+	esac
+	case ${COMP_WORDS[1]} in
+%s	esac
+	if [[ ! $words ]]; then
+		words=$flags
+		if ((COMP_CWORD == 1)) && [[ $word != -* ]]; then
+			words='%s'
+		elif [[ $word == --* ]]; then
+			dash=-
+		fi
+	fi
+	mapfile -t COMPREPLY < <(compgen -P "$dash" -W "$words" -- "${word#"$dash"}")
+} &&
+	complete -F _estorajed estorajed
+`, strings.Join(flags, " "), valueCases.String(), strings.Join(freeForm, " | "), commandCases.String(), strings.Join(names, " "))
+}
+
+// zshCompletion returns the completion script for zsh, which zsh loads as the body of the function _estorajed.
+func zshCompletion(groups []config.FlagGroup) string {
+	var names, commandCases, flags strings.Builder
+	for _, c := range distinctCommands() {
+		fmt.Fprintf(&names, "\t%s\n", shellQuote(c.name+":"+c.description))
+		var specs []string
+		for _, s := range c.switches() {
+			specs = append(specs, "{-,}"+s)
+		}
+		if strings.HasPrefix(c.usage, "KEY") {
+			specs = append(specs, "'1:KEY: '")
+		}
+		if len(specs) > 0 {
+			fmt.Fprintf(&commandCases, "%s) flags+=(%s) ;;\n", c.name, strings.Join(specs, " "))
+		}
+	}
+	for _, g := range groups {
+		for _, f := range g.Flags {
+			fmt.Fprintf(&flags, "\t%s\n", zshSpec(f))
+		}
+	}
+	return fmt.Sprintf(`#compdef estorajed
+# Completion of estorajed for zsh. Written by 'make rewrite'.
+
+local -a commands flags
+commands=(
+%s)
+flags=(
+	'(- *)'{-,--}{help,version}
+%s)
+if [[ $words[2] != -* ]]; then
+	if ((CURRENT == 2)); then
+		_describe command commands
+		return
+	fi
+	shift words
+	((CURRENT--))
+fi
+case $words[1] in
+%sesac
+_arguments $flags
+`, names.String(), flags.String(), commandCases.String())
+}
+
+// zshSpec describes the flag in the syntax of zsh's _arguments function.
+func zshSpec(f config.Flag) string {
+	separator, placeholder, action := "=", ":"+f.Placeholder, " " // the value follows after a space or '='
+	switch choices := strings.Join(choices(f), " "); {
+	case f.Placeholder == "":
+		separator, placeholder, action = "=-", "::VALUE", "("+choices+")" // the value is optional and must follow '='
+	case f.Placeholder == "FILE":
+		action = "_files"
+	case f.Placeholder == "FOLDER":
+		action = "_files -/"
+	case choices != "":
+		action = "(" + choices + ")"
+	}
+	spec := separator + "[" + strings.NewReplacer(`\`, `\\`, `]`, `\]`, `:`, `\:`).Replace(helpLine(f)) + "]" + placeholder + ":" + action
+	return fmt.Sprintf("'(-%[1]s --%[1]s)'{-,--}%[1]s%[2]s", f.Name, shellQuote(spec))
+}
+
+// shellQuote quotes its argument so that a shell reads it as a single word.
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
+func TestFlagsListTheirChoices(t *testing.T) {
+	for name, want := range map[string]string{
+		"log-level": "trace debug info warn error off", "log-format": "text json", "add": "true false",
+		"port": "", "partitions": "", "weight": "", "name": "", "config": "",
+	} {
+		f, err := config.LookupFlag(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(choices(f), " "); got != want {
+			t.Errorf("-%s takes %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestCompletionInBash(t *testing.T) {
+	for _, tc := range []struct{ line, want string }{ // line is the text before the cursor, with a space wherever readline splits words
+		{"", "check-config health status explain drain undrain remove plan forget certs rescue weight pause cancel resume token load"},
+		{"he", "health"},
+		{"-log", "-log-level -log-format"},
+		{"--log", "--log-level --log-format"},
+		{"health -dr", "-drain-delay -drain-on-stop"},
+		{"-log-level ", "trace debug info warn error off"},
+		{"--log-level = ", "trace debug info warn error off"},
+		{"-log-level =", "trace debug info warn error off"},
+		{"-log-level = w", "warn"},
+		{"-log-format j", "json"},
+		{"-debug -po", "-port"},
+		{"-debug = f", "false"},
+		{"-port ", ""},
+		{"-config /e", "compopt -o default"},
+		{"-dataPath = /v", "compopt -o dirnames"},
+		{"status -w", "-watch -weight"},
+		{"explain -js", "-json"},
+		{"-js", ""},
+	} {
+		args := append([]string{"-c", `
+			source "$1"
+			compopt() { echo compopt "$@"; } # the builtin works only during a real completion
+			COMP_WORDS=(estorajed "${@:2}") COMP_CWORD=$(($# - 1))
+			_estorajed
+			echo "${COMPREPLY[@]}"`, "bash", packagedPath + "completion.bash"}, strings.Split(tc.line, " ")...)
+		out, err := exec.Command("bash", args...).CombinedOutput()
+		got, want := strings.Fields(string(out)), strings.Fields(tc.want)
+		slices.Sort(got)
+		slices.Sort(want)
+		if err != nil || !slices.Equal(got, want) {
+			t.Errorf("estorajed %s: %v, %v; want %v", tc.line, got, err, want)
+		}
+	}
+}
+
+// Testing with bash is enough, because zsh parses single-quoted words in the same way.
+func TestShellQuotingRoundTrip(t *testing.T) {
+	var command, want strings.Builder
+	command.WriteString(`printf '%s\n'`)
+	for _, f := range specialCharFlags()[0].Flags {
+		command.WriteString(" " + shellQuote(f.Description))
+		want.WriteString(f.Description + "\n")
+	}
+	out, err := exec.Command("bash", "-c", command.String()).Output()
+	if err != nil || string(out) != want.String() {
+		t.Errorf("%v\n%s\nwant\n%s", err, out, want.String())
+	}
+}

@@ -1,0 +1,50 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/cluster"
+)
+
+// readDatabaseCommand is an internal subcommand that reads etcd's database to check it for damage. The daemon runs the
+// subcommand in a child process, because reading a single corrupt page may cause a crash.
+const readDatabaseCommand = "read-etcd-database"
+
+const readDatabaseTimeout = time.Minute // timeout for reading the database, which is at most 512 MiB
+
+// selfExecutable refers to the running executable, even after an upgrade has replaced the file on disk.
+const selfExecutable = "/proc/self/exe"
+
+// checkDatabase returns an error if it finds damage in the named etcd database file.
+func checkDatabase(name string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), readDatabaseTimeout)
+	defer cancel()
+	return findDamage(name, exec.CommandContext(ctx, selfExecutable, readDatabaseCommand, name))
+}
+
+// findDamage runs the child process that reads the database. It reports damage only if the child exits on its own with
+// a non-zero status. The child may also fail to start, time out, or be killed for lack of memory. Such failures say
+// nothing about the database, so findDamage returns nil for them.
+func findDamage(name string, cmd *exec.Cmd) error {
+	out, err := cmd.CombinedOutput()
+	if exitErr, ok := errors.AsType[*exec.ExitError](err); !ok || !exitErr.Exited() {
+		return nil
+	}
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	return fmt.Errorf("%s: %s", name, firstLine)
+}
+
+// runReadDatabase is the main function of the child process.
+func runReadDatabase(name string, stderr io.Writer) int {
+	if err := cluster.ReadDatabase(name); err != nil {
+		fmt.Fprintln(stderr, err)
+		return exitFailure
+	}
+	return exitSuccess
+}

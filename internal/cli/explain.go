@@ -1,0 +1,83 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+)
+
+// explain prints the nodes that are replicas of a key, and the state of each node's copy.
+func (v *viewCommand) explain(ctx context.Context, c client, address string, stdout io.Writer) error {
+	var placement apitypes.Placement
+	if err := c.get(ctx, address, "/_nodes/"+url.PathEscape(v.key)+"?copies=true", &placement); err != nil {
+		return err
+	}
+	if v.json {
+		return writeJSON(stdout, placement)
+	}
+	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring at epoch %d.\n\n", printable(v.key), placement.Partition, placement.Epoch)
+	table := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "NODE\tCOPY\tBYTES\tTYPE\tWRITTEN\tETAG")
+	for _, c := range placement.Copies {
+		size := "-"
+		if c.State == "value" {
+			size = fmt.Sprint(c.Bytes)
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", printable(c.Node), c.State, size,
+			printable(cmp.Or(c.Type, "-")), cmp.Or(c.Time, "-"), printable(cmp.Or(c.ETag, c.Reason, "-")))
+	}
+	if err := table.Flush(); err != nil {
+		return err
+	}
+	fmt.Fprintf(stdout, "\n%s%s\n", summarizeCopies(placement.Copies), v.keyHint(placement.Copies))
+	return nil
+}
+
+// keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It does so only
+// if every replica reports the key as absent. Otherwise it returns "".
+func (v *viewCommand) keyHint(copies []apitypes.Copy) string {
+	if slices.ContainsFunc(copies, func(c apitypes.Copy) bool { return c.State != "none" }) {
+		return ""
+	}
+	k := v.key
+	if _, rest, found := strings.Cut(k, "://"); found {
+		_, k, _ = strings.Cut(rest, "/")
+	}
+	if k = strings.TrimPrefix(k, "/"); k == v.key || k == "" {
+		return ""
+	}
+	return fmt.Sprintf(" Give the key without the server address or a leading slash: try estorajed explain %s", printable(k))
+}
+
+// summarizeCopies says whether a key's copies agree, and whether clients can read the key.
+func summarizeCopies(copies []apitypes.Copy) string {
+	states := map[[2]string]int{}
+	known := 0
+	for _, c := range copies {
+		if c.State == "unknown" || c.State == "damaged" {
+			continue
+		}
+		known++
+		states[[2]string{c.State, c.ETag}]++
+	}
+	switch {
+	case known <= len(copies)/2:
+		return "No majority of the copies is available: the key cannot be served, except for eventual reads."
+	case len(states) > 1:
+		return "The copies differ: a write is under way, or a node missed a write and is being repaired. Reads return the newest version that a majority has."
+	case states[[2]string{"none", ""}] == len(copies):
+		return "No node has this key."
+	case states[[2]string{"none", ""}] > 0:
+		return "No node that answers has this key."
+	case known < len(copies):
+		return fmt.Sprintf("%d of %d copies are available and identical. The key is served.", known, len(copies))
+	}
+	return "All copies are the same."
+}

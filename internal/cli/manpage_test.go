@@ -1,0 +1,207 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/config"
+)
+
+// manPage returns the manual page estorajed(8), written with the man(7) macros.
+func manPage(groups []config.FlagGroup) string {
+	var synopsis, descriptions, options strings.Builder
+	for _, c := range commands() {
+		fmt.Fprintf(&synopsis, ".br\n.B estorajed %s\n%s\n", roffText(c.name), roffText(c.usage))
+		fmt.Fprintf(&descriptions, ".TP\n.B %s\n%s\n", roffText(c.name), roffText(c.description))
+	}
+	for _, g := range groups {
+		fmt.Fprintf(&options, ".SS %s\n", roffText(g.Title))
+		for _, f := range g.Flags {
+			value := ""
+			if f.Placeholder != "" {
+				value = ` \fI` + roffText(f.Placeholder) + `\fP`
+			}
+			fmt.Fprintf(&options, ".TP\n\\fB%s\\fP%s\n%s\n", roffText("-"+f.Name), value, roffText(helpLine(f)))
+		}
+	}
+	return fmt.Sprintf(manPageFormat, synopsis.String(), descriptions.String(), options.String())
+}
+
+// helpLine returns the flag's help text and default, on one line.
+func helpLine(f config.Flag) string {
+	return fmt.Sprintf("%s (default: %s)", f.Description, cmp.Or(f.DefaultHelp, f.Default))
+}
+
+// roffText escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc
+// recommends.
+func roffText(text string) string {
+	const width = 80
+	var b strings.Builder
+	length := 0
+	for word := range strings.FieldsSeq(text) {
+		word = roffEscape(word)
+		if length > 0 && length+1+len(word) > width {
+			b.WriteByte('\n')
+			length = 0
+		} else if length > 0 {
+			b.WriteByte(' ')
+			length++
+		}
+		b.WriteString(word)
+		length += len(word)
+	}
+	return b.String()
+}
+
+func roffEscape(word string) string {
+	var b strings.Builder
+	if strings.HasPrefix(word, ".") {
+		b.WriteString(`\&`) // an unescaped dot at the start of a line would invoke a macro
+	}
+	for _, r := range word {
+		switch escape := map[rune]string{'\\': `\(rs`, '-': `\-`, '\'': `\(aq`, '`': `\(ga`, '^': `\(ha`, '~': `\(ti`, '"': `\(dq`}[r]; {
+		case escape != "":
+			b.WriteString(escape)
+		case r > '~':
+			fmt.Fprintf(&b, `\[u%04X]`, r)
+		default:
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}
+
+// manPageFormat is the format string of the manual page. Its three verbs take the synopsis of the commands, their
+// descriptions, and the options. The date in the .TH line is the date of the page's last change.
+const manPageFormat = `.\" Written by 'make rewrite'.
+.TH ESTORAJED 8 2026-12-18 estorajed "System Manager's Manual"
+.SH NAME
+estorajed \- key\-value store over HTTP, on one machine or several
+.SH SYNOPSIS
+.B estorajed
+[flags]
+%s.br
+.B estorajed \-version
+.br
+.B estorajed \-help
+.SH DESCRIPTION
+.B estorajed
+runs one node of a key\-value store.
+Clients write, read and delete keys over HTTP.
+Each key is a file of its own in the data directory.
+.PP
+Several nodes form a cluster, which keeps copies of each key on different nodes.
+Any node answers for any key.
+A write is acknowledged when it is on stable storage
+at a majority of the key\(aqs replicas.
+.PP
+Without
+.BR \-token\-file ,
+anyone who can reach the API may read and write all keys.
+Without
+.BR \-certs ,
+there is no TLS.
+Keep the ports of peers and etcd on a private network,
+and the API behind a proxy.
+.SH COMMANDS
+Without a command,
+.B estorajed
+runs a node in the foreground.
+The other commands take the same flags.
+.BR health ", " status " and " explain
+use these flags to find the node.
+Without
+.BR \-config ", " \-host ", " \-port ", " \-bind " and " \-initialCluster ,
+they read
+.IR /etc/estorajed/estorajed.yaml ,
+if that exists.
+%s.SH OPTIONS
+A flag is written
+.BI \-name\~ value\fR,
+.BI \-name= value
+or
+.BI \-\-name\~ value\fR.
+A flag without a value is a switch.
+%s.SH ENVIRONMENT
+.TP
+.B ESTORAJED_*
+Each flag is also a variable:
+.B \-dataPath
+is
+.BR ESTORAJED_DATA_PATH .
+An empty variable counts as not set.
+The command line wins over the environment,
+which wins over the configuration file.
+.TP
+.B ESTORAJED_TOKEN
+The token that the commands send to a node.
+.TP
+.B OTEL_*
+The standard variables of OpenTelemetry say where traces go
+and how many are kept.
+.TP
+.BR GOMAXPROCS ", " GOGC ", " GOMEMLIMIT
+Limits of the Go runtime.
+.SH FILES
+.TP
+.I /etc/estorajed/estorajed.yaml
+Configuration of the service: one flag per line, without dashes, as in
+.BR "port: 8000" .
+.TP
+.I /var/lib/estorajed
+Data directory of the service.
+.SH EXIT STATUS
+.TP
+.B 0
+Success; a node was stopped by a signal.
+.TP
+.B 1
+A node failed while running, or the queried node is not serving.
+.TP
+.B 2
+Nothing was started: a flag, the configuration or the data directory is wrong.
+.TP
+.B 3
+The node was removed from its cluster, or replaced.
+.SH SIGNALS
+.TP
+.BR SIGTERM ", " SIGINT
+Shut down gracefully:
+.I /_ready
+returns 503 for
+.BR \-drain\-delay ,
+then the listener closes, and requests in progress finish.
+A second signal ends the process at once; no acknowledged write is lost.
+.TP
+.B SIGHUP
+Reload the configuration, and apply the settings that can change at run time,
+such as the log level.
+.SH EXAMPLES
+Write, read and delete a key:
+.PP
+.EX
+curl \-X POST \-d hello http://127.0.0.1:8000/greeting
+curl http://127.0.0.1:8000/greeting
+curl \-X DELETE http://127.0.0.1:8000/greeting
+.EE
+.PP
+Write a file, but only if the key is not there yet:
+.PP
+.EX
+curl \-T cat.png \-H \(aqIf\-None\-Match: *\(aq http://127.0.0.1:8000/cat
+.EE
+.PP
+Check the configuration of the service, and look at its cluster:
+.PP
+.EX
+estorajed check\-config \-config /etc/estorajed/estorajed.yaml
+estorajed status
+.EE
+.SH SEE ALSO
+.BR curl (1),
+.BR journalctl (1),
+.BR systemctl (1)
+.PP
+https://github.com/estorajed/estorajed
+`

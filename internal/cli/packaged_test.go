@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/estorajed/estorajed/internal/config"
+)
+
+const (
+	packagedPath = "../../packaging/deb/"
+	settingsPage = "../../packaging/docs/settings.md"
+)
+
+var rewrite = flag.Bool("rewrite", false, "update the generated files instead of comparing against them")
+
+func TestPackagedFilesMatchTheCode(t *testing.T) {
+	for name, want := range map[string]string{
+		"estorajed.yaml":  exampleConfig(config.FlagGroups()),
+		"estorajed.8":     manPage(config.FlagGroups()),
+		"completion.bash": bashCompletion(config.FlagGroups()),
+		"completion.zsh":  zshCompletion(config.FlagGroups()),
+	} {
+		if *rewrite {
+			if err := os.WriteFile(packagedPath+name, []byte(want), 0o644); err != nil {
+				t.Fatal(err)
+			}
+			continue
+		}
+		if got, err := os.ReadFile(packagedPath + name); err != nil || string(got) != want {
+			t.Errorf("packaging/deb/%s is out of date (read error: %v); run 'make rewrite'", name, err)
+		}
+	}
+}
+
+// A command is a subcommand of estorajed, such as status.
+type command struct {
+	name        string
+	usage       string // synopsis of the command's arguments
+	description string
+}
+
+// commands extracts the subcommands from the help text, the only place that lists them all.
+func commands() (list []command) {
+	var help strings.Builder
+	writeHelp(&help)
+	for _, m := range regexp.MustCompile(`(?m)^ +estorajed ([a-z][a-z-]*) (.*\])\s+(.*)$`).FindAllStringSubmatch(help.String(), -1) {
+		list = append(list, command{m[1], m[2], m[3]})
+	}
+	return list
+}
+
+// exampleConfig returns the file that the Debian package installs as /etc/estorajed/estorajed.yaml. Explanations start
+// with "# ". Commented-out settings start with "#" and no space.
+func exampleConfig(groups []config.FlagGroup) string {
+	var b strings.Builder
+	b.WriteString(`# Configuration of estorajed, see estorajed(8). Commented-out settings show their defaults; remove the '#' to set one.
+#
+# For a cluster, set 'name', 'host' and 'initialCluster', and keep the rest of this file the same on all machines.
+# Then run on each machine:
+#     systemctl enable --now --no-block estorajed
+# 'systemctl reload estorajed' applies the settings that can change at run time, such as the log level.
+# All other settings need 'systemctl restart estorajed'.
+`)
+	for _, g := range groups {
+		fmt.Fprintf(&b, "\n## %s\n", g.Title)
+		for _, f := range g.Flags {
+			switch f.Name {
+			case config.FileFlag: // a configuration file cannot include another file
+			case "dataPath":
+				fmt.Fprintf(&b, `
+# %s
+# The service may write only to this folder. To use another folder, make the user estorajed its owner,
+# and add these lines with 'systemctl edit estorajed':
+#     [Service]
+#     ReadWritePaths=/srv/estorajed
+dataPath: /var/lib/estorajed
+`, helpLine(f))
+			default:
+				fmt.Fprintf(&b, "\n# %s\n#%s: %s\n", helpLine(f), f.Name, config.YAMLScalar(f.Default))
+			}
+		}
+	}
+	return b.String()
+}
+
+// uncommentAll returns the example configuration with every setting uncommented.
+func uncommentAll(example string) string {
+	return regexp.MustCompile(`(?m)^#([A-Za-z])`).ReplaceAllString(example, "$1")
+}
+
+func TestTheExampleConfigurationShowsTheDefaults(t *testing.T) {
+	want, err := config.Parse(strings.Fields("-dataPath /var/lib/estorajed"), nil, config.ReadFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	example := exampleConfig(config.FlagGroups())
+	for name, text := range map[string]string{"unchanged": example, "all settings uncommented": uncommentAll(example)} {
+		got, err := config.Parse(strings.Fields("-config c.yml"), nil, func(string) ([]byte, error) { return []byte(text), nil })
+		if err != nil {
+			t.Errorf("%s: %v", name, err)
+			continue
+		}
+		if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(config.Config{}, "Settings"), cmpopts.IgnoreUnexported(config.Config{})); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+		if notes := got.Notes(config.EnvLookup(nil)); len(notes) > 0 {
+			t.Errorf("%s: got warnings %v, want none", name, notes)
+		}
+	}
+	for _, f := range config.AllFlags() {
+		if f.Name != config.FileFlag && !strings.Contains("\n"+uncommentAll(example), "\n"+f.Name+": ") {
+			t.Errorf("setting %s is missing from the example", f.Name)
+		}
+	}
+}
+
+// specialCharFlags returns a flag table whose defaults and help texts are full of characters that are special in roff,
+// YAML and shells.
+func specialCharFlags() []config.FlagGroup {
+	rng := rand.New(rand.NewPCG(1, 2))
+	text := func() string {
+		special := []rune(`'"\.-#:%$!*~^` + "`" + `()[]{}<>|;,=&@?/+ né–`)
+		word := make([]rune, 1+rng.IntN(12))
+		for i := range word {
+			word[i] = special[rng.IntN(len(special))]
+		}
+		return string(word)
+	}
+	g := config.FlagGroup{Title: "Awkward"}
+	acceptAny := func(*config.Config, string) error { return nil }
+	for i := range 300 {
+		g.Flags = append(g.Flags, config.Flag{Name: fmt.Sprintf("f%d", i), Placeholder: "X", Default: text(), Description: text(), Set: acceptAny})
+	}
+	return []config.FlagGroup{g}
+}
+
+func TestExampleConfigEscapesYAML(t *testing.T) {
+	example := exampleConfig(specialCharFlags())
+	var got map[string]string
+	if err := yaml.Unmarshal([]byte(uncommentAll(example)), &got); err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range specialCharFlags()[0].Flags {
+		if got[f.Name] != f.Default {
+			t.Errorf("default %q became %q", f.Default, got[f.Name])
+		}
+		if !strings.Contains(example, "\n# "+helpLine(f)+"\n") {
+			t.Errorf("help text %q is missing from the example", f.Description)
+		}
+	}
+}
+
+// flagsMarkdown returns the table of all flags for the manual.
+func flagsMarkdown() string {
+	var b strings.Builder
+	b.WriteString("| flag | environment | default | meaning |\n| --- | --- | --- | --- |\n")
+	for _, g := range config.FlagGroups() {
+		for _, f := range g.Flags {
+			fallback := f.DefaultHelp
+			if fallback == "" {
+				fallback = "`" + f.Default + "`"
+			}
+			fmt.Fprintf(&b, "| `-%s` | `%s` | %s | %s |\n", f.Name, f.EnvName(), fallback, f.Description)
+		}
+	}
+	return b.String()
+}
+
+func TestFlagTableMatchesTheCode(t *testing.T) {
+	const begin, end = "<!-- flags: written by 'make rewrite' -->\n", "<!-- end of flags -->\n"
+	page, err := os.ReadFile(settingsPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before, rest, found := strings.Cut(string(page), begin)
+	got, after, closed := strings.Cut(rest, end)
+	if !found || !closed {
+		t.Fatalf("%s lacks the markers %s%s", settingsPage, begin, end)
+	}
+	if got == flagsMarkdown() {
+		return
+	}
+	if !*rewrite {
+		t.Fatalf("the table of flags in %s is out of date; run 'make rewrite'", settingsPage)
+	}
+	if err := os.WriteFile(settingsPage, []byte(before+begin+flagsMarkdown()+end+after), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,198 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"os"
+	"path/filepath"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+	"github.com/coreos/go-systemd/v22/journal"
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/telemetry"
+)
+
+// serve runs the node until ctx ends, and returns the exit code. On SIGHUP it calls readConfig to reload the
+// configuration.
+func serve(ctx context.Context, build Build, c config.Config, readConfig func() (config.Config, error), environ []string, stdout, stderr io.Writer) int {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	reloads := newReloader(c, readConfig)
+	daemon.SdNotify(false, "STATUS=starting: reading "+printable(c.DataPath))
+	getenv := config.EnvLookup(environ)
+	tuneRuntime(getenv)
+	metrics := observe.NewMetrics(observe.Build{Version: build.Version, Revision: build.Revision})
+	logger, err := telemetry.NewLogger(telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: stderr, Getenv: getenv, Journal: journal.Send}, metrics.Metrics)
+	if err != nil {
+		return failUsage(stderr, err)
+	}
+	certificates, err := openCertificates(c)
+	if err != nil {
+		return failUsage(stderr, err)
+	}
+	tokens, err := openTokens(c)
+	if err != nil {
+		return failUsage(stderr, err)
+	}
+	directory, err := datadir.Open(c.DataPath)
+	if err != nil {
+		return failUsage(stderr, err)
+	}
+	storedName := ""
+	if directory.Identity != nil {
+		storedName = directory.Identity.Name
+	}
+	host, _ := os.Hostname() // "" on error, which matters only if no node name is configured or stored
+	if c, err = c.WithName(storedName, host); err != nil {
+		directory.Close()
+		return failUsage(stderr, err)
+	}
+	var n *node.Node
+	nc := nodeConfig(c, build)
+	nc.Directory, nc.Metrics, nc.Logger, nc.Getenv, nc.Tokens = directory, metrics, logger, getenv, tokens
+	nc.Certificates, nc.PlainText, nc.Mutual = certificates, c.TLS == config.TLSOptional, c.TLS == config.TLSMutual
+	if c.UsesPeerTLS() {
+		if err := certificates.CheckNode(c.Host, c.Self().Host); err != nil {
+			directory.Close()
+			return failUsage(stderr, c.Setting("certs").WrapError(err))
+		}
+		nc.Network = security.NewNetwork(certificates, nc.PlainText, func(address string, err error) {
+			logger.Warn("a connection to a node-to-node port was refused", "address", address, "error", err)
+		})
+	}
+	nc.Serving = func() {
+		daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS="+printable(n.Condition()))
+		printGreeting(stdout, n.Address(), c)
+	}
+	if n, err = node.Open(ctx, nc); err != nil {
+		return failUsage(stderr, err)
+	}
+	logWarnings(c, logger, getenv)
+	if certificates != nil && !c.UsesPeerTLS() {
+		if err := certificates.VerifyHostname(c.Host); err != nil {
+			logger.Warn("the certificate is not valid for -host, so other machines may refuse this node", "host", c.Host, "error", err)
+		}
+	}
+	logger.Info("starting", "name", c.Name, "address", n.Address(), "data", c.DataPath, "version", build.Version)
+	reloads.logger, reloads.setTraceSample, reloads.setRepairRate = logger, n.SetTraceSample, n.SetRepairRate
+	go reloads.run(ctx, stop)
+	if tokens != nil && tokens.Count() == 0 {
+		logger.Warn("the token file has no tokens, so no client can use this node: make one with 'estorajed token'", "file", c.TokenFile)
+	}
+	if tokens != nil {
+		go tokens.Watch(ctx, func(count int, err error) {
+			if err != nil {
+				logger.Error("the token file has changed but cannot be loaded; the previous tokens stay in use", "error", err)
+				return
+			}
+			logger.Info("the token file was read again", "tokens", count)
+		})
+	}
+	reportCtx, stopReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown
+	defer stopReports()
+	go reportToSystemd(reportCtx, n, c.DrainDelay)
+	defer context.AfterFunc(ctx, func() { daemon.SdNotify(false, stoppingMessage(c.DrainDelay)) })()
+	if err := n.Run(ctx); err != nil {
+		if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok {
+			if code := failUsage(stderr, refusal); !refusal.Removed {
+				return code
+			}
+			return exitRemoved
+		}
+		if refusal, ok := errors.AsType[*datadir.Error](err); ok {
+			return failUsage(stderr, refusal)
+		}
+		logger.Error("stopped with an error", "error", err)
+		return exitFailure
+	}
+	logger.Info("stopped")
+	return exitSuccess
+}
+
+// nodeConfig converts the settings to a node.Config. The caller adds the directory, the logger and other resources.
+func nodeConfig(c config.Config, b Build) node.Config {
+	var initial []cluster.Initial
+	for _, m := range c.InitialCluster {
+		initial = append(initial, cluster.Initial{Name: m.Name, Host: m.Host, Port: m.Port})
+	}
+	return node.Config{
+		Settings: datadir.Settings{
+			Name:       c.Name,
+			Partitions: c.ClusterSetting("partitions", c.Partitions),
+			Replicas:   c.ClusterSetting("replicas", c.Replicas),
+			MaxVoters:  c.ClusterSetting("max-voters", c.MaxVoters),
+		},
+		Host: c.Host, Bind: c.Bind, Port: c.Port, PeerPort: c.PeerPort, AdminPort: c.AdminPort,
+		EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort, CheckDatabase: checkDatabase,
+		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, ReplaceAfter: c.ReplaceAfter,
+		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
+		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate,
+		OpenMetrics: c.OpenMetrics, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
+		Version: b.Version, Revision: b.Revision,
+	}
+}
+
+// logWarnings logs a warning for each setting that may not do what the user intended.
+func logWarnings(c config.Config, logger hclog.Logger, getenv func(string) string) {
+	for _, note := range c.Notes(getenv) {
+		logger.Warn("a setting may not do what you intended", "setting", note.Setting, "why", note.Why)
+	}
+	if c.Bind == "" && c.Setting("bind").IsDefault() {
+		logger.Warn("listening on all interfaces, as -host is not an IP address; give the address to listen on with -bind", "host", c.Host)
+	}
+	if a, err := netip.ParseAddr(c.Bind); err == nil && a.IsLoopback() || c.Bind == "localhost" {
+		return
+	}
+	apiAccess := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access"
+	peerAccess := "anyone who can reach the peer and etcd ports may change everything: keep these ports on a private network, or see 'estorajed certs'"
+	if c.TokenFile != "" {
+		apiAccess = "clients need a token"
+	} else if c.Certificates != "" && c.TLS == config.TLSMutual {
+		apiAccess = "clients need a certificate"
+	}
+	if c.UsesPeerTLS() && c.TLS != config.TLSOptional {
+		peerAccess = "connections to the peer and etcd ports need a certificate"
+	}
+	logger.Warn("other machines may reach this node", "api", apiAccess, "between_nodes", peerAccess)
+}
+
+// failUsage prints the error that keeps a command from starting, and returns the exit code.
+func failUsage(stderr io.Writer, err error) int {
+	priority := ""
+	if telemetry.IsJournal(stderr, os.Getenv("JOURNAL_STREAM")) {
+		priority = "<3>" // marks the line as an error for journald; see sd-daemon(3)
+	}
+	fmt.Fprintf(stderr, "%sestorajed: %v\n", priority, err)
+	return exitUsage
+}
+
+// printGreeting prints the node's address and a few curl commands to try.
+func printGreeting(stdout io.Writer, address string, c config.Config) {
+	curl, url := "curl", "http://"+address
+	if c.Certificates != "" {
+		curl, url = curl+" --cacert "+filepath.Join(c.Certificates, "ca.crt"), "https://"+address
+		if c.TLS == config.TLSMutual {
+			curl += " --cert " + filepath.Join(c.Certificates, "tls.crt") + " --key " + filepath.Join(c.Certificates, "tls.key")
+		}
+	}
+	if c.TokenFile != "" {
+		curl += ` -H "Authorization: Bearer $ESTORAJED_TOKEN"`
+	}
+	fmt.Fprintf(stdout, `estorajed serves on %[1]s. Try:
+
+  %[2]s -X POST -d 'hello' %[3]s/greeting
+  %[2]s %[3]s/greeting
+  %[2]s -X DELETE %[3]s/greeting
+
+`, address, curl, url)
+}

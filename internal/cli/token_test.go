@@ -1,0 +1,122 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/estorajed/estorajed/internal/security"
+)
+
+func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
+	for _, tc := range []struct {
+		args string
+		rest string
+		want security.Token
+	}{
+		{"token shop -read= -write=orders/ -write carts/", "health", security.Token{Name: "shop", Read: security.Prefixes{""}, Write: security.Prefixes{"orders/", "carts/"}}},
+		{"token -token-file f --admin shop --metrics", "health -token-file f", security.Token{Name: "shop", Metrics: true, Admin: true}},
+		{"token --read x -token-file=f read", "health -token-file=f", security.Token{Name: "read", Read: security.Prefixes{"x"}}},
+	} {
+		rest, cmd, err := parseToken(strings.Fields(tc.args))
+		if err != nil || !slices.Equal(rest, strings.Fields(tc.rest)) {
+			t.Errorf("%q: remaining arguments %q, error %v; want %q", tc.args, rest, err, tc.rest)
+		} else if diff := cmp.Diff(tc.want, cmd.token); diff != "" {
+			t.Errorf("%q: %s", tc.args, diff)
+		}
+	}
+	for args, want := range map[string]string{
+		"token":                    "token needs a name",
+		"token -read=":             "token needs a name",
+		"token shop":               "the token shop has no permissions",
+		"token shop -read":         "-read needs a key prefix",
+		"token -read -write= shop": "for all keys write -read=",
+		"token shop -read=/orders": "write -read=orders",
+		"token a/b -admin":         `the name "a/b"`,
+	} {
+		if _, _, err := parseToken(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", args, err, want)
+		}
+	}
+}
+
+func TestTokenIsPrintedOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "tokens.yaml")
+	var out, stderr strings.Builder
+	if code := Run(t.Context(), Build{}, []string{"token", "shop", "-read=", "-token-file", path}, nil, &out, &stderr); code != exitSuccess {
+		t.Fatalf("exit code %d: %s", code, stderr.String())
+	}
+	tokens, err := security.OpenTokens(path)
+	if err != nil || tokens.Find(strings.TrimSuffix(out.String(), "\n")) == nil || strings.Contains(stderr.String(), "esto_") {
+		t.Errorf("error %v, stdout %q, stderr %q; want a valid token on stdout only", err, out.String(), stderr.String())
+	}
+	for args, want := range map[string]string{
+		"token shop -read= -token-file " + path: "it already has a token named shop:",
+		"token shop -read=":                     "give -token-file FILE",
+		"token a -admin -token-file /none/t":    "/none: no such file",
+	} {
+		stderr.Reset()
+		if code := Run(t.Context(), Build{}, strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), want) {
+			t.Errorf("%s: exit code %d, stderr %q; want %d, %q", args, code, stderr.String(), exitUsage, want)
+		}
+	}
+}
+
+func TestBrokenTokenFileEndsTheStart(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "tokens.yaml")
+	if err := os.WriteFile(path, []byte("a:\n  reed: x\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, command := range []string{"check-config", "-debug"} {
+		var stderr strings.Builder
+		args := []string{command, "-port", "8000", "-dataPath", t.TempDir(), "-token-file", path}
+		if code := Run(t.Context(), Build{}, args, nil, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), "line 2: reed is unknown") {
+			t.Errorf("%s: exit code %d, stderr %q; want a usage error about line 2", command, code, stderr.String())
+		}
+	}
+}
+
+func TestCommandsSendTheirToken(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.Header.Get("Authorization") {
+		case "":
+			w.WriteHeader(http.StatusUnauthorized)
+			fmt.Fprint(w, `{"error":"a token is needed"}`)
+		case "Bearer weak":
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprint(w, `{"error":"the token lacks the scope read"}`)
+		default:
+			fmt.Fprint(w, `{"partition":1,"copies":[{"node":"n","state":"none"}]}`)
+		}
+	}))
+	defer node.Close()
+	port := node.Listener.Addr().(*net.TCPAddr).Port
+	for _, tc := range []struct {
+		token, command string
+		code           int
+		want           string
+	}{
+		{"", "explain k", exitFailure, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens\n"},
+		{"weak", "explain k", exitFailure, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
+		{"strong\n", "explain k", exitSuccess, ""},
+		{"", "status", exitFailure, "set ESTORAJED_TOKEN"},
+		{"", "drain node_1", exitFailure, "set ESTORAJED_TOKEN"},
+		{"", "load", exitFailure, "set ESTORAJED_TOKEN"},
+		{"weak", "load", exitFailure, "put another token into ESTORAJED_TOKEN"},
+	} {
+		t.Setenv("ESTORAJED_TOKEN", tc.token)
+		code, _, stderr := runCommand(t, port, strings.Fields(tc.command)...)
+		if code != tc.code || !strings.HasSuffix(stderr, tc.want) && tc.command == "explain k" || !strings.Contains(stderr, tc.want) || strings.Count(stderr, "\n") > 1 {
+			t.Errorf("%s with token %q: exit code %d, stderr %q; want %d, %q", tc.command, tc.token, code, stderr, tc.code, tc.want)
+		}
+	}
+}

@@ -1,0 +1,237 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestViewCommandsAreSplitFromNodeFlags(t *testing.T) {
+	for _, tc := range []struct {
+		args string
+		rest string
+		view *viewCommand
+	}{
+		{"-port 8100", "-port 8100", nil},
+		{"status", "health", &viewCommand{}},
+		{"status -watch -port 8100 --json", "health -port 8100", &viewCommand{watch: true, json: true}},
+		{"explain some/key -port 8100", "health -port 8100", &viewCommand{key: "some/key"}},
+		{"explain -port 8100 some/key", "health -port 8100", &viewCommand{key: "some/key"}},
+		{"explain -port 8100 some/key -json", "health -port 8100", &viewCommand{key: "some/key", json: true}},
+		{"explain -port=8100 -debug k --json", "health -port=8100 -debug", &viewCommand{key: "k", json: true}},
+		{"explain -odd", "health", &viewCommand{key: "-odd"}},
+		{"explain -json k", "health", &viewCommand{key: "k", json: true}},
+		{"explain -help", "-help", nil},
+	} {
+		rest, v, err := parseView(strings.Fields(tc.args))
+		if err != nil || !slices.Equal(rest, strings.Fields(tc.rest)) || (v == nil) != (tc.view == nil) || v != nil && *v != *tc.view {
+			t.Errorf("parseView(%q) = %q, %+v, %v; want %q, %+v", tc.args, rest, v, err, tc.rest, tc.view)
+		}
+	}
+	if _, _, err := parseView([]string{"explain"}); err == nil {
+		t.Error("'explain' without a key was accepted; want an error")
+	}
+}
+
+// startFakeNode starts a fake node and returns its port. The map gives the response body for each request URI. The word
+// ADDRESS in a body is replaced with the fake node's address.
+func startFakeNode(t *testing.T, responses map[string]string) (port int) {
+	t.Helper()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, known := responses[r.URL.RequestURI()]
+		if !known {
+			w.WriteHeader(http.StatusNotFound)
+			body = `{"error":"there is no ` + r.URL.Path + `"}`
+		}
+		fmt.Fprint(w, strings.ReplaceAll(body, "ADDRESS", r.Host))
+	}))
+	t.Cleanup(s.Close)
+	return s.Listener.Addr().(*net.TCPAddr).Port
+}
+
+// runCommand runs a subcommand against the node on the given port, and returns its exit code and output.
+func runCommand(t *testing.T, port int, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
+	var out, errs strings.Builder
+	code = Run(t.Context(), Build{}, append(args, "-port", fmt.Sprint(port)), nil, &out, &errs)
+	return code, out.String(), errs.String()
+}
+
+const threeNodes = `{"cluster":"c","node":"node_1","epoch":4,"partitions":1024,"replicas":3,"degraded_partitions":1024,
+	"verdict":"All keys can be served; 1024 of 1024 partitions are missing a copy","members":[
+	{"name":"node_2","address":"ADDRESS","state":"down","down_seconds":61,"partitions":1024},
+	{"name":"node_1","address":"ADDRESS","state":"serving","ready":true,"partitions":1024,"expected_partitions":1024,"version":"v1\u001b[2J",
+	 "storage":{"keys":12,"bytes":2097152,"free_bytes":80,"size_bytes":100},"requests_total":7}],
+	"etcd":{"voters":[{"name":"node_1","healthy":true,"leader":true},{"name":"node_2"}]},
+	"repair":{"peers":[{"name":"node_2","owed_keys":3}]}}`
+
+func TestStatusHasOneRowPerNode(t *testing.T) {
+	port := startFakeNode(t, map[string]string{"/_cluster_status": threeNodes})
+	code, stdout, errs := runCommand(t, port, "status")
+	if code != exitSuccess {
+		t.Fatalf("exit code %d: %s", code, errs)
+	}
+	for _, want := range []string{
+		"1 of 2 nodes serve. All keys can be served; 1024 of 1024 partitions are missing a copy.",
+		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -          v1 [2J",
+		"node_2  down for 1m1s   1024        -         -     -      -          -           3 keys",
+		"etcd: 1 of 2 voters are healthy (node_1), node_1 leads. Not healthy: node_2.",
+	} {
+		if !strings.Contains(strings.Join(strings.Fields(stdout), " "), strings.Join(strings.Fields(want), " ")) {
+			t.Errorf("%q is missing in\n%s", want, stdout)
+		}
+	}
+	_, stdout, _ = runCommand(t, port, "status", "-json")
+	var parsed struct {
+		Members []struct {
+			Name   string
+			Missed int `json:"missed_keys"`
+		}
+	}
+	if err := json.Unmarshal([]byte(stdout), &parsed); err != nil || len(parsed.Members) != 2 || parsed.Members[1].Missed != 3 {
+		t.Errorf("status -json gave %+v, %v; want two members, the second with 3 missed keys", parsed, err)
+	}
+}
+
+func TestStatusOnABadDay(t *testing.T) {
+	for _, tc := range []struct{ name, status, want string }{
+		{
+			"a disk is being refilled", `{"node":"n1","epoch":9,"partitions":64,"replicas":3,"configured_replicas":3,"degraded_partitions":48,
+			"verdict":"All keys can be served; 48 are missing","outlook":"The copies will be back in about 1m30s","zone_risk":"zone east is vital",
+			"members":[{"name":"n1","state":"serving","ready":true,"partitions":64,"weight":1,"zone":"east","version":"v2"},
+				{"name":"n3","address":"ADDRESS","state":"serving","ready":true,"partitions":32,"incomplete_partitions":16,"weight":2.5,"version":"v2"}],
+			"rebalance":{"partitions_left":48,"partitions_done":16,"expected_seconds":90,"transfers":[
+				{"from":"the former n3","to":"n3","partitions":32,"reason":"it is gone"},{"to":"n3","partitions":16,"reason":"it lacks keys","waits":"n1 is slow"}]},
+			"etcd":{"voters":[{"name":"n1","healthy":true,"leader":true},{"name":"n3","former":true}]}}`,
+			`2 of 2 nodes serve. All keys can be served; 48 are missing.
+The cluster may not survive one more failure.
+The copies will be back in about 1m30s.
+Too few zones: zone east is vital.
+
+NODE  STATE    PARTITIONS  EXPECTED  KEYS  DATA  DISK FREE  REQUESTS/S  TO REPAIR      VERSION  ZONE  WEIGHT
+n1    serving  64          -         -     -     -          -           -              v2       east  1
+n3    serving  32          -         -     -     -          -           16 partitions  v2       -     2.5
+
+etcd: 1 of 2 voters are healthy (n1), n1 leads. Not healthy: the former n3.
+Ring: epoch 9, 64 partitions, 3 copies of each key.
+
+Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 1m30s to go.
+  from the former n3 to n3  32 partitions  because it is gone
+  to n3                     16 partitions  because it lacks keys; n1 is slow
+`,
+		},
+		{
+			"an outage is said once", `{"unavailable_partitions":1,"verdict":"Trouble: too few","etcd":{"trouble":"too few; no quorum"}}`,
+			"0 of 0 nodes serve. Trouble: too few.\nAlso: no quorum.\n\n",
+		},
+		{"all is well", `{"verdict":"All keys can be served","failures_survived":2}`, "0 of 0 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\n"},
+		{"an older release is not taken at its word", `{"node":"n1"}`, "0 of 0 nodes serve. n1 reports no trouble, but its release does not count lost copies"},
+	} {
+		o, err := fetchOverview(t.Context(), client{}, fmt.Sprint("127.0.0.1:", startFakeNode(t, map[string]string{"/_cluster_status": tc.status})), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		if err := o.write(&out); err != nil || !strings.HasPrefix(out.String(), tc.want) {
+			t.Errorf("%s: error %v, output:\n%s\nwant it to begin with:\n%s", tc.name, err, out.String(), tc.want)
+		}
+	}
+}
+
+func TestStatusShowsMovesOfConnectedDecider(t *testing.T) {
+	type peer struct {
+		decider   string
+		connected bool
+	}
+	for _, tc := range []struct {
+		name  string
+		peers [2]peer // n1 and n2; the command asks n3
+		want  string
+	}{
+		{"the first node has lost etcd", [2]peer{{"n1", false}, {"n2", true}}, "n2"},
+		{"the second node has lost etcd", [2]peer{{"n1", true}, {"n2", false}}, "n1"},
+		{"the first of two connected deciders wins", [2]peer{{"n1", true}, {"n2", true}}, "n1"},
+		{"no node has taken over yet", [2]peer{{"n1", false}, {"n1", true}}, "n1"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			var members []string
+			for i, p := range tc.peers {
+				port := startFakeNode(t, map[string]string{"/_cluster_status": fmt.Sprintf(
+					`{"node":"n%d","moves":["seen by n%[1]d"],"rebalance":{"decides":%q},"etcd":{"connected":%t}}`,
+					i+1, p.decider, p.connected)})
+				members = append(members, fmt.Sprintf(`{"name":"n%d","address":"127.0.0.1:%d"}`, i+1, port))
+			}
+			port := startFakeNode(t, map[string]string{"/_cluster_status": `{"node":"n3","members":[` + strings.Join(members, ",") + `]}`})
+			o, err := fetchOverview(t.Context(), client{}, fmt.Sprint("127.0.0.1:", port), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if want := []string{"seen by " + tc.want}; !slices.Equal(o.Moves, want) {
+				t.Errorf("the moves are %q, want %q", o.Moves, want)
+			}
+		})
+	}
+}
+
+func TestWatchShowsRatesBetweenSamples(t *testing.T) {
+	began := time.Now()
+	row := func(requests uint64, start uint64, seconds int) nodeRow {
+		r := nodeRow{fetchedAt: began.Add(time.Duration(seconds) * time.Second)}
+		r.Name, r.Requests, r.Start = "n", requests, start
+		return r
+	}
+	for _, tc := range []struct {
+		name   string
+		before nodeRow
+		want   float64
+	}{
+		{"two seconds", row(100, 1, 0), 450},
+		{"restarted meanwhile", row(100, 0, 0), 0},
+	} {
+		now := &overview{Members: []nodeRow{row(1000, 1, 2)}}
+		now.computeRates(&overview{Members: []nodeRow{tc.before}})
+		if got := now.Members[0].Rate; got != tc.want {
+			t.Errorf("%s: rate %v, want %v", tc.name, got, tc.want)
+		}
+	}
+}
+
+func TestExplainInterpretsTheCopies(t *testing.T) {
+	copyJSON := func(state, etag string) string {
+		return fmt.Sprintf(`{"node":"n","state":%q,"etag":%q,"bytes":5}`, state, etag)
+	}
+	for _, tc := range []struct{ copies, want string }{
+		{copyJSON("value", "1") + "," + copyJSON("value", "1") + "," + copyJSON("value", "1"), "All copies are the same."},
+		{copyJSON("none", "") + "," + copyJSON("none", "") + "," + copyJSON("none", ""), "No node has this key."},
+		{copyJSON("none", "") + "," + copyJSON("unknown", "") + "," + copyJSON("none", ""), "No node that answers has this key."},
+		{copyJSON("value", "2") + "," + copyJSON("value", "1") + "," + copyJSON("value", "2"), "The copies differ"},
+		{copyJSON("value", "1") + "," + copyJSON("value", "1") + "," + copyJSON("unknown", ""), "2 of 3 copies are available"},
+		{copyJSON("value", "1") + "," + copyJSON("damaged", "") + "," + copyJSON("unknown", ""), "cannot be served"},
+	} {
+		port := startFakeNode(t, map[string]string{"/_nodes/a%2F%3F%20b?copies=true": `{"partition":311,"epoch":4,"copies":[` + tc.copies + `]}`})
+		code, stdout, errs := runCommand(t, port, "explain", "a/? b")
+		if code != exitSuccess || !strings.Contains(stdout, "a/? b belongs to partition 311") || !strings.Contains(stdout, tc.want) {
+			t.Errorf("exit code %d, want %q:\n%s%s", code, tc.want, stdout, errs)
+		}
+	}
+	if code, _, errs := runCommand(t, startFakeNode(t, nil), "explain", "k"); code != exitFailure || !strings.Contains(errs, "there is no /_nodes/k") {
+		t.Errorf("after a 404: exit code %d, stderr %q; want a failure with the node's error text", code, errs)
+	}
+}
+
+func TestExplainSuggestsTheKeyForAPath(t *testing.T) {
+	none := `{"partition":1,"epoch":4,"copies":[{"node":"n","state":"none"}]}`
+	port := startFakeNode(t, map[string]string{"/_nodes/%2Fa%2Fb?copies=true": none, "/_nodes/http:%2F%2Fh:8000%2Fa%2Fb?copies=true": none, "/_nodes/a%2Fb?copies=true": none})
+	for arg, wantHint := range map[string]bool{"/a/b": true, "http://h:8000/a/b": true, "a/b": false} {
+		code, stdout, errs := runCommand(t, port, "explain", arg)
+		if code != exitSuccess || strings.HasSuffix(stdout, ": try estorajed explain a/b\n") != wantHint {
+			t.Errorf("%s: exit code %d, want a hint: %v\n%s%s", arg, code, wantHint, stdout, errs)
+		}
+	}
+}

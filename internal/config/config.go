@@ -1,0 +1,244 @@
+// Package config turns flags, environment variables and a YAML file into a validated Config. flags.go has the table of
+// all flags, and config.go merges their sources.
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// A Config holds the parsed and validated settings from the command line, the environment and the configuration file.
+// Its fields correspond to the rows of the table in flags.go.
+type Config struct {
+	Command  Command
+	Settings []Setting // every flag as text, with its origin, in the order of the table
+
+	Name         string // if no name is configured, Name is empty until Config.WithName sets it
+	DataPath     string
+	Host         string // IP address or host name by which peers reach this node
+	Port         int
+	Bind         string // IP address or host name to listen on; "" is all interfaces, as in package net
+	Certificates string // folder that holds the certificates; empty if TLS is off
+	TLS          string // required, optional or mutual
+	DrainDelay   time.Duration
+	StallTimeout time.Duration // how long a client may make no progress before it is disconnected
+	TokenFile    string        // empty if clients need no token
+	OpenMetrics  bool
+	MaxValueSize int64 // bytes
+	Partitions   int   // a power of two
+
+	LogLevel     string // an hclog level in lower case
+	LogFormat    string // text or json
+	TraceSample  float64
+	OTLPEndpoint string // empty if not configured
+
+	InitialCluster []Member
+	Add            bool // join a running cluster
+	PeerPort       int
+	AdminPort      int // 0 if admin commands are disabled
+	EtcdClientPort int
+	EtcdPeerPort   int
+	Replicas       int
+	MaxVoters      int
+	Zone           string // empty if the node has no zone
+	Weight         float64
+	ReplaceAfter   time.Duration
+	DrainOnStop    bool
+	RepairRate     int64 // bytes per second; 0 means no limit
+	ScrubPeriod    time.Duration
+
+	debug           bool // the -debug flag; derive applies it to LogLevel
+	literalDataPath bool // ~ or $NAME in DataPath was left unexpanded; withDataPath explains why
+}
+
+// A Command is what the daemon is asked to do.
+type Command int
+
+// Serve is the default command.
+const (
+	Serve Command = iota
+	CheckConfig
+	Health
+	Load
+	Help
+	Version
+)
+
+// A Setting is one flag's value as text, with its origin.
+type Setting struct {
+	Name string
+	Text string
+	From string // the origin: a flag, an environment variable, a file and line, or "default"
+
+	rank       rank   // the precedence of the origin
+	overridden string // if the flag was given twice, the earlier value that was overridden
+}
+
+// InstalledFile is the configuration file that the Debian package installs. Subcommands that contact a node read this
+// file by default. They skip it if a flag or environment variable names another file or gives the node's address.
+const InstalledFile = "/etc/estorajed/estorajed.yaml"
+
+// Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and an
+// optional configuration file. The command line takes precedence over the environment, the environment over the file,
+// and the file over the defaults.
+//
+// With -help or -version the result holds only the Command. Errors are one-line messages for the user, and lead to exit
+// code 2.
+func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (Config, error) {
+	command, flagSettings, err := fromArgs(args)
+	if err != nil || command == Help || command == Version {
+		return Config{Command: command}, err
+	}
+	envSettings, err := fromEnvironment(environ)
+	if err != nil {
+		return Config{}, err
+	}
+	var fileSettings settings
+	path := resolveSetting(FileFlag, "", flagSettings, envSettings)
+	if path.Text == "" && command == Health && !anySet([]string{"host", "port", "bind", "initialCluster"}, flagSettings, envSettings) {
+		if _, err := readFile(InstalledFile); !errors.Is(err, fs.ErrNotExist) {
+			path.Text = InstalledFile
+		}
+	}
+	if path.Text != "" {
+		if fileSettings, err = fromFile(path, EnvLookup(environ), readFile); err != nil {
+			return Config{}, err
+		}
+	}
+
+	c := Config{Command: command}
+	for _, f := range AllFlags() {
+		s := resolveSetting(f.Name, f.Default, flagSettings, envSettings, fileSettings)
+		if f.Name != "dataPath" { // a folder name may start or end with spaces or quotes; see withDataPath
+			s.Text = trimValue(s.Text)
+		}
+		if err := f.Set(&c, s.Text); err != nil {
+			return Config{}, s.WrapError(err)
+		}
+		c.Settings = append(c.Settings, s)
+	}
+	c.derive()
+	if err := c.check(); err != nil {
+		return Config{}, err
+	}
+	if c.Name != "" { // if the name is not known yet, WithName calls applyInitialCluster later
+		if err := c.applyInitialCluster(); err != nil {
+			return Config{}, err
+		}
+	}
+	return c, nil
+}
+
+// WithName returns c with the node's name filled in. It prefers the configured name, then the name stored in the data
+// directory, then the host name. Errors are one-line messages for the user, and lead to exit code 2.
+func (c Config) WithName(stored, hostname string) (Config, error) {
+	switch {
+	case c.Name != "":
+	case stored != "":
+		c.Name = stored
+	default:
+		if _, err := ParseNodeName(hostname); err != nil {
+			return Config{}, fmt.Errorf("the host name %s is not a valid node name (%w): choose a name with -name", Quote(hostname), err)
+		}
+		c.Name = hostname
+	}
+	c.Settings = slices.Clone(c.Settings)
+	if err := c.applyInitialCluster(); err != nil {
+		return Config{}, err
+	}
+	return c, nil
+}
+
+// derive fills in the settings that are computed from other settings.
+func (c *Config) derive() {
+	debug, level, bind := c.Setting("debug"), c.Setting("log-level"), c.Setting("bind")
+	if c.debug && debug.rank >= level.rank {
+		c.LogLevel = "debug"
+		level.Text, level.From, level.rank = c.LogLevel, debug.From, debug.rank
+	}
+	if c.Setting("admin-port").rank == rankDefault && slices.Contains([]int{c.Port, c.PeerPort, c.EtcdClientPort, c.EtcdPeerPort}, c.AdminPort) {
+		c.AdminPort = 0 // another listener uses the default admin port, so admin commands are disabled
+	}
+	if bind.Text == "" {
+		bind.rank = rankDefault
+	}
+	if bind.rank == rankDefault {
+		c.Bind = ""
+		if _, err := netip.ParseAddr(c.Host); err == nil {
+			c.Bind = c.Host
+		}
+		bind.Text = cmp.Or(c.Bind, "*")
+	}
+}
+
+// check finds conflicts between flags.
+func (c Config) check() error {
+	if err := c.checkPorts(); err != nil {
+		return err
+	}
+	return c.checkAdd()
+}
+
+func (c Config) checkPorts() error {
+	ports := map[int]string{}
+	for _, p := range []struct {
+		name string
+		port int
+	}{{"port", c.Port}, {"peer-port", c.PeerPort}, {"admin-port", c.AdminPort}, {"etcd-client-port", c.EtcdClientPort}, {"etcd-peer-port", c.EtcdPeerPort}} {
+		if other, taken := ports[p.port]; taken {
+			return c.Setting(p.name).WrapError(fmt.Errorf("-%s is set to the same port; each listener needs a port of its own", other))
+		}
+		ports[p.port] = p.name
+	}
+	return nil
+}
+
+// Setting returns the Setting of the named flag. It panics if there is no such flag.
+func (c *Config) Setting(name string) *Setting {
+	for i := range c.Settings {
+		if c.Settings[i].Name == name {
+			return &c.Settings[i]
+		}
+	}
+	panic("no flag -" + name + " in the table")
+}
+
+// IsDefault reports whether no source gave the setting.
+func (s Setting) IsDefault() bool { return s.rank == rankDefault }
+
+// OnCommandLine reports whether the setting was given as a flag.
+func (s Setting) OnCommandLine() bool { return s.rank == rankFlag }
+
+// WrapError wraps err with the setting's name, value and origin.
+func (s Setting) WrapError(err error) error {
+	hint := confusableHint(s.Text)
+	if s.rank == rankFlag || s.rank == rankDefault {
+		return fmt.Errorf("-%s %s: %w%s", s.Name, Quote(s.Text), err, hint)
+	}
+	return fmt.Errorf("-%s %s (from %s): %w%s", s.Name, Quote(s.Text), s.From, err, hint)
+}
+
+// LocalAddress returns the address at which a process on the same machine reaches the API of this node.
+func (c Config) LocalAddress() string {
+	host := cmp.Or(c.Bind, "127.0.0.1")
+	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
+		host = "127.0.0.1"
+		if a.Is6() {
+			host = "::1"
+		}
+	}
+	return net.JoinHostPort(host, strconv.Itoa(c.Port))
+}
+
+// SelectsNode reports whether the user gave a setting that tells one node from another.
+func (c Config) SelectsNode() bool {
+	return slices.ContainsFunc([]string{FileFlag, "name", "dataPath", "host", "port", "bind", "initialCluster"},
+		func(name string) bool { return c.Setting(name).rank != rankDefault })
+}

@@ -1,0 +1,167 @@
+package config
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// fromFile reads the YAML file that -config names. Each line sets one flag, written without its leading dash.
+func fromFile(path Setting, getenv func(string) string, readFile func(string) ([]byte, error)) (settings, error) {
+	b, err := readFile(path.Text)
+	if errors.Is(err, fs.ErrNotExist) { // expand ~ and $NAME only if the literal path does not exist
+		expanded, expandErr := expandPath(path.Text, getenv)
+		if expandErr != nil {
+			return nil, path.WrapError(expandErr)
+		}
+		if expanded != path.Text {
+			path.Text = expanded
+			b, err = readFile(expanded)
+		}
+	}
+	if err != nil {
+		return nil, path.WrapError(err)
+	}
+	text := decodeText(b)
+	decoder := yaml.NewDecoder(strings.NewReader(text))
+	var document, extra yaml.Node
+	syntaxError := func(err error) error { // replaces err with findMistake's clearer message, if there is one
+		if line, problem := findMistake(text); problem != "" {
+			return fmt.Errorf("%s, line %d: %s", Quote(path.Text), line, problem)
+		}
+		return path.WrapError(err)
+	}
+	if err := decoder.Decode(&document); err == io.EOF {
+		return nil, nil // the file is empty or has only comments
+	} else if err != nil {
+		return nil, syntaxError(oneLine(err))
+	}
+	if err := decoder.Decode(&extra); err != io.EOF {
+		return nil, path.WrapError(errors.New("holds more than one document"))
+	}
+	mapping := document.Content[0]
+	if mapping.Tag == "!!null" {
+		return nil, nil
+	}
+	if mapping.Kind != yaml.MappingNode {
+		return nil, syntaxError(fmt.Errorf("line %d: write one setting per line, as in 'port: 8000'", mapping.Line))
+	}
+	return settingsFromMapping(mapping, Quote(path.Text))
+}
+
+// settingsFromMapping converts the key-value pairs of a configuration file's YAML mapping to settings.
+func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
+	found, firstLine := settings{}, map[string]int{}
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		name, line := pair[0].Value, pair[0].Line
+		location := fmt.Sprintf("%s, line %d", file, line)
+		switch _, err := LookupFlag(name); {
+		case err != nil:
+			return nil, fmt.Errorf("%s: %s is not a setting%s%s", location, Quote(name), suggestion(name, func(f Flag) string { return f.Name }), confusableHint(name))
+		case name == FileFlag:
+			return nil, fmt.Errorf("%s: a configuration file cannot include another file", location)
+		case firstLine[name] != 0:
+			return nil, fmt.Errorf("%s: %s is set twice, first on line %d", location, name, firstLine[name])
+		case pair[1].Kind != yaml.ScalarNode || pair[1].Tag == "!!null":
+			return nil, fmt.Errorf("%s: %s needs one value, as in '%s: VALUE'", location, name, name)
+		case strings.ContainsRune(pair[1].Value, utf8.RuneError):
+			return nil, fmt.Errorf("%s: %s has a character that is not UTF-8: save the file as UTF-8", location, name)
+		}
+		firstLine[name] = line
+		found[name] = Setting{Name: name, Text: pair[1].Value, From: location, rank: rankFile}
+	}
+	return found, nil
+}
+
+// decodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and
+// any line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
+func decodeText(b []byte) string {
+	littleEndian, bigEndian := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
+	// Detect UTF-16 without a byte-order mark. Settings are ASCII text, so in UTF-16 every second byte is zero.
+	if len(b) >= 2 && !littleEndian && !bigEndian {
+		littleEndian, bigEndian = b[0] != 0 && b[1] == 0, b[0] == 0 && b[1] != 0
+	}
+	text := string(b)
+	if littleEndian || bigEndian {
+		var units []uint16
+		for pair := range slices.Chunk(b[:len(b)/2*2], 2) {
+			if littleEndian {
+				units = append(units, binary.LittleEndian.Uint16(pair))
+			} else {
+				units = append(units, binary.BigEndian.Uint16(pair))
+			}
+		}
+		text = string(utf16.Decode(units))
+	}
+	text = strings.ToValidUTF8(text, string(utf8.RuneError))
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+}
+
+// findMistake looks for common typing and copy-paste mistakes. It returns the first line with such a mistake, and says
+// what is wrong. findMistake runs only on an invalid file, to replace the YAML parser's cryptic message.
+func findMistake(text string) (line int, problem string) {
+	setting := regexp.MustCompile(`^([A-Za-z-]+)\s*([=:])(\S?)`)
+	reserved := regexp.MustCompile(`^([A-Za-z-]+): +([*&!%@{[][^ ]*)`) // characters that have a meaning in YAML
+	for raw := range strings.Lines(text) {
+		line++
+		raw = strings.TrimRight(raw, "\n")
+		trimmed := strings.TrimLeftFunc(raw, unicode.IsSpace)
+		indent := raw[:len(raw)-len(trimmed)]
+		match := setting.FindStringSubmatch(trimmed)
+		switch {
+		case trimmed == "" || trimmed[0] == '#':
+		case strings.HasPrefix(trimmed, "```") || strings.HasPrefix(trimmed, "~~~"):
+			return line, "this is a Markdown code fence: remove the line"
+		case strings.Contains(indent, "\t"):
+			return line, "the line begins with a tab: remove the indentation"
+		case confusableHint(indent) != "":
+			return line, "the line begins with an unusual whitespace character" + confusableHint(indent)
+		case match != nil && match[2] == "=":
+			return line, fmt.Sprintf("write '%s: VALUE', with a colon", match[1])
+		case match != nil && match[3] != "":
+			return line, fmt.Sprintf("write '%s: VALUE', with a space after the colon%s", match[1], confusableHint(match[3]))
+		case indent != "" && match != nil:
+			return line, "begin settings at the start of the line"
+		case reserved.MatchString(trimmed):
+			return line, "put the value in quotes: " + reserved.ReplaceAllString(reserved.FindString(trimmed), `$1: "$2"`)
+		case match == nil && confusableHint(raw) != "":
+			return line, "this is not a setting" + confusableHint(raw)
+		}
+	}
+	return 0, ""
+}
+
+// ReadFile reads a configuration file of at most 1 MiB.
+func ReadFile(path string) ([]byte, error) {
+	const limit = 1 << 20 // bytes
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, errors.Unwrap(err) // drop the path, which the caller adds to the message
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if err != nil {
+		return nil, errors.Unwrap(err)
+	}
+	if len(text) > limit {
+		return nil, fmt.Errorf("longer than %s", formatExactSize(limit))
+	}
+	return text, nil
+}
+
+// oneLine removes the "yaml: " prefix and all line breaks from a YAML error.
+func oneLine(err error) error {
+	return errors.New(strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), "yaml: ")), " "))
+}
