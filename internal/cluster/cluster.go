@@ -90,9 +90,6 @@ type Events struct {
 	Defragmented      func(before, after int64, err error)      // etcd was defragmented; database sizes in bytes
 }
 
-// WeightMax is the largest weight of a member.
-const WeightMax = 1e6
-
 // A Member is a node, as all nodes see it.
 type Member struct {
 	Node           ring.NodeID `json:"node"`

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // Each function below parses one kind of flag value. Its error says which values are allowed. The caller adds the
@@ -117,8 +117,8 @@ func parseFloat(text string) (float64, error) {
 
 func parseWeight(text string) (float64, error) {
 	v, err := parseFloat(text)
-	if err != nil || v <= 0 || v > cluster.WeightMax {
-		return 0, fmt.Errorf("must be a number above 0, at most %.0f", float64(cluster.WeightMax))
+	if err != nil || v <= 0 || v > ring.ConfiguredWeightMax {
+		return 0, fmt.Errorf("must be a number above 0, at most %.0f", float64(ring.ConfiguredWeightMax))
 	}
 	return v, nil
 }

@@ -197,8 +197,8 @@ func requestWeight(intent *cluster.Intent, members []cluster.Member, node string
 	if err != nil {
 		return 0, err
 	}
-	if !(weight >= 0 && weight <= cluster.WeightMax) { // negated so that NaN is refused, too
-		return 0, fmt.Errorf("the weight must be more than 0 and at most %.0f, or 0 to restore the node's configured weight; nothing was changed", cluster.WeightMax)
+	if !(weight >= 0 && weight <= ring.ConfiguredWeightMax) { // negated so that NaN is refused, too
+		return 0, fmt.Errorf("the weight must be more than 0 and at most %.0f, or 0 to restore the node's configured weight; nothing was changed", ring.ConfiguredWeightMax)
 	}
 	if nodeIntent.Weight, nodeIntent.FlagWeight = weight, m.Weight; weight == 0 {
 		nodeIntent.FlagWeight = 0

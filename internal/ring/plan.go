@@ -10,6 +10,9 @@ import (
 // WeightMax is the largest weight of a member.
 const WeightMax = 1 << 20
 
+// ConfiguredWeightMax is the largest weight that an operator can give a node.
+const ConfiguredWeightMax = 1e6
+
 // State is a member's lifecycle state.
 type State uint8
 
