@@ -41,7 +41,7 @@ func (m *Metrics) KeyRequests() uint64 {
 	sum := 0.0
 	for method := range Methods.Values {
 		for code := range Codes.Values {
-			sum += m.HTTPRequests.At(RouteKey, method, code).Value()
+			sum += telemetry.Count(m.HTTPRequests.At(RouteKey, method, code))
 		}
 	}
 	return uint64(sum)

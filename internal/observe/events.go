@@ -60,7 +60,7 @@ func (o *Observer) StoreEvents() store.Events {
 		},
 		Scrubbed: func(bytes int64, damage error) {
 			m.ScrubFiles.At(doneOrFailed(damage)).Inc()
-			m.ScrubBytes.At().Add(bytes)
+			m.ScrubBytes.At().Add(float64(bytes))
 		},
 		ScrubCompleted: func(status store.ScrubStatus) {
 			m.ScrubPasses.At(Done).Inc()

@@ -26,7 +26,7 @@ func (o *Observer) syncedCallback() func(store.Synced) {
 		}
 		syncs[Done].Inc()
 		batchSize.Observe(float64(s.Entries), commit)
-		written.Add(int64(s.Bytes))
+		written.Add(float64(s.Bytes))
 	}
 }
 

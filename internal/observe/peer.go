@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
@@ -36,7 +37,7 @@ func (o *Observer) Extract(ctx context.Context, traceparent string) context.Cont
 // refused.
 func (o *Observer) PeerEvents() peer.Events {
 	m := o.metrics
-	var messages [peer.KindFetch + 1][2]*telemetry.Counter
+	var messages [peer.KindFetch + 1][2]prometheus.Counter
 	for k := range messages {
 		for direction := range messages[k] {
 			messages[k][direction] = m.PeerMessages.At(Messages.Index(peer.Kind(k).String()), direction)
@@ -48,7 +49,7 @@ func (o *Observer) PeerEvents() peer.Events {
 		Message: func(k peer.Kind, out bool) { messages[k][directionIndex(out)].Inc() },
 		Frame: func(out bool, bytes int) {
 			m.PeerFrames.At(directionIndex(out)).Inc()
-			m.PeerBytes.At(directionIndex(out)).Add(int64(bytes))
+			m.PeerBytes.At(directionIndex(out)).Add(float64(bytes))
 		},
 		Refused: func(reason, from, text string) {
 			m.PeerRefusals.At(Refusals.Index(reason)).Inc()
@@ -147,7 +148,7 @@ var (
 type peerCall struct {
 	span     telemetry.Span
 	trace    telemetry.Trace
-	duration telemetry.Histogram
+	duration *telemetry.Histogram
 	start    stopwatch
 }
 

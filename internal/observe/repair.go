@@ -53,7 +53,7 @@ func (o *Observer) RepairEvents() repair.Events {
 		},
 		Key: func(ctx context.Context, k key.Key, cause repair.Cause, result repair.Result, bytes int64, err error) {
 			m.RepairKeys.At(RepairCauses.Index(string(cause)), RepairResults.Index(string(result))).Inc()
-			repairedBytes.Add(bytes)
+			repairedBytes.Add(float64(bytes))
 			switch {
 			case result == repair.Blocked:
 				logBlocked(ctx, k, err)
@@ -65,7 +65,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			o.logger.Info("this node has caught up with the other replicas", "took", took.Round(time.Millisecond).String())
 		},
 		Round:  o.roundCallback(),
-		Listed: func(_ ring.NodeID, entries int) { listed.Add(int64(entries)) },
+		Listed: func(_ ring.NodeID, entries int) { listed.Add(float64(entries)) },
 		Purging: func(_ context.Context, _ key.Key, err error) {
 			m.TombstonesProven.At(doneOrFailed(err)).Inc()
 		},
@@ -125,8 +125,8 @@ func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 		}
 		m.RepairRounds.At(result).Inc()
 		if r.Err == nil {
-			m.RepairPartitions.At(RepairEqual).Add(int64(r.Partitions - r.Divergent))
-			m.RepairPartitions.At(RepairDivergent).Add(int64(r.Divergent))
+			m.RepairPartitions.At(RepairEqual).Add(float64(r.Partitions - r.Divergent))
+			m.RepairPartitions.At(RepairDivergent).Add(float64(r.Divergent))
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (s *sink) span(t *testing.T, name string) *otlp.Span {
 func wantSpans(t *testing.T, m *Metrics, want map[int]float64) {
 	t.Helper()
 	for i, n := range want {
-		if got := m.Spans.At(i).Value(); got != n {
+		if got := Count(m.Spans.At(i)); got != n {
 			t.Errorf("%v spans %s, want %v", got, SpanResults.Values[i], n)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 )
 
@@ -30,8 +31,8 @@ type exportQueue struct {
 	flushInterval time.Duration // interval at which a partial batch is sent
 	exportTimeout time.Duration // time limit for sending one batch
 
-	ended, exported, failed, dropped *Counter
-	exportDuration                   Histogram
+	ended, exported, failed, dropped prometheus.Counter
+	exportDuration                   *Histogram
 
 	lastSuccessMillis atomic.Int64 // time of the last successful export, in Unix milliseconds
 	batchFull         chan struct{}
@@ -156,10 +157,10 @@ func (q *exportQueue) send(b batch) {
 	err := q.client.UploadTraces(ctx, q.buildRequest(b.spans))
 	q.exportDuration.Observe(time.Since(start).Seconds(), Trace{})
 	if err != nil {
-		q.failed.Add(int64(b.n))
+		q.failed.Add(float64(b.n))
 		q.errorLog.Handle(fmt.Errorf("traces export: %w", err))
 	} else {
-		q.exported.Add(int64(b.n))
+		q.exported.Add(float64(b.n))
 		q.lastSuccessMillis.Store(time.Now().UnixMilli())
 	}
 	q.mu.Lock()

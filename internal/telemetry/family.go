@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // A Family holds the handles of one metric, one for each combination of its label values. A handle is the counter,
@@ -15,9 +16,9 @@ type Family[H any] struct {
 
 // These families are updated as events happen, rather than during a scrape.
 type (
-	Counters   = Family[*Counter]
-	Gauges     = Family[*Gauge]
-	Histograms = Family[Histogram]
+	Counters   = Family[prometheus.Counter]
+	Gauges     = Family[prometheus.Gauge]
+	Histograms = Family[*Histogram]
 )
 
 // At returns the handle for one series. It takes one argument per label, in the order of Metric.Labels. Each argument
@@ -28,6 +29,13 @@ func (f *Family[H]) At(indexes ...int) H {
 		panic("telemetry: Family.At was called with the wrong number of labels")
 	}
 	return f.handles[flatIndex(f.sizes, indexes)]
+}
+
+// Count returns the current value of a counter.
+func Count(c prometheus.Counter) float64 {
+	var m dto.Metric
+	_ = c.Write(&m) // fails only for an unknown type of metric
+	return m.GetCounter().GetValue()
 }
 
 // fill creates the handles for all combinations of label values. Combinations that Metric.Fold merges into one series

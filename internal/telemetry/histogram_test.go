@@ -2,158 +2,70 @@ package telemetry
 
 import (
 	"math"
-	"math/rand/v2"
-	"sync"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-	"github.com/google/go-cmp/cmp/cmpopts"
-	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 )
 
-// Scrapers must see what client_golang would have shown them.
-func TestHistogramEqualsThatOfTheLibrary(t *testing.T) {
-	for _, bounds := range [][]float64{DurationBuckets(), {256, 1 << 10, 1 << 12, 1 << 14, 1 << 26}, {1, 2, 4, 8, 16, 32, 64, 128}} {
-		ours := newSeries(newScale(bounds), nil, false)
-		desc := prometheus.NewDesc("x", "x", nil, nil)
-		theirs := prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "x", Help: "x", Buckets: bounds, NativeHistogramBucketFactor: 1.1, NativeHistogramZeroThreshold: math.Exp2(float64(newScale(bounds).lowest) / bucketsPerDoubling),
-		})
-		compare := func() {
-			t.Helper()
-			var got, want dto.Metric
-			m, err := ours.scrape(desc)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := m.Write(&got); err != nil {
-				t.Fatal(err)
-			}
-			if err := theirs.Write(&want); err != nil {
-				t.Fatal(err)
-			}
-			got.Histogram.CreatedTimestamp, want.Histogram.CreatedTimestamp = nil, nil
-			if diff := cmp.Diff(snapshotOf(want.GetHistogram()), snapshotOf(got.GetHistogram()), cmpopts.EquateApprox(1e-9, 0)); diff != "" {
-				t.Fatalf("bounds %v, - library, + ours:\n%s", bounds, diff)
+// newTestHistogram returns a histogram without labels, and a function that scrapes it. That function returns nil while
+// the series is hidden.
+func newTestHistogram(t *testing.T, bounds []float64, lazy bool) (*Histogram, func() *dto.Histogram) {
+	var family Histograms
+	m := NewMetrics([]Metric{{Name: "x", Help: "x", Buckets: bounds, Lazy: func([]int) bool { return lazy }, Target: &family}})
+	return family.At(), func() *dto.Histogram {
+		t.Helper()
+		all, err := m.Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, f := range all {
+			if f.GetName() == Namespace+"x" {
+				return f.GetMetric()[0].GetHistogram()
 			}
 		}
-		compare()
-		observe := func(v float64) {
-			Histogram{ours}.Observe(v, Trace{})
-			theirs.Observe(v)
-		}
-		observe(0)
-		for _, bound := range bounds { // test values at and next to each bound
-			for _, v := range []float64{bound, math.Nextafter(bound, 0), math.Nextafter(bound, math.Inf(1)), math.Exp2(math.Round(math.Log2(bound)))} {
-				observe(v)
-			}
-		}
-		compare()
-		low, high := math.Log(bounds[0]/300), math.Log(bounds[len(bounds)-1]*4000)
-		rng := rand.New(rand.NewPCG(1, uint64(len(bounds))))
-		for range 20_000 {
-			observe(math.Exp(low + rng.Float64()*(high-low)))
-		}
-		compare()
+		return nil
 	}
 }
 
-// A histogramSnapshot is a histogram in canonical form, so that different encodings of the same data compare equal.
-type histogramSnapshot struct {
-	Count, Zero uint64
-	Sum         float64
-	Schema      int32
-	Threshold   float64
-	Native      map[int32]int64
-	Classic     map[float64]uint64
-}
-
-func snapshotOf(h *dto.Histogram) histogramSnapshot {
-	r := histogramSnapshot{h.GetSampleCount(), h.GetZeroCount(), h.GetSampleSum(), h.GetSchema(), h.GetZeroThreshold(), map[int32]int64{}, map[float64]uint64{}}
-	index, n, deltas := int32(0), int64(0), h.GetPositiveDelta()
-	for _, span := range h.GetPositiveSpan() {
-		index += span.GetOffset()
-		for range span.GetLength() {
-			if n, deltas = n+deltas[0], deltas[1:]; n != 0 {
-				r.Native[index] = n
-			}
-			index++
+// Prometheus adds up the histograms of all nodes, also during an upgrade. The layout is that of released nodes.
+func TestHistogramKeepsItsBuckets(t *testing.T) {
+	for _, tc := range []struct {
+		bounds []float64
+		zero   float64 // upper bound of the zero bucket
+	}{
+		{DurationBuckets(), math.Exp2(-170.0 / 8)},
+		{[]float64{256, 1 << 10, 1 << 26}, 1},
+		{[]float64{1, 2, 4, 128}, 1.0 / 256},
+	} {
+		h, scrape := newTestHistogram(t, tc.bounds, false)
+		var n uint64
+		for v := tc.bounds[0] / 1000; v < tc.bounds[len(tc.bounds)-1]*4096; v *= 1.02 {
+			h.Observe(v, Trace{})
+			n++
+		}
+		got := scrape()
+		if got.GetSchema() != 3 || got.GetZeroThreshold() != tc.zero || got.GetSampleCount() != n || len(got.GetBucket()) != len(tc.bounds) {
+			t.Errorf("bounds %v: schema %d, zero bucket to %v, %d values, %d classic buckets; want 3, %v, %d, %d",
+				tc.bounds, got.GetSchema(), got.GetZeroThreshold(), got.GetSampleCount(), len(got.GetBucket()), tc.zero, n, len(tc.bounds))
 		}
 	}
-	for _, b := range h.GetBucket() {
-		r.Classic[b.GetUpperBound()] = b.GetCumulativeCount()
-	}
-	return r
 }
 
-func TestHistogramLosesNoConcurrentValue(t *testing.T) {
-	const goroutines, perGoroutine = 8, 5000
-	s := newSeries(newScale(DurationBuckets()), nil, true)
-	var wg sync.WaitGroup
-	for range goroutines {
-		wg.Go(func() {
-			for i := range perGoroutine {
-				Histogram{s}.Observe(float64(i%7), Trace{ID: randomTraceID(), Sampled: i%2 == 0})
-			}
-		})
-	}
-	wg.Wait()
-	m, err := s.scrape(prometheus.NewDesc("x", "x", nil, nil))
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got dto.Metric
-	if err := m.Write(&got); err != nil {
-		t.Fatal(err)
-	}
-	sum := 0
-	for i := range perGoroutine {
-		sum += goroutines * (i % 7)
-	}
-	if h := got.GetHistogram(); h.GetSampleCount() != goroutines*perGoroutine || h.GetSampleSum() != float64(sum) || len(h.GetExemplars()) == 0 {
-		t.Errorf("%v: want %d values with sum %d, and exemplars", h, goroutines*perGoroutine, sum)
+func TestHugeValueGetsItsOwnNativeBucket(t *testing.T) {
+	h, scrape := newTestHistogram(t, []float64{1, 2}, false)
+	h.Observe(1<<30, Trace{})
+	if spans := scrape().GetPositiveSpan(); len(spans) != 1 || spans[0].GetOffset() != 30*bucketsPerDoubling {
+		t.Errorf("native buckets %v, want the one that ends at 2^30", spans)
 	}
 }
 
 func TestLazySeriesAppearWithTheirFirstEvent(t *testing.T) {
-	s := newSeries(newScale(DurationBuckets()), nil, true)
-	desc := prometheus.NewDesc("x", "x", nil, nil)
-	if m, err := s.scrape(desc); m != nil || err != nil {
-		t.Errorf("scrape before the first observation = %v, %v; want nil, nil", m, err)
+	h, scrape := newTestHistogram(t, DurationBuckets(), true)
+	if got := scrape(); got != nil {
+		t.Errorf("scrape before the first observation = %v, want nothing", got)
 	}
-	Histogram{s}.Observe(1, Trace{})
-	if m, err := s.scrape(desc); m == nil || err != nil {
-		t.Errorf("scrape after the first observation = %v, %v; want a metric", m, err)
+	h.Observe(1, Trace{ID: randomTraceID(), Sampled: true})
+	if got := scrape(); got.GetSampleCount() != 1 || len(got.GetExemplars()) != 1 {
+		t.Errorf("scrape after the first observation = %v, want one value with its exemplar", got)
 	}
-}
-
-func BenchmarkHistogram(b *testing.B) {
-	values := make([]float64, 1024)
-	for i := range values {
-		values[i] = 0.0001 * math.Exp(rand.Float64()*8)
-	}
-	b.Run("ours", func(b *testing.B) {
-		h := Histogram{newSeries(newScale(DurationBuckets()), nil, false)}
-		for i := 0; b.Loop(); i++ {
-			h.Observe(values[i%len(values)], Trace{})
-		}
-	})
-	b.Run("library", func(b *testing.B) {
-		h := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "x", Buckets: DurationBuckets(), NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100})
-		for i := 0; b.Loop(); i++ {
-			h.Observe(values[i%len(values)])
-		}
-	})
-}
-
-func TestCounterCannotDecrease(t *testing.T) {
-	var c Counter
-	c.Add(2)
-	defer func() {
-		if cause := recover(); cause == nil || c.Value() != 2 {
-			t.Errorf("Add(-1): panic %v, value %v; want a panic and 2", cause, c.Value())
-		}
-	}()
-	c.Add(-1)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // A LogConfig says what is logged, and how.
@@ -63,7 +64,7 @@ func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 type logWriter struct {
 	out       io.Writer
 	isJournal bool
-	counters  [LevelError + 1]*Counter
+	counters  [LevelError + 1]prometheus.Counter
 
 	guard timeoutGuard
 }

@@ -48,7 +48,7 @@ func TestLevelsAreFilteredAndCounted(t *testing.T) {
 		t.Errorf("the log lacks the expected 'disk is full' line:\n%s", out)
 	}
 	for level, want := range map[string]float64{"trace": 0, "debug": 0, "info": 1, "warn": 2, "error": 1} {
-		if got := m.LogMessages.At(telemetry.Levels.Index(level)).Value(); got != want {
+		if got := telemetry.Count(m.LogMessages.At(telemetry.Levels.Index(level))); got != want {
 			t.Errorf("%v messages counted at level %s, want %v", got, level, want)
 		}
 	}
@@ -159,7 +159,7 @@ func TestJournalHasOneEntryPerMessage(t *testing.T) {
 		t.Errorf("the stream got %q, want the message that the journal refused", written)
 	}
 	for level, want := range map[string]float64{"debug": 1, "warn": 1, "error": 1} {
-		if got := m.LogMessages.At(telemetry.Levels.Index(level)).Value(); got != want {
+		if got := telemetry.Count(m.LogMessages.At(telemetry.Levels.Index(level))); got != want {
 			t.Errorf("%v messages counted at level %s, want %v", got, level, want)
 		}
 	}

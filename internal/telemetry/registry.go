@@ -66,15 +66,19 @@ func NewMetrics(table []Metric) *Metrics {
 // returns the metric's descriptor. The caller then registers all such descriptors as one collector. For the other
 // types, register returns nil.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
-	c := &familyCollector{desc: prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)}
 	switch into := row.Target.(type) {
 	case *Counters:
-		into.fill(row, c.addCounter)
+		vec := prometheus.NewCounterVec(prometheus.CounterOpts{Name: row.FullName(), Help: row.Help}, row.labelNames())
+		into.fill(row, func(labels []string, _ bool) prometheus.Counter { return vec.WithLabelValues(labels...) })
+		m.registry.MustRegister(vec)
 	case *Gauges:
-		into.fill(row, c.addGauge)
+		vec := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: row.FullName(), Help: row.Help}, row.labelNames())
+		into.fill(row, func(labels []string, _ bool) prometheus.Gauge { return vec.WithLabelValues(labels...) })
+		m.registry.MustRegister(vec)
 	case *Histograms:
-		scale := newScale(row.Buckets)
-		into.fill(row, func(labels []string, hideUnused bool) Histogram { return c.addHistogram(scale, labels, hideUnused) })
+		vec := newHistogramVec(row)
+		into.fill(row, func(labels []string, hideUnused bool) *Histogram { return newHistogram(vec, labels, hideUnused) })
+		m.registry.MustRegister(vec)
 	case *ScrapedCounter:
 		into.describe(row, prometheus.CounterValue)
 		return into.desc
@@ -82,7 +86,6 @@ func (m *Metrics) register(row *Metric) *prometheus.Desc {
 		into.describe(row, prometheus.GaugeValue)
 		return into.desc
 	}
-	m.registry.MustRegister(c)
 	return nil
 }
 
@@ -124,48 +127,6 @@ func (m *Metrics) Handler() http.Handler {
 		Timeout:             scrapeTimeout,
 		EnableOpenMetrics:   true,
 	})
-}
-
-// A familyCollector is the prometheus.Collector for all series of one metric.
-type familyCollector struct {
-	desc   *prometheus.Desc
-	series []func() (prometheus.Metric, error) // each function reads one series, or returns nil for a hidden series
-}
-
-func (c *familyCollector) addCounter(labels []string, _ bool) *Counter {
-	counter, created := new(Counter), time.Now()
-	c.series = append(c.series, func() (prometheus.Metric, error) {
-		return prometheus.NewConstMetricWithCreatedTimestamp(c.desc, prometheus.CounterValue, counter.Value(), created, labels...)
-	})
-	return counter
-}
-
-func (c *familyCollector) addGauge(labels []string, _ bool) *Gauge {
-	gauge := new(Gauge)
-	c.series = append(c.series, func() (prometheus.Metric, error) {
-		return prometheus.NewConstMetric(c.desc, prometheus.GaugeValue, gauge.Value(), labels...)
-	})
-	return gauge
-}
-
-func (c *familyCollector) addHistogram(sc *scale, labels []string, hideUnused bool) Histogram {
-	s := newSeries(sc, labels, hideUnused)
-	c.series = append(c.series, func() (prometheus.Metric, error) { return s.scrape(c.desc) })
-	return Histogram{s}
-}
-
-func (c *familyCollector) Describe(ch chan<- *prometheus.Desc) { ch <- c.desc }
-
-func (c *familyCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, read := range c.series {
-		m, err := read()
-		if err != nil {
-			m = prometheus.NewInvalidMetric(c.desc, err)
-		}
-		if m != nil {
-			ch <- m
-		}
-	}
 }
 
 // scrapeCollector is the collector of all metrics whose values come from OnScrape functions.
