@@ -26,6 +26,8 @@ type sink struct {
 	spans    []*otlp.Span
 	resource map[string]string
 	path     string
+	batches  []int                                // number of spans in each request
+	partial  *collector.ExportTracePartialSuccess // sent with every answer
 }
 
 func newSink(t *testing.T, protocol string) *sink {
@@ -61,7 +63,10 @@ func (s *sink) handlePost(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	s.Export(r.Context(), &req)
+	resp, _ := s.Export(r.Context(), &req)
+	b, _ = proto.Marshal(resp)
+	w.Header().Set("Content-Type", "application/x-protobuf")
+	w.Write(b)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.path = r.URL.Path
@@ -76,9 +81,10 @@ func (s *sink) Export(_ context.Context, req *collector.ExportTraceServiceReques
 		}
 		for _, ss := range rs.ScopeSpans {
 			s.spans = append(s.spans, ss.Spans...)
+			s.batches = append(s.batches, len(ss.Spans))
 		}
 	}
-	return &collector.ExportTraceServiceResponse{}, nil
+	return &collector.ExportTraceServiceResponse{PartialSuccess: s.partial}, nil
 }
 
 func (s *sink) count() int {
@@ -103,6 +109,13 @@ func (s *sink) span(t *testing.T, name string) *otlp.Span {
 	}
 	return found[0]
 }
+
+// A nullClient is an OTLP client that discards all spans.
+type nullClient struct{}
+
+func (nullClient) Start(context.Context) error                               { return nil }
+func (nullClient) Stop(context.Context) error                                { return nil }
+func (nullClient) UploadTraces(context.Context, []*otlp.ResourceSpans) error { return nil }
 
 func wantSpans(t *testing.T, m *Metrics, want map[int]float64) {
 	t.Helper()

@@ -7,7 +7,8 @@
 //
 // The traces follow W3C Trace Context. Every request has a trace id: its caller's, or a new one. The node that receives
 // a request decides whether the trace is sampled for export. An unsampled trace records no spans, so it costs almost
-// nothing. Spans are exported by OTLP if an endpoint is configured, through a queue that never delays a request.
+// nothing. If an endpoint is configured, OpenTelemetry's SDK records the spans of sampled traces. Its batch processor
+// exports them by OTLP, and never delays a request.
 //
 // Log lines are written by go-hclog, as text or JSON, and carry the same trace ids.
 //

@@ -2,201 +2,90 @@ package telemetry
 
 import (
 	"context"
-	"fmt"
-	"math"
-	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/prometheus/client_golang/prometheus"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
+	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 )
 
-// maxQueuedSpans is the capacity of the export queue. Further spans are dropped.
-const maxQueuedSpans = 8192
-
-// An exportQueue sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which Go's
-// garbage collector need not scan. Every ended span is counted in one of four fields: ended = exported + failed +
-// dropped + pending. This equation may be briefly off during a call to exportQueue.add or exportQueue.send.
+// An exportQueue is the SDK's batch processor with counts of the spans that enter and leave it. Every ended span is
+// counted once more: ended = exported + failed + dropped + pending.
 type exportQueue struct {
-	client       otlptrace.Client
-	buildRequest func(spans []byte) exportRequest
-	errorLog     *exportErrorLogger
+	sdktrace.SpanProcessor
+	metrics   *Metrics
+	errorLog  *exportErrorLogger
+	maxQueued int
 
-	maxQueued     int           // maximum number of queued spans
-	maxBatch      int           // maximum number of spans in one batch
-	flushInterval time.Duration // interval at which a partial batch is sent
-	exportTimeout time.Duration // time limit for sending one batch
-
-	ended, exported, failed, dropped prometheus.Counter
-	exportDuration                   *Histogram
-
+	pending           atomic.Int64 // spans that are queued or being sent
 	lastSuccessMillis atomic.Int64 // time of the last successful export, in Unix milliseconds
-	batchFull         chan struct{}
-	closing           chan struct{}
-	done              chan struct{}
-	ctx               context.Context // canceled by Shutdown, to abort a batch that is still being sent
-	cancel            context.CancelFunc
-
-	mu      sync.Mutex // guards the fields below
-	batches []batch    // oldest first; all but the last are full
-	pending int        // number of spans that are queued or being sent
-	spare   []byte     // buffer of the last batch sent, kept for reuse
-	closed  bool
+	closed            atomic.Bool
+	aborted           context.Context // ends when Shutdown gives up; the batch processor never cancels an export
+	abort             context.CancelFunc
 }
 
-// A batch is several encoded spans.
-type batch struct {
-	spans []byte
-	n     int
-}
-
-func newExportQueue(client otlptrace.Client, buildRequest func([]byte) exportRequest, m *Metrics, errorLog *exportErrorLogger, maxQueued int, getenv func(string) string) *exportQueue {
-	q := &exportQueue{
-		client: client, buildRequest: buildRequest, errorLog: errorLog, maxQueued: maxQueued,
-		maxBatch:      min(positiveEnvInt(getenv, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE", maxBatchSpans), maxQueued),
-		flushInterval: time.Duration(positiveEnvInt(getenv, "OTEL_BSP_SCHEDULE_DELAY", 5000)) * time.Millisecond,
-		exportTimeout: time.Duration(positiveEnvInt(getenv, "OTEL_BSP_EXPORT_TIMEOUT", 30000)) * time.Millisecond,
-		ended:         m.Spans.At(SpansEnded), exported: m.Spans.At(SpansExported), failed: m.Spans.At(SpansFailed), dropped: m.Spans.At(SpansDropped),
-		exportDuration: m.ExportDuration.At(),
-		batchFull:      make(chan struct{}, 1), closing: make(chan struct{}), done: make(chan struct{}),
-	}
-	q.ctx, q.cancel = context.WithCancel(context.Background())
-	go q.run()
+func newExportQueue(exporter sdktrace.SpanExporter, s batchSettings, m *Metrics, errorLog *exportErrorLogger) *exportQueue {
+	q := &exportQueue{metrics: m, errorLog: errorLog, maxQueued: s.queueSpans}
+	q.aborted, q.abort = context.WithCancel(context.Background())
+	q.SpanProcessor = sdktrace.NewBatchSpanProcessor(countingExporter{exporter, q},
+		sdktrace.WithMaxQueueSize(s.queueSpans), sdktrace.WithMaxExportBatchSize(s.batchSpans),
+		sdktrace.WithBatchTimeout(s.delay), sdktrace.WithExportTimeout(s.timeout),
+	)
 	return q
 }
 
-// positiveEnvInt reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns
-// fallback.
-func positiveEnvInt(getenv func(string) string, name string, fallback int) int {
-	if n, err := strconv.Atoi(strings.TrimSpace(getenv(name))); err == nil && n > 0 && n <= math.MaxInt32 {
-		return n
+// OnEnd queues a span, or drops it; it never waits. The batch processor would drop the span too, but does not say so.
+func (q *exportQueue) OnEnd(s sdktrace.ReadOnlySpan) {
+	q.metrics.Spans.At(SpansEnded).Inc()
+	if q.pending.Add(1) > int64(q.maxQueued) || q.closed.Load() {
+		q.pending.Add(-1)
+		q.metrics.Spans.At(SpansDropped).Inc()
+		return
 	}
-	return fallback
-}
-
-// scratchPool holds buffers, so that a span can be encoded without holding exportQueue.mu.
-var scratchPool = sync.Pool{New: func() any { return new([]byte) }}
-
-// add queues a span, or drops it; it never waits.
-func (q *exportQueue) add(r *record) {
-	q.ended.Inc()
-	b := scratchPool.Get().(*[]byte)
-	*b = appendSpan((*b)[:0], r)
-	if !q.enqueue(*b) {
-		q.dropped.Inc()
-	}
-	scratchPool.Put(b)
-}
-
-// enqueue adds an encoded span to the last batch. It returns false if the queue is full, or after Shutdown.
-func (q *exportQueue) enqueue(span []byte) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if q.closed || q.pending >= q.maxQueued {
-		return false
-	}
-	q.pending++
-	if n := len(q.batches); n == 0 || q.batches[n-1].n >= q.maxBatch {
-		q.batches = append(q.batches, batch{spans: q.spare})
-		q.spare = nil
-	}
-	last := &q.batches[len(q.batches)-1]
-	last.spans = appendBytes(last.spans, spansField, span)
-	if last.n++; last.n == q.maxBatch {
-		select {
-		case q.batchFull <- struct{}{}:
-		default:
-		}
-	}
-	return true
-}
-
-// nextBatch removes and returns the oldest batch, if any. It returns a partial batch only if allowPartial is set.
-func (q *exportQueue) nextBatch(allowPartial bool) (batch, bool) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if len(q.batches) == 0 || !allowPartial && q.batches[0].n < q.maxBatch {
-		return batch{}, false
-	}
-	b := q.batches[0]
-	q.batches = q.batches[1:]
-	return b, true
-}
-
-// run sends batches until Shutdown.
-func (q *exportQueue) run() {
-	defer close(q.done)
-	tick := time.NewTicker(q.flushInterval)
-	defer tick.Stop()
-	for stopping := false; !stopping; {
-		allowPartial := true
-		select {
-		case <-q.batchFull:
-			allowPartial = false
-		case <-tick.C:
-		case <-q.closing:
-			stopping = true
-		}
-		// A tick sends the oldest batch even if it is partial, and then only full batches. When stopping, every batch
-		// is sent.
-		for b, ok := q.nextBatch(allowPartial); ok; b, ok = q.nextBatch(stopping) {
-			q.send(b)
-		}
-	}
-}
-
-// send sends one batch. If that fails, the batch is discarded and its spans are counted in q.failed.
-func (q *exportQueue) send(b batch) {
-	ctx, cancel := context.WithTimeout(q.ctx, q.exportTimeout)
-	defer cancel()
-	start := time.Now()
-	err := q.client.UploadTraces(ctx, q.buildRequest(b.spans))
-	q.exportDuration.Observe(time.Since(start).Seconds(), Trace{})
-	if err != nil {
-		q.failed.Add(float64(b.n))
-		q.errorLog.Handle(fmt.Errorf("traces export: %w", err))
-	} else {
-		q.exported.Add(float64(b.n))
-		q.lastSuccessMillis.Store(time.Now().UnixMilli())
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.pending -= b.n
-	q.spare = b.spans[:0]
+	q.SpanProcessor.OnEnd(s)
 }
 
 // Shutdown sends the waiting spans until ctx ends, and discards the rest.
 func (q *exportQueue) Shutdown(ctx context.Context) error {
-	q.mu.Lock()
-	alreadyClosed := q.closed
-	q.closed = true
-	q.mu.Unlock()
-	if alreadyClosed {
-		return nil
+	defer q.abort()
+	q.closed.Store(true)
+	return q.SpanProcessor.Shutdown(ctx)
+}
+
+// A countingExporter counts the spans that leave an exportQueue.
+type countingExporter struct {
+	sdktrace.SpanExporter
+	queue *exportQueue
+}
+
+// ExportSpans sends one batch. It logs an error instead of returning it, because the SDK has only one error handler
+// for all nodes in a process.
+func (e countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+	q, start := e.queue, time.Now()
+	defer q.pending.Add(-int64(len(spans)))
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(q.aborted, cancel)()
+	failed := 0
+	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil {
+		failed = len(spans)
+		q.errorLog.Handle(err)
 	}
-	close(q.closing)
-	select {
-	case <-q.done:
-		defer q.cancel()
-		return q.client.Stop(ctx)
-	case <-ctx.Done():
-		q.cancel()
-		_ = q.client.Stop(ctx)
-		return ctx.Err()
+	q.metrics.ExportDuration.At().Observe(time.Since(start).Seconds(), Trace{})
+	q.metrics.Spans.At(SpansFailed).Add(float64(failed))
+	q.metrics.Spans.At(SpansExported).Add(float64(len(spans) - failed))
+	if failed < len(spans) {
+		q.lastSuccessMillis.Store(time.Now().UnixMilli())
 	}
+	return nil
 }
 
 func (q *exportQueue) length() int {
 	if q == nil {
 		return 0
 	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.pending
+	return min(int(q.pending.Load()), q.maxQueued) // OnEnd briefly counts a span that it drops
 }
 
 func (q *exportQueue) capacity() int {

@@ -1,7 +1,6 @@
 package telemetry
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -20,7 +19,6 @@ import (
 
 // Limits on exporting.
 const (
-	maxBatchSpans        = 1024             // spans per export request, about 250 kB; smaller batches cost more CPU time per span
 	retryTimeout         = 10 * time.Second // how long a failed batch is retried before it is dropped
 	initialRetryInterval = time.Second      // pause before the second try; doubles up to maxRetryInterval
 	maxRetryInterval     = 5 * time.Second
@@ -45,12 +43,12 @@ func newResource(cfg TraceConfig) (*resource.Resource, error) {
 	if err != nil && !errors.Is(err, resource.ErrSchemaURLConflict) {
 		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
 	}
-	return r, nil
+	return resource.NewWithAttributes(r.SchemaURL(), validAttributes(r.Attributes())...), nil
 }
 
-// newClient starts the client for the trace collector, as configured by flags and environment variables. It returns nil
+// newClient returns the client for the trace collector, as configured by flags and environment variables. It returns nil
 // if no collector is configured.
-func newClient(ctx context.Context, cfg TraceConfig, warn warnFunc) (otlptrace.Client, error) {
+func newClient(cfg TraceConfig, warn warnFunc) (otlptrace.Client, error) {
 	if tracingDisabled(cfg.Getenv, warn) {
 		return nil, nil
 	}
@@ -71,7 +69,7 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warnFunc) (otlptrace.C
 		client := otlptracegrpc.NewClient(append(grpcOptions(u, proxy), otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{
 			Enabled: true, InitialInterval: initialRetryInterval, MaxInterval: maxRetryInterval, MaxElapsedTime: retryTimeout,
 		}))...)
-		return client, client.Start(ctx)
+		return client, nil
 	}
 	// The OTLP exporter specification says to append v1/traces to OTEL_EXPORTER_OTLP_ENDPOINT, but to use
 	// OTEL_EXPORTER_OTLP_TRACES_ENDPOINT unchanged.
@@ -80,13 +78,13 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warnFunc) (otlptrace.C
 	}
 	client := otlptracehttp.NewClient(
 		otlptracehttp.WithEndpointURL(u.String()),
-		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // spans are queued as protobuf bytes (encode.go), which a JSON export would drop
+		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // also if the environment says http/json, which was reported as unknown
 		otlptracehttp.WithProxy(func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }),
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
 			Enabled: true, InitialInterval: initialRetryInterval, MaxInterval: maxRetryInterval, MaxElapsedTime: retryTimeout,
 		}),
 	)
-	return client, client.Start(ctx)
+	return client, nil
 }
 
 // tracingDisabled reports whether the environment turns traces off.

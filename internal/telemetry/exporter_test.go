@@ -1,13 +1,10 @@
 package telemetry
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -175,44 +172,6 @@ func TestUnreachableCollectorDelaysNoSpan(t *testing.T) {
 	if n := strings.Count(log.String(), "traces cannot be exported"); n != 1 {
 		t.Errorf("%d log lines report the failed export, want 1:\n%s", n, log)
 	}
-}
-
-func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
-	const queue, spans = 64, 1000
-	released := make(chan struct{})
-	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-released }))
-	defer s.Close()
-	defer close(released)
-	m := NewMetrics(nil)
-	tracer := newTracerWithoutExport(t)
-	client, err := newClient(t.Context(), TraceConfig{Endpoint: s.URL, Getenv: env{}.get}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := tracer.startExport(client, TraceConfig{}, m, hclog.NewNullLogger(), queue); err != nil {
-		t.Fatal(err)
-	}
-	for range spans {
-		_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
-		span.End()
-	}
-	wantSpans(t, m, map[int]float64{SpansEnded: spans, SpansExported: 0, SpansFailed: 0, SpansDropped: spans - queue})
-	if got := tracer.queue.length(); got != queue {
-		t.Errorf("%d spans wait, want %d", got, queue)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
-	start := time.Now()
-	if err := tracer.Shutdown(ctx); err == nil {
-		t.Error("Shutdown succeeded although the collector hangs; want an error")
-	}
-	if took := time.Since(start); took > 5*time.Second {
-		t.Errorf("shutting down took %v, want at most 5s", took)
-	}
-	eventually(t, func() bool { return tracer.queue.length() == 0 }, "spans are still queued after Shutdown timed out; want them discarded")
-	_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "GET /{key}")
-	span.End()
-	wantSpans(t, m, map[int]float64{SpansFailed: queue, SpansExported: 0})
 }
 
 func TestExportErrorsAreRateLimited(t *testing.T) {

@@ -73,7 +73,7 @@ func TestPartialBatchesAreRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowClient{}
 		tracer := newTracerWithoutExport(t)
-		if err := tracer.startExport(slow, TraceConfig{}, NewMetrics(nil), hclog.NewNullLogger(), maxQueuedSpans); err != nil {
+		if err := tracer.startExport(t.Context(), slow, TraceConfig{}, batchSettingsFromEnv(env{}.get, nil), NewMetrics(nil), hclog.NewNullLogger()); err != nil {
 			t.Fatal(err)
 		}
 		for range 600 {
@@ -90,7 +90,7 @@ func TestPartialBatchesAreRare(t *testing.T) {
 
 // A slowClient takes a second for each request.
 type slowClient struct {
-	recorder
+	nullClient
 	requests atomic.Int64
 }
 
@@ -100,8 +100,7 @@ func (c *slowClient) UploadTraces(context.Context, []*otlp.ResourceSpans) error 
 	return nil
 }
 
-// The SDK's client also reads OTEL_EXPORTER_OTLP_PROTOCOL. If it switched to JSON, our spans would be lost. They are
-// attached as unknown protobuf fields (see encode.go), which JSON omits.
+// The SDK's client also reads OTEL_EXPORTER_OTLP_PROTOCOL. It must not act on a value that the log calls ignored.
 func TestSpansAreSentDespiteJSONProtocol(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json")
 	s := newSink(t, "http/protobuf")
@@ -110,4 +109,18 @@ func TestSpansAreSentDespiteJSONProtocol(t *testing.T) {
 	span.End()
 	shutdown(t, tracer)
 	s.span(t, "put")
+}
+
+func TestInvalidUTF8LosesNoBatch(t *testing.T) {
+	s := newSink(t, "http/protobuf")
+	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1, Node: "n\xff", Getenv: env{}.get}, NewMetrics(nil))
+	_, span := tracer.Start(tracer.Begin(t.Context(), new(Context), "", ""), "put")
+	span.Set(attribute.String("host", "\xff"))
+	span.Event("event", attribute.String("cause", "\xff"))
+	span.Fail("error", errors.New("\xff"))
+	span.End()
+	shutdown(t, tracer)
+	if got := s.span(t, "put").GetStatus().GetMessage(); got != "\uFFFD" {
+		t.Errorf("the span failed with %q, want the replacement character", got)
+	}
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/hex"
 	"math/rand/v2"
 	"strings"
-	"sync"
 
 	"go.opentelemetry.io/otel/trace"
 )
@@ -118,29 +117,24 @@ type Context struct {
 	context.Context
 	state      trace.TraceState // the caller's tracestate, if it is valid and the trace is sampled
 	trace      Trace
-	localSpan  bool // whether trace.Span is a span of this node
-	callerSpan bool // whether trace.Span is the remote caller's span
-
-	mu     sync.Mutex // guards record and its contents
-	record *record    // this node's span; nil once it has ended
+	span       trace.Span // this node's current span; nil before the first
+	callerSpan bool       // whether trace.Span is the remote caller's span
 }
 
 // Trace returns the trace that c carries.
 func (c *Context) Trace() Trace { return c.trace }
 
-// spanContext identifies the current span, which may be the caller's.
-func (c *Context) spanContext() trace.SpanContext {
-	return trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state, Remote: !c.localSpan,
-	})
-}
-
-// parent returns the parent for a new span, or an invalid SpanContext if the new span is a root.
-func (c *Context) parent() trace.SpanContext {
-	if !c.localSpan && !c.callerSpan {
-		return trace.SpanContext{}
+// withParent returns the context in which the SDK finds the parent of a new span. If there is none, the span is a root.
+func (c *Context) withParent() context.Context {
+	switch {
+	case c.span != nil:
+		return trace.ContextWithSpan(c, c.span)
+	case c.callerSpan:
+		return trace.ContextWithRemoteSpanContext(c, trace.NewSpanContext(trace.SpanContextConfig{
+			TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state,
+		}))
 	}
-	return c.spanContext()
+	return trace.ContextWithSpanContext(c, trace.SpanContext{}) // hides any span that a library has put into c
 }
 
 type traceKey struct{}

@@ -214,7 +214,7 @@ func newNeverSamplingTracer(t *testing.T) *Tracer {
 	t.Helper()
 	tracer := newTracerWithoutExport(t)
 	tracer.sampler.Store(new(mustSampler(t, 0)))
-	if err := tracer.startExport(&recorder{}, TraceConfig{}, NewMetrics(nil), hclog.NewNullLogger(), maxQueuedSpans); err != nil {
+	if err := tracer.startExport(t.Context(), nullClient{}, TraceConfig{}, batchSettingsFromEnv(env{}.get, nil), NewMetrics(nil), hclog.NewNullLogger()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { tracer.Shutdown(context.Background()) })

@@ -2,15 +2,12 @@ package telemetry
 
 import (
 	"context"
-	"math"
 	"os"
 	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	"go.opentelemetry.io/otel"
-	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
-	"go.opentelemetry.io/otel/sdk/instrumentation"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 	semconv "go.opentelemetry.io/otel/semconv/v1.43.0"
 	"go.opentelemetry.io/otel/trace"
@@ -43,8 +40,7 @@ type Tracer struct {
 	backgroundLimiter   *rate.Limiter // enforces maxBackgroundSampleRate
 
 	queue *exportQueue // export queue; nil without an endpoint
-
-	limits sdktrace.SpanLimits // per-span limits, from OpenTelemetry's environment variables
+	sdk   trace.Tracer // records the spans of sampled traces; nil without an endpoint
 }
 
 // maxClientSampleRate limits how many traces per second clients can force this node to sample. A client does so by
@@ -72,12 +68,12 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 		backgroundLimiter:   rate.NewLimiter(maxBackgroundSampleRate, maxBackgroundSampleRate),
 	}
 	t.sampler.Store(new(newSampler(cfg.Sample, cfg.Getenv, warn)))
-	client, err := newClient(ctx, cfg, warn)
+	client, err := newClient(cfg, warn)
 	if err != nil {
 		return nil, err
 	}
 	if client != nil {
-		if err := t.startExport(client, cfg, m, logger, maxQueuedSpans); err != nil {
+		if err := t.startExport(ctx, client, cfg, batchSettingsFromEnv(cfg.Getenv, warn), m, logger); err != nil {
 			return nil, err
 		}
 	}
@@ -90,7 +86,7 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 }
 
 // startExport starts sending the spans of sampled traces through the given client.
-func (t *Tracer) startExport(client otlptrace.Client, cfg TraceConfig, m *Metrics, logger hclog.Logger, maxQueued int) error {
+func (t *Tracer) startExport(ctx context.Context, client otlptrace.Client, cfg TraceConfig, batching batchSettings, m *Metrics, logger hclog.Logger) error {
 	errorLog := &exportErrorLogger{logger: logger, interval: errorLogInterval}
 	// OpenTelemetry has one error handler for the whole process. If several nodes share the process, the node that set
 	// the handler last logs the errors.
@@ -99,32 +95,20 @@ func (t *Tracer) startExport(client otlptrace.Client, cfg TraceConfig, m *Metric
 	if err != nil {
 		return err
 	}
-	scope := instrumentation.Scope{Name: "github.com/estorajed/estorajed", Version: cfg.Version, SchemaURL: semconv.SchemaURL}
-	t.limits = spanLimitsFromEnv()
-	t.queue = newExportQueue(client, newRequestBuilder(res, scope), m, errorLog, maxQueued, t.getenv)
+	exporter, err := otlptrace.New(ctx, client)
+	if err != nil {
+		return err
+	}
+	t.queue = newExportQueue(exporter, batching, m, errorLog)
+	// The provider would complain again about invalid variables, which newSampler and newResource have reported.
+	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
+	defer otel.SetErrorHandler(errorLog)
+	provider := sdktrace.NewTracerProvider(
+		sdktrace.WithResource(res), sdktrace.WithSpanProcessor(t.queue), sdktrace.WithIDGenerator(requestIDs{}),
+		sdktrace.WithSampler(sdktrace.AlwaysSample()), // only sampled traces reach the SDK
+	)
+	t.sdk = provider.Tracer("github.com/estorajed/estorajed", trace.WithInstrumentationVersion(cfg.Version), trace.WithSchemaURL(semconv.SchemaURL))
 	return nil
-}
-
-// spanLimitsFromEnv reads the limits of a span from OpenTelemetry's environment variables. A negative number means no
-// limit.
-func spanLimitsFromEnv() sdktrace.SpanLimits {
-	l := sdktrace.NewSpanLimits()
-	for _, limit := range []*int{&l.AttributeValueLengthLimit, &l.AttributeCountLimit, &l.EventCountLimit, &l.LinkCountLimit, &l.AttributePerEventCountLimit} {
-		if *limit < 0 {
-			*limit = math.MaxInt
-		}
-	}
-	return l
-}
-
-// truncate shortens a string attribute that exceeds the length limit.
-func (t *Tracer) truncate(a attribute.KeyValue) attribute.KeyValue {
-	limit := t.limits.AttributeValueLengthLimit
-	if a.Value.Type() != attribute.STRING || len(a.Value.AsString()) <= limit {
-		return a
-	}
-	runes := []rune(a.Value.AsString())
-	return a.Key.String(string(runes[:min(len(runes), limit)]))
 }
 
 // SetSample changes the fraction of new traces to sample; see TraceConfig.Sample.
