@@ -2,6 +2,8 @@ package telemetry
 
 import (
 	"context"
+	"regexp"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -69,8 +71,7 @@ func (e countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 	defer context.AfterFunc(q.aborted, cancel)()
 	failed := 0
 	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil {
-		failed = len(spans)
-		q.errorLog.Handle(err)
+		failed = e.report(err, len(spans))
 	}
 	q.metrics.ExportDuration.At().Observe(time.Since(start).Seconds(), Trace{})
 	q.metrics.Spans.At(SpansFailed).Add(float64(failed))
@@ -79,6 +80,22 @@ func (e countingExporter) ExportSpans(ctx context.Context, spans []sdktrace.Read
 		q.lastSuccessMillis.Store(time.Now().UnixMilli())
 	}
 	return nil
+}
+
+// partialSuccess matches the error with which the SDK reports that the collector took a batch, but rejected some spans
+// or sent a warning. The error's type is internal to the SDK, so only its text has the count.
+var partialSuccess = regexp.MustCompile(`(?s)^traces export: OTLP partial success: .* \((-?\d+) spans rejected\)$`)
+
+// report logs the error of an export, and returns how many of the sent spans were lost.
+func (e countingExporter) report(err error, sent int) (failed int) {
+	match := partialSuccess.FindStringSubmatch(err.Error())
+	if match == nil {
+		e.queue.errorLog.Handle(err)
+		return sent
+	}
+	e.queue.errorLog.warn("the trace collector rejected spans or sent a warning", err)
+	rejected, _ := strconv.Atoi(match[1]) // a number out of range gives the nearest int
+	return min(max(rejected, 0), sent)
 }
 
 func (q *exportQueue) length() int {
@@ -114,8 +131,11 @@ type exportErrorLogger struct {
 	skipped int        // errors suppressed since the last line
 }
 
-// Handle logs err, unless another error was logged less than l.interval ago.
-func (l *exportErrorLogger) Handle(err error) {
+// Handle logs a failed export.
+func (l *exportErrorLogger) Handle(err error) { l.warn("traces cannot be exported", err) }
+
+// warn logs err, unless another error was logged less than l.interval ago.
+func (l *exportErrorLogger) warn(message string, err error) {
 	l.mu.Lock()
 	now := time.Now()
 	if now.Before(l.next) {
@@ -126,5 +146,5 @@ func (l *exportErrorLogger) Handle(err error) {
 	skipped := l.skipped
 	l.next, l.skipped = now.Add(l.interval), 0
 	l.mu.Unlock()
-	l.logger.Warn("traces cannot be exported", "error", err, "left_out", skipped)
+	l.logger.Warn(message, "error", err, "left_out", skipped)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 )
 
 // endSpans records n traces of one span each.
@@ -110,5 +111,40 @@ func TestInvalidSamplerIsNoExportError(t *testing.T) {
 	shutdown(t, tracer)
 	if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "ignoring an invalid") {
 		t.Errorf("the log says %q, want only the warning about the setting", log)
+	}
+}
+
+func TestPartialSuccessCountsOnlyRejectedSpans(t *testing.T) {
+	const spans = 10
+	for _, protocol := range []string{"http/protobuf", "grpc"} {
+		for _, tc := range []struct {
+			name, message string
+			rejected      int64
+			failed        float64
+		}{
+			{"some", "too old", 3, 3},
+			{"only a warning", "slow down", 0, 0},
+			{"no message", "", 1, 1},
+			{"a message with a count of its own", "two\nlines (7 spans rejected)", 2, 2},
+			{"more than were sent", "too old", 99, spans},
+			{"a negative count", "too old", -1, 0},
+		} {
+			t.Run(protocol+" "+tc.name, func(t *testing.T) {
+				s := newSink(t, protocol)
+				s.mu.Lock()
+				s.partial = &collector.ExportTracePartialSuccess{RejectedSpans: tc.rejected, ErrorMessage: tc.message}
+				s.mu.Unlock()
+				tracer, m, log := newLoggingTracer(t, s.endpoint, env{"OTEL_EXPORTER_OTLP_PROTOCOL": protocol})
+				endSpans(t, tracer, spans)
+				shutdown(t, tracer)
+				wantSpans(t, m, map[int]float64{SpansEnded: spans, SpansExported: spans - tc.failed, SpansFailed: tc.failed})
+				if succeeded := tracer.queue.lastSuccess() > 0; succeeded != (tc.failed < spans) {
+					t.Errorf("the export counts as a success: %v, want %v", succeeded, !succeeded)
+				}
+				if firstLine, _, _ := strings.Cut(tc.message, "\n"); s.count() != spans || !strings.Contains(log.String(), firstLine) {
+					t.Errorf("%d spans arrived, want %d without a retry; the log says %q, want the collector's message", s.count(), spans, log)
+				}
+			})
+		}
 	}
 }

@@ -7,7 +7,7 @@ func (m *Metrics) table() []Metric {
 	return []Metric{
 		{
 			Name: "telemetry_spans_total", Unit: "spans", Labels: []Label{SpanResults}, Target: &m.Spans,
-			Help: "Spans, by result. Each span counts once as 'ended', and once more as 'exported', 'failed' (export error) or 'dropped' (queue full).",
+			Help: "Spans, by result. Each span counts once as 'ended', and once more as 'exported', 'failed' (export error, or rejected by the collector) or 'dropped' (queue full).",
 			Use:  "If the count of failed or dropped spans grows, the collector is unreachable or too slow. Requests are not affected.",
 		},
 		{
