@@ -1,6 +1,7 @@
 package telemetry
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -66,11 +67,15 @@ func newClient(cfg TraceConfig, warn warnFunc) (otlptrace.Client, error) {
 		protocol = protocolOf(u)
 	}
 	if protocol == "grpc" {
+		if u.Scheme == "" {
+			u.Scheme = grpcScheme(cfg.Getenv, warn)
+		}
 		client := otlptracegrpc.NewClient(append(grpcOptions(u, proxy), otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{
 			Enabled: true, InitialInterval: initialRetryInterval, MaxInterval: maxRetryInterval, MaxElapsedTime: retryTimeout,
 		}))...)
 		return client, nil
 	}
+	u.Scheme = cmp.Or(u.Scheme, "http")
 	// The OTLP exporter specification says to append v1/traces to OTEL_EXPORTER_OTLP_ENDPOINT, but to use
 	// OTEL_EXPORTER_OTLP_TRACES_ENDPOINT unchanged.
 	if !fullPath && !strings.HasSuffix(u.Path, "/v1/traces") {
@@ -85,6 +90,20 @@ func newClient(cfg TraceConfig, warn warnFunc) (otlptrace.Client, error) {
 		}),
 	)
 	return client, nil
+}
+
+// grpcScheme returns the scheme for a gRPC endpoint that was given without one: https, unless OTEL_EXPORTER_OTLP_INSECURE
+// or its variant for traces is true. If neither is set, a bare host:port means plain text, as it does for OTLP over HTTP.
+func grpcScheme(getenv func(string) string, warn warnFunc) string {
+	setting, value := firstEnv(getenv, "OTEL_EXPORTER_OTLP_TRACES_INSECURE", "OTEL_EXPORTER_OTLP_INSECURE")
+	switch strings.ToLower(value) {
+	case "", "true":
+		return "http"
+	case "false":
+	default:
+		warn(setting, value, "true, false") // the specification reads every other value as false
+	}
+	return "https"
 }
 
 // tracingDisabled reports whether the environment turns traces off.
@@ -122,7 +141,7 @@ func collectorURL(cfg TraceConfig, warn warnFunc) (u *url.URL, fullPath bool, er
 			continue
 		}
 		if u, err = parseEndpoint(endpoint); err == nil {
-			return u, setting == tracesEndpointVar && strings.Contains(endpoint, "://"), nil
+			return u, setting == tracesEndpointVar && u.Scheme != "", nil
 		}
 		warn(setting, endpoint, "a URL such as http://127.0.0.1:4318")
 	}
@@ -140,16 +159,17 @@ func protocolOf(endpoint *url.URL) string {
 	return "http/protobuf"
 }
 
-// parseEndpoint parses a URL or a bare host:port. The scheme defaults to http.
+// parseEndpoint parses a URL or a bare host:port. For the latter, the result has no scheme.
 func parseEndpoint(endpoint string) (*url.URL, error) {
-	if !strings.Contains(endpoint, "://") {
-		endpoint = "http://" + endpoint
+	bare := !strings.Contains(endpoint, "://")
+	if bare {
+		endpoint = "//" + endpoint
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil {
 		return nil, errors.New("it must be a URL such as http://127.0.0.1:4318")
 	}
-	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if !bare && u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("it must begin with http:// or https:// and name a host")
 	}
 	return u, nil

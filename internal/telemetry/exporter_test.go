@@ -186,3 +186,53 @@ func TestExportErrorsAreRateLimited(t *testing.T) {
 		t.Errorf("%d lines, want 2, the second with left_out=99:\n%s", n, log)
 	}
 }
+
+// Headers such as an API key travel with the spans, so the choice of TLS matters. A TLS connection begins with 0x16.
+func TestGRPCWithoutSchemeObeysInsecure(t *testing.T) {
+	const all, traces = "OTEL_EXPORTER_OTLP_INSECURE", "OTEL_EXPORTER_OTLP_TRACES_INSECURE"
+	for _, tc := range []struct {
+		name, flag string
+		env        env
+		tls        bool
+	}{
+		{"plain by default", "ADDRESS", env{}, false},
+		{"true", "ADDRESS", env{all: "true"}, false},
+		{"false", "ADDRESS", env{all: "false"}, true},
+		{"false, endpoint in the environment", "", env{all: "FALSE", "OTEL_EXPORTER_OTLP_ENDPOINT": "ADDRESS"}, true},
+		{"false for traces", "", env{all: "true", traces: "false", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "ADDRESS"}, true},
+		{"true for traces", "ADDRESS", env{all: "false", traces: "true"}, false},
+		{"an invalid value means false", "ADDRESS", env{all: "no"}, true},
+		{"http wins", "http://ADDRESS", env{all: "false"}, false},
+		{"https wins", "https://ADDRESS", env{all: "true"}, true},
+		{"OTLP over HTTP ignores it", "ADDRESS", env{all: "false", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL": "http/protobuf"}, false},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			expand := strings.NewReplacer("ADDRESS", l.Addr().String()).Replace
+			t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")
+			t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "1")
+			for name, value := range tc.env {
+				t.Setenv(name, expand(value)) // the SDK reads the real environment too
+			}
+			tracer := newTracer(t, TraceConfig{Endpoint: expand(tc.flag), Sample: 1}, NewMetrics(nil))
+			t.Cleanup(func() { tracer.Shutdown(t.Context()) }) // the context has ended by then, so Shutdown does not wait
+			endSpans(t, tracer, 1)
+			deadline := time.Now().Add(10 * time.Second)
+			l.SetDeadline(deadline)
+			conn, err := l.Accept()
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			conn.SetDeadline(deadline)
+			var first [1]byte
+			if _, err := conn.Read(first[:]); err != nil || (first[0] == 0x16) != tc.tls {
+				t.Errorf("the connection begins with %q, %v; want TLS: %v", first, err, tc.tls)
+			}
+		})
+	}
+}
