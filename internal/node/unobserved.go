@@ -30,12 +30,12 @@ func (instrumentation) ReplicaEvents() replica.Events { return replica.Events{} 
 
 func (instrumentation) CoordinatorEvents(ring.NodeID) coordinator.Events { return coordinator.Events{} }
 
-func (instrumentation) RepairEvents() repair.Events                           { return repair.Events{} }
-func (instrumentation) Peer(next observe.Peer) coordinator.Peer               { return next }
-func (instrumentation) Local(next peer.Local) peer.Local                      { return next }
-func (instrumentation) PeerEvents() peer.Events                               { return peer.Events{} }
-func (instrumentation) Extract(ctx context.Context, _ string) context.Context { return ctx }
+func (instrumentation) RepairEvents() repair.Events                              { return repair.Events{} }
+func (instrumentation) Peer(next observe.Peer) coordinator.Peer                  { return next }
+func (instrumentation) Local(next peer.Local) peer.Local                         { return next }
+func (instrumentation) PeerEvents() peer.Events                                  { return peer.Events{} }
+func (instrumentation) Extract(ctx context.Context, _, _ string) context.Context { return ctx }
 
-func (instrumentation) Inject(context.Context) string                        { return "" }
+func (instrumentation) Inject(context.Context) (string, string)              { return "", "" }
 func (instrumentation) Hop(context.Context) (string, int)                    { return "", 0 }
 func (instrumentation) AppendTraceparent(_ context.Context, b []byte) []byte { return b }

@@ -70,7 +70,8 @@ func BenchmarkSampledGet(b *testing.B) {
 		st.Read(ctx, "k")
 		for range 2 {
 			client.Ask(ctx, "k", look)
-			remoteCtx := o.Extract(context.Background(), o.Inject(ctx))
+			traceparent, tracestate := o.Inject(ctx)
+			remoteCtx := o.Extract(context.Background(), traceparent, tracestate)
 			server.Ask(remoteCtx, "k", look)
 			st.Head(remoteCtx, "k")
 		}

@@ -19,18 +19,18 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Inject returns the traceparent of ctx, so that another node can continue the trace. It returns "" if the trace is not
-// sampled.
-func (*Observer) Inject(ctx context.Context) string {
+// Inject returns the trace context of ctx, so that another node can continue the trace. It returns empty strings if the
+// trace is not sampled.
+func (*Observer) Inject(ctx context.Context) (traceparent, tracestate string) {
 	if t := traceOf(ctx); t.Sampled {
-		return t.Traceparent()
+		return t.Traceparent(), telemetry.TracestateOf(ctx)
 	}
-	return ""
+	return "", ""
 }
 
-// Extract continues another node's trace. traceparent is the result of Inject on that node.
-func (o *Observer) Extract(ctx context.Context, traceparent string) context.Context {
-	return o.tracer.Continue(ctx, traceparent)
+// Extract continues another node's trace. Its arguments are the results of Inject on that node.
+func (o *Observer) Extract(ctx context.Context, traceparent, tracestate string) context.Context {
+	return o.tracer.Continue(ctx, traceparent, tracestate)
 }
 
 // PeerEvents returns callbacks that count the traffic between nodes, and log when a peer comes up, goes down or is

@@ -105,36 +105,36 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 				for name, call := range map[string]func(p coordinator.Peer, l peer.Local) []any{
 					"ask": func(p coordinator.Peer, l peer.Local) []any {
 						m := register.Message{Phase: register.Prepare, Round: 3}
-						a, err := p.Ask(o.Extract(t.Context(), sampledTraceparent), "k", m)
-						b, localErr := l.Ask(o.Extract(t.Context(), sampledTraceparent), "k", m)
+						a, err := p.Ask(o.Extract(t.Context(), sampledTraceparent, ""), "k", m)
+						b, localErr := l.Ask(o.Extract(t.Context(), sampledTraceparent, ""), "k", m)
 						return []any{a, err, b, localErr}
 					},
 					"ask async": func(p coordinator.Peer, _ peer.Local) (results []any) {
 						m := register.Message{Phase: register.Accept, Round: 3}
-						cancel := p.AskAsync(o.Extract(t.Context(), sampledTraceparent), "k", m, time.Unix(5, 0), func(a register.Answer, err error) {
+						cancel := p.AskAsync(o.Extract(t.Context(), sampledTraceparent, ""), "k", m, time.Unix(5, 0), func(a register.Answer, err error) {
 							results = append(results, a, err)
 						})
 						cancel()
 						return results
 					},
 					"read": func(p coordinator.Peer, l peer.Local) []any {
-						a, body, err := p.Read(o.Extract(t.Context(), sampledTraceparent), "k")
-						b, localBody, localErr := l.Read(o.Extract(t.Context(), sampledTraceparent), "k")
+						a, body, err := p.Read(o.Extract(t.Context(), sampledTraceparent, ""), "k")
+						b, localBody, localErr := l.Read(o.Extract(t.Context(), sampledTraceparent, ""), "k")
 						return []any{a, body, err, b, localBody, localErr}
 					},
 					"get": func(p coordinator.Peer, l peer.Local) []any {
-						a, body, err := p.Get(o.Extract(t.Context(), sampledTraceparent), "k")
-						b, localBody, localErr := l.Get(o.Extract(t.Context(), sampledTraceparent), "k")
+						a, body, err := p.Get(o.Extract(t.Context(), sampledTraceparent, ""), "k")
+						b, localBody, localErr := l.Get(o.Extract(t.Context(), sampledTraceparent, ""), "k")
 						return []any{a, body, err, b, localBody, localErr}
 					},
 					"stage": func(p coordinator.Peer, l peer.Local) []any {
-						a, err := p.Stage(o.Extract(t.Context(), sampledTraceparent), order.Assignment.Operation, strings.NewReader("value"), 5)
-						b, localErr := l.Stage(o.Extract(t.Context(), sampledTraceparent), order.Assignment.Operation, strings.NewReader("value"), 5)
+						a, err := p.Stage(o.Extract(t.Context(), sampledTraceparent, ""), order.Assignment.Operation, strings.NewReader("value"), 5)
+						b, localErr := l.Stage(o.Extract(t.Context(), sampledTraceparent, ""), order.Assignment.Operation, strings.NewReader("value"), 5)
 						return []any{a, err, b, localErr}
 					},
 					"carry": func(p coordinator.Peer, l peer.Local) []any {
-						a, err := p.Execute(o.Extract(t.Context(), sampledTraceparent), "k", order)
-						return []any{a, err, l.Execute(o.Extract(t.Context(), sampledTraceparent), "k", order)}
+						a, err := p.Execute(o.Extract(t.Context(), sampledTraceparent, ""), "k", order)
+						return []any{a, err, l.Execute(o.Extract(t.Context(), sampledTraceparent, ""), "k", order)}
 					},
 					"rest": func(p coordinator.Peer, l peer.Local) []any {
 						p.Unstage(rec.Value)
@@ -209,8 +209,8 @@ func TestOneTraceSpansBothNodes(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	sendRequests(o.Extract(t.Context(), unsampledTraceparent))
-	sendRequests(o.Extract(t.Context(), sampledTraceparent))
+	sendRequests(o.Extract(t.Context(), unsampledTraceparent, ""))
+	sendRequests(o.Extract(t.Context(), sampledTraceparent, "vendor=x"))
 	names := []string{"peer ask look", "peer ask prepare", "peer ask accept", "peer ask learn", "peer carry", "peer stage"}
 	eventually(t, func() error {
 		if n := s.endedSpans(); n < float64(2*len(names)) {
@@ -238,6 +238,9 @@ func TestOneTraceSpansBothNodes(t *testing.T) {
 		}
 		if fmt.Sprintf("%x", clientSpan.GetParentSpanId()) != callerSpanID || string(serverSpan.GetParentSpanId()) != string(clientSpan.GetSpanId()) {
 			t.Errorf("%s: wrong parent spans; want caller > client span > server span", name)
+		}
+		if clientSpan.GetTraceState() != "vendor=x" || serverSpan.GetTraceState() != "vendor=x" {
+			t.Errorf("%s: tracestate %q at the client and %q at the server, want the caller's", name, clientSpan.GetTraceState(), serverSpan.GetTraceState())
 		}
 		if spanAttribute(clientSpan, "estorajed.node") != "n2" || strings.Contains(clientSpan.String()+serverSpan.String(), "some/key") {
 			t.Errorf("%s: got spans %v and %v; want node n2 in the first, and the key in neither", name, clientSpan, serverSpan)

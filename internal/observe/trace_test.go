@@ -157,7 +157,7 @@ func TestQuickStepsHaveSpansOnlyIfTheyFail(t *testing.T) {
 			sink := newSink(t)
 			s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{}), quick: tc.quick}
 			o := s.newObserver(t, sink.url, 0)
-			fake, ctx := fakePart{record: register.Record{Kind: register.Data}, err: tc.err}, o.Extract(t.Context(), sampledTraceparent)
+			fake, ctx := fakePart{record: register.Record{Kind: register.Data}, err: tc.err}, o.Extract(t.Context(), sampledTraceparent, "")
 			o.Store(&fakeStore{fake}).Head(ctx, "k")
 			o.Store(&fakeStore{fake}).Read(ctx, "k")
 			o.Store(&fakeStore{fake}).Stage(ctx, register.Stamp{}, strings.NewReader("v"), 1)

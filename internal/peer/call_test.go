@@ -158,14 +158,14 @@ func TestTracesArePassedToPeer(t *testing.T) {
 	const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	network := newNetwork(t)
 	c := network.config(2, 1)
-	c.Extract = func(ctx context.Context, traceparent string) context.Context {
-		return context.WithValue(ctx, traceKey{}, traceparent)
+	c.Extract = func(ctx context.Context, traceparent, tracestate string) context.Context {
+		return context.WithValue(ctx, traceKey{}, [2]string{traceparent, tracestate})
 	}
 	server := network.start(c)
 	c = network.config(1, 1)
-	c.Inject = func(ctx context.Context) string {
-		parent, _ := ctx.Value(traceKey{}).(string)
-		return parent
+	c.Inject = func(ctx context.Context) (string, string) {
+		trace, _ := ctx.Value(traceKey{}).([2]string)
+		return trace[0], trace[1]
 	}
 	peer := waitUp(t, network.start(c).To(2))
 	traceOf := func(ctx context.Context) any { return ctx.Value(traceKey{}) }
@@ -183,7 +183,7 @@ func TestTracesArePassedToPeer(t *testing.T) {
 		fetched = traceOf(ctx)
 		return dataRecord(1 << 20), newFakeBody(make([]byte, 1<<20)), nil
 	}
-	for _, want := range []any{traceparent, nil} {
+	for _, want := range []any{[2]string{traceparent, "vendor=x"}, [2]string{traceparent, ""}, nil} {
 		ctx := t.Context()
 		if want != nil {
 			ctx = context.WithValue(ctx, traceKey{}, want)
@@ -200,7 +200,7 @@ func TestTracesArePassedToPeer(t *testing.T) {
 		}
 		body.Close()
 		if asked != want || staged != want || fetched != want {
-			t.Errorf("Ask, Stage and Get received the trace parents %v, %v and %v, want %v", asked, staged, fetched, want)
+			t.Errorf("Ask, Stage and Get received the traces %v, %v and %v, want %v", asked, staged, fetched, want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 	if st.session == nil {
 		return nil, false, st.downError(p.name())
 	}
-	e.Traceparent = p.peers.inject(ctx)
+	e.Traceparent, e.Tracestate = p.peers.inject(ctx)
 	return st.session.do(ctx, e).unpack()
 }
 
@@ -55,7 +55,7 @@ func (p *Peer) AskAsync(ctx context.Context, k key.Key, m register.Message, dead
 		return func() {}
 	}
 	e := askEnvelope(k, &m)
-	e.Traceparent = p.peers.inject(ctx)
+	e.Traceparent, e.Tracestate = p.peers.inject(ctx)
 	c := &call{
 		outboxItem: outboxItem{envelope: e, deadline: deadline},
 		unattended: true,

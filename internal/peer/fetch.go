@@ -29,7 +29,9 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	f.stallTimer = newWatchdog(p.peers.stallTimeout, func() { cancel(errStalled) })
 	stop := context.AfterFunc(ctx, func() { cancel(ctx.Err()) })
 	p.peers.config.Events.reportMessage(KindFetch, true)
-	rec, err := f.open(&wire.Wanted{Key: []byte(k), Coordinated: coordinated, Traceparent: p.peers.inject(ctx)})
+	first := &wire.Wanted{Key: []byte(k), Coordinated: coordinated}
+	first.Traceparent, first.Tracestate = p.peers.inject(ctx)
+	rec, err := f.open(first)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -182,7 +184,7 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 		s.peers.config.Events.reportMessage(KindFetch, false)
 		ctx := stream.Context()
 		if first.GetTraceparent() != "" {
-			ctx = s.peers.extract(ctx, first.GetTraceparent())
+			ctx = s.peers.extract(ctx, first.GetTraceparent(), first.GetTracestate())
 		}
 		read := s.peers.config.Local.Read
 		if first.GetCoordinated() {

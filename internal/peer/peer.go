@@ -130,8 +130,8 @@ type Config struct {
 	OnWrongCluster func(sender string)
 	// Inject encodes the trace context of ctx; it returns "" if the trace is not being recorded. Extract continues the
 	// trace at the other end. Both may be nil.
-	Inject  func(ctx context.Context) string
-	Extract func(ctx context.Context, traceparent string) context.Context
+	Inject  func(ctx context.Context) (traceparent, tracestate string)
+	Extract func(ctx context.Context, traceparent, tracestate string) context.Context
 }
 
 // Peers holds a client for each other node, and the server that answers those nodes.
@@ -263,20 +263,20 @@ func (p *Peers) Status() []Status {
 	return list
 }
 
-// inject returns ctx's trace as a traceparent string, or "" if the trace is not being recorded.
-func (p *Peers) inject(ctx context.Context) string {
+// inject returns ctx's trace as W3C Trace Context, or empty strings if the trace is not being recorded.
+func (p *Peers) inject(ctx context.Context) (traceparent, tracestate string) {
 	if p.config.Inject == nil {
-		return ""
+		return "", ""
 	}
 	return p.config.Inject(ctx)
 }
 
 // extract continues the trace that traceparent names.
-func (p *Peers) extract(ctx context.Context, traceparent string) context.Context {
+func (p *Peers) extract(ctx context.Context, traceparent, tracestate string) context.Context {
 	if p.config.Extract == nil {
 		return ctx
 	}
-	return p.config.Extract(ctx, traceparent)
+	return p.config.Extract(ctx, traceparent, tracestate)
 }
 
 // A linkState says whether a peer is up: it holds either the session, or the reason why there is none. It is immutable.

@@ -203,7 +203,7 @@ func (rs *requestStream) traceContext(e *wire.Envelope) context.Context {
 	if e.GetTraceparent() == "" {
 		return rs.ctx
 	}
-	return rs.peers.extract(rs.ctx, e.GetTraceparent())
+	return rs.peers.extract(rs.ctx, e.GetTraceparent(), e.GetTracestate())
 }
 
 // admit returns register.ErrStopped if the stream refuses new operations.

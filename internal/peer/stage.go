@@ -56,9 +56,9 @@ func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.
 	}
 	buffer := piecePool.Get().(*[pieceBytes]byte)
 	defer piecePool.Put(buffer)
-	u.next = &wire.Upload{Staging: &wire.Staging{
-		Time: uint64(id.Time), Node: uint32(id.Node), Size: size, Traceparent: u.session.peer.peers.inject(u.ctx),
-	}}
+	staging := &wire.Staging{Time: uint64(id.Time), Node: uint32(id.Node), Size: size}
+	staging.Traceparent, staging.Tracestate = u.session.peer.peers.inject(u.ctx)
+	u.next = &wire.Upload{Staging: staging}
 	done := make(chan struct{})
 	defer close(done)
 	go u.keepAlive(done)
@@ -139,7 +139,7 @@ func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Stage
 		s.peers.config.Events.reportMessage(KindStage, false)
 		ctx := stream.Context()
 		if staging.GetTraceparent() != "" {
-			ctx = s.peers.extract(ctx, staging.GetTraceparent())
+			ctx = s.peers.extract(ctx, staging.GetTraceparent(), staging.GetTracestate())
 		}
 		v, err := s.peers.config.Local.Stage(ctx, decodeStamp(staging.GetTime(), staging.GetNode()), body, staging.GetSize())
 		if body.streamErr != nil {

@@ -168,3 +168,11 @@ func TraceOf(ctx context.Context) Trace {
 	}
 	return Trace{}
 }
+
+// TracestateOf returns the tracestate that came with ctx's trace, or "" if there is none or the trace is not sampled.
+func TracestateOf(ctx context.Context) string {
+	if c := traceContextOf(ctx); c != nil {
+		return c.state.String()
+	}
+	return ""
+}

@@ -83,6 +83,25 @@ func TestSampledFlagOfCallerIsKept(t *testing.T) {
 	}
 }
 
+// A node passes the tracestate on to other nodes, even if it exports no spans itself.
+func TestTracestateIsKeptForOtherNodes(t *testing.T) {
+	sampled := strings.TrimSuffix(testTraceparent, "00") + "01"
+	for _, tracer := range []*Tracer{newTracerWithoutExport(t), newNeverSamplingTracer(t)} {
+		for _, tc := range []struct{ traceparent, tracestate, want string }{
+			{sampled, "a=1, b=2", "a=1,b=2"},
+			{sampled, "no list", ""},
+			{testTraceparent, "a=1", ""},
+			{"", "a=1", ""},
+		} {
+			ctx, span := tracer.Start(tracer.Begin(t.Context(), new(Context), tc.traceparent, tc.tracestate), "put")
+			span.End()
+			if got := TracestateOf(ctx); got != tc.want {
+				t.Errorf("tracestate %q with traceparent %q became %q, want %q", tc.tracestate, tc.traceparent, got, tc.want)
+			}
+		}
+	}
+}
+
 func TestGeneratedTracesAreUnique(t *testing.T) {
 	tracer, seen := newTracerWithoutExport(t), make(map[Trace]bool)
 	for range 1000 {

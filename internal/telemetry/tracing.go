@@ -138,9 +138,9 @@ func (t *Tracer) Begin(parent context.Context, c *Context, traceparent, tracesta
 }
 
 // Continue is like Begin, for a message from another node. The maxClientSampleRate limit does not apply.
-func (t *Tracer) Continue(ctx context.Context, traceparent string) context.Context {
+func (t *Tracer) Continue(ctx context.Context, traceparent, tracestate string) context.Context {
 	c := &Context{Context: ctx}
-	t.begin(c, traceparent, "", func() bool { return true })
+	t.begin(c, traceparent, tracestate, func() bool { return true })
 	return c
 }
 
@@ -149,11 +149,10 @@ func (t *Tracer) begin(c *Context, traceparent, tracestate string, allowSampling
 	if c.trace, c.callerSpan = parseTraceparent(traceparent); !c.callerSpan {
 		c.trace = randomTrace()
 	}
-	if t.queue == nil {
-		return
+	if t.queue != nil { // without an endpoint, the caller's decision passes unchanged to other nodes
+		followCaller := c.callerSpan && (!c.trace.Sampled || allowSampling())
+		c.trace.Sampled = t.sampler.Load().shouldSample(c.trace, followCaller)
 	}
-	followCaller := c.callerSpan && (!c.trace.Sampled || allowSampling())
-	c.trace.Sampled = t.sampler.Load().shouldSample(c.trace, followCaller)
 	if c.trace.Sampled && c.callerSpan && tracestate != "" {
 		c.state, _ = trace.ParseTraceState(tracestate) // a malformed tracestate is discarded (W3C Trace Context, section 3.3)
 	}

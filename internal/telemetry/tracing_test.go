@@ -137,7 +137,7 @@ func TestClientsCannotHaveAllTracesSampled(t *testing.T) {
 	if kept < maxClientSampleRate || kept > 4*maxClientSampleRate { // the rate limiter refills while the test runs
 		t.Errorf("%d of %d traces are sampled, want about %d", kept, 5*maxClientSampleRate, maxClientSampleRate)
 	}
-	if !tracer.IsSampled(tracer.Continue(t.Context(), parent)) {
+	if !tracer.IsSampled(tracer.Continue(t.Context(), parent, "")) {
 		t.Error("a trace that another node sampled is not sampled here")
 	}
 }

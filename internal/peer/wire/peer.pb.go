@@ -821,6 +821,7 @@ type Envelope struct {
 	Kind          Kind                   `protobuf:"varint,2,opt,name=kind,proto3,enum=estorajed.peer.v1.Kind" json:"kind,omitempty"`
 	TimeoutMicros uint64                 `protobuf:"varint,3,opt,name=timeout_micros,json=timeoutMicros,proto3" json:"timeout_micros,omitempty"` // time that was left when the request was sent; 0 if there is no limit
 	Traceparent   string                 `protobuf:"bytes,4,opt,name=traceparent,proto3" json:"traceparent,omitempty"`                           // W3C trace context; empty if the trace is not being recorded
+	Tracestate    string                 `protobuf:"bytes,18,opt,name=tracestate,proto3" json:"tracestate,omitempty"`                            // what other tracing systems added to that context; set only with traceparent
 	Key           []byte                 `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`                                           // set in ASK, READ, CARRY and GET requests
 	Ask           *Ask                   `protobuf:"bytes,6,opt,name=ask,proto3" json:"ask,omitempty"`                                           // set in an ASK request
 	Order         *Order                 `protobuf:"bytes,7,opt,name=order,proto3" json:"order,omitempty"`                                       // set in a CARRY request
@@ -892,6 +893,13 @@ func (x *Envelope) GetTimeoutMicros() uint64 {
 func (x *Envelope) GetTraceparent() string {
 	if x != nil {
 		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *Envelope) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
 	}
 	return ""
 }
@@ -2230,6 +2238,7 @@ type Staging struct {
 	Node          uint32                 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
 	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"` // length of the value in bytes; -1 if unknown
 	Traceparent   string                 `protobuf:"bytes,4,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Tracestate    string                 `protobuf:"bytes,5,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2292,6 +2301,13 @@ func (x *Staging) GetTraceparent() string {
 	return ""
 }
 
+func (x *Staging) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
+	}
+	return ""
+}
+
 // A Staged message is the result of an upload: either a description of the stored value, or an error.
 type Staged struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2345,7 +2361,7 @@ func (x *Staged) GetFault() *Fault {
 	return nil
 }
 
-// A Wanted message is a request on a Fetch stream; peer.fetchReader sends it. The first request sets fields 1 to 3, and
+// A Wanted message is a request on a Fetch stream; peer.fetchReader sends it. The first request sets fields 1 to 3 and 6, and
 // asks for the key's record. Each later request sets fields 4 and 5, and asks for the value's bytes. A new request
 // replaces the previous one, which lets the caller seek.
 type Wanted struct {
@@ -2353,6 +2369,7 @@ type Wanted struct {
 	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	Coordinated   bool                   `protobuf:"varint,2,opt,name=coordinated,proto3" json:"coordinated,omitempty"` // true asks for a linearizable read, false for the server's own copy
 	Traceparent   string                 `protobuf:"bytes,3,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Tracestate    string                 `protobuf:"bytes,6,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	Number        uint32                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"` // sequence number of this request
 	Offset        int64                  `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"` // position of the first byte to send
 	unknownFields protoimpl.UnknownFields
@@ -2406,6 +2423,13 @@ func (x *Wanted) GetCoordinated() bool {
 func (x *Wanted) GetTraceparent() string {
 	if x != nil {
 		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *Wanted) GetTracestate() string {
+	if x != nil {
+		return x.Tracestate
 	}
 	return ""
 }
@@ -2652,12 +2676,15 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05Batch\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.estorajed.peer.v1.EnvelopeR\tenvelopes\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\x12\x12\n" +
-	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\xe1\x05\n" +
+	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\x81\x06\n" +
 	"\bEnvelope\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x17.estorajed.peer.v1.KindR\x04kind\x12%\n" +
 	"\x0etimeout_micros\x18\x03 \x01(\x04R\rtimeoutMicros\x12 \n" +
-	"\vtraceparent\x18\x04 \x01(\tR\vtraceparent\x12\x10\n" +
+	"\vtraceparent\x18\x04 \x01(\tR\vtraceparent\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\x12 \x01(\tR\n" +
+	"tracestate\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\fR\x03key\x12(\n" +
 	"\x03ask\x18\x06 \x01(\v2\x16.estorajed.peer.v1.AskR\x03ask\x12.\n" +
 	"\x05order\x18\a \x01(\v2\x18.estorajed.peer.v1.OrderR\x05order\x122\n" +
@@ -2781,19 +2808,25 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\a_inline\"T\n" +
 	"\x06Upload\x124\n" +
 	"\astaging\x18\x01 \x01(\v2\x1a.estorajed.peer.v1.StagingR\astaging\x12\x14\n" +
-	"\x05piece\x18\x02 \x01(\fR\x05piece\"g\n" +
+	"\x05piece\x18\x02 \x01(\fR\x05piece\"\x87\x01\n" +
 	"\aStaging\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x06R\x04time\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\rR\x04node\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x03R\x04size\x12 \n" +
-	"\vtraceparent\x18\x04 \x01(\tR\vtraceparent\"h\n" +
+	"\vtraceparent\x18\x04 \x01(\tR\vtraceparent\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\x05 \x01(\tR\n" +
+	"tracestate\"h\n" +
 	"\x06Staged\x12.\n" +
 	"\x05value\x18\x01 \x01(\v2\x18.estorajed.peer.v1.ValueR\x05value\x12.\n" +
-	"\x05fault\x18\x02 \x01(\v2\x18.estorajed.peer.v1.FaultR\x05fault\"\x8e\x01\n" +
+	"\x05fault\x18\x02 \x01(\v2\x18.estorajed.peer.v1.FaultR\x05fault\"\xae\x01\n" +
 	"\x06Wanted\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12 \n" +
 	"\vcoordinated\x18\x02 \x01(\bR\vcoordinated\x12 \n" +
-	"\vtraceparent\x18\x03 \x01(\tR\vtraceparent\x12\x16\n" +
+	"\vtraceparent\x18\x03 \x01(\tR\vtraceparent\x12\x1e\n" +
+	"\n" +
+	"tracestate\x18\x06 \x01(\tR\n" +
+	"tracestate\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\rR\x06number\x12\x16\n" +
 	"\x06offset\x18\x05 \x01(\x03R\x06offset\"\x92\x01\n" +
 	"\x05Given\x12+\n" +

@@ -113,7 +113,7 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	})
 	b := startBalancer(t, []string{c.Nodes[entry].Address()}, "BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT="+sink.url, "OTEL_BSP_SCHEDULE_DELAY=100")
 	const id, clientSpanID = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
-	got := requireStatus(t, http.StatusCreated)(harness.NewClient(b, 1).Put(t.Context(), key, "value", "Traceparent", "00-"+id+"-"+clientSpanID+"-01"))
+	got := requireStatus(t, http.StatusCreated)(harness.NewClient(b, 1).Put(t.Context(), key, "value", "Traceparent", "00-"+id+"-"+clientSpanID+"-01", "Tracestate", "vendor=x"))
 	if got.TraceID() != id {
 		t.Errorf("the response carries the trace id %q, want %q", got.TraceID(), id)
 	}
@@ -125,6 +125,11 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 		spans = sink.trace(id)
 		return spans.checkForwardedWrite(clientSpanID)
 	})
+	for _, span := range spans {
+		if span.GetTraceState() != "vendor=x" {
+			t.Errorf("the span %q has the tracestate %q, want the client's", span.GetName(), span.GetTraceState())
+		}
+	}
 	t.Logf("the spans of one write:\n%s", spans)
 }
 
