@@ -1,5 +1,5 @@
 // Package admin serves the commands that change the cluster. The API port is open to all clients, so these commands use
-// a separate listener that is reachable only from this machine.
+// a separate listener that is reachable only from this machine. The same listener serves Go's profiles.
 //
 // Handler defines the routes. node/commands.go carries the commands out, and cli/change.go sends them.
 package admin
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/pprof"
 	"net/netip"
 	"strconv"
 	"strings"
@@ -112,7 +113,19 @@ func Handler(c Commands) http.Handler {
 	add("POST /_cluster/pause", clusterCommand(c.Pause))
 	add("POST /_cluster/resume", clusterCommand(c.Resume))
 	add("POST /_cluster/cancel", clusterCommand(c.Cancel))
+	addProfiles(routes)
 	return localOnly(routes)
+}
+
+// addProfiles serves Go's profiles under /debug/pprof/. A profile that takes longer than the port's WriteTimeout extends
+// that deadline by itself.
+func addProfiles(routes *http.ServeMux) {
+	routes.HandleFunc("GET /debug/pprof/", pprof.Index) // also serves the named profiles, such as heap and goroutine
+	routes.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+	routes.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+	routes.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+	routes.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
+	routes.HandleFunc("POST /debug/pprof/symbol", pprof.Symbol)
 }
 
 func parseWeight(r *http.Request) (float64, error) {

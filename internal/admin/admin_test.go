@@ -87,6 +87,14 @@ func TestCommandsHaveRoutes(t *testing.T) {
 		{"POST", "/_cluster/pause", "Host: page.example:8999", 403, "", "not from web pages"},
 		{"POST", "/_cluster/pause", "Host: localhost:8999", 202, "pause", ""},
 		{"POST", "/_cluster/pause", "Host: [::1]:8999", 202, "pause", ""},
+		{"GET", "/debug/pprof/", "", 200, "", "Types of profiles available"},
+		{"GET", "/debug/pprof/goroutine?debug=1", "", 200, "", "TestCommandsHaveRoutes"},
+		{"GET", "/debug/pprof/heap", "", 200, "", "\x1f\x8b"},
+		{"GET", "/debug/pprof/profile?seconds=1", "", 200, "", "\x1f\x8b"},
+		{"GET", "/debug/pprof/trace?seconds=0.01", "", 200, "", " trace"},
+		{"POST", "/debug/pprof/symbol", "", 200, "", "num_symbols"},
+		{"GET", "/debug/pprof/heap", "Origin: http://page.example", 403, "", "not from web pages"},
+		{"GET", "/debug/pprof/cmdline", "Host: page.example:8999", 403, "", "not from web pages"},
 	} {
 		f := &fakeCommands{}
 		r := httptest.NewRequest(tc.method, tc.target, nil)

@@ -19,7 +19,7 @@ func TestEachPathIsASeparateKey(t *testing.T) {
 		"/metrics/x": "metrics/x", "/Metrics": "Metrics", "/a_": "a_", "/a/_b": "a/_b", "/%2F_health": "/_health",
 		"/" + strings.Repeat("x", key.Max): key.Key(strings.Repeat("x", key.Max)),
 		"/" + strings.Repeat("%ff", 1024):  key.Key(strings.Repeat("\xff", 1024)),
-		"/%0d%0aX:%20y":                    "\r\nX: y", "/*": "*", "/http://x/y": "http://x/y", "/ü": "ü", `/"<>{}|`: `"<>{}|`,
+		"/%0d%0aX:%20y":                    "\r\nX: y", "/debug/pprof/": "debug/pprof/", "/*": "*", "/http://x/y": "http://x/y", "/ü": "ü", `/"<>{}|`: `"<>{}|`,
 	}
 	keys := &memKeys{}
 	addr := startServer(t, testConfig(keys, nil))
