@@ -85,7 +85,6 @@ type conn struct {
 	multiplexed          bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
 	socketReads          uint64                   // number of reads from Conn that returned data
 	request              atomic.Pointer[exchange] // the latest request
-	responseBuf          []byte                   // reused by writeResponse; holds about 4 KiB at most
 	stalled              atomic.Bool              // the client has stalled and holds a slot in server.stalled
 	acked                uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
@@ -162,7 +161,7 @@ func (c *conn) readSocket(p []byte) (int, error) {
 
 func (c *conn) Write(p []byte) (int, error) {
 	if c.serving.Load() {
-		return c.writeResponse(p)
+		return c.writePlaintext(p)
 	}
 	if _, err := c.writePlaintext(c.server.replaceCannedResponse(c.RemoteAddr(), p)); err != nil {
 		return 0, err

@@ -23,19 +23,18 @@ type endpoint func(x *exchange) error
 // count the bytes written.
 type exchange struct {
 	http.ResponseWriter
-	server          *Server
-	request         *http.Request
-	conn            *conn           // nil unless the request has the connection to itself; see exclusiveConn
-	ctx             context.Context // the request's context, with its trace
-	route           string
-	key             key.Key                   // set if route is RouteKey
-	slot            atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
-	began           time.Time
-	body            body      // the request's body
-	status          int       // 0 until the response has started
-	bytesWritten    int64     // bytes of the response's body so far
-	extraHeaders    []byte    // raw header lines that bypass http.Header for speed; see headers.go
-	extraHeadersBuf [256]byte // initial storage for extraHeaders
+	server       *Server
+	request      *http.Request
+	conn         *conn           // nil unless the request has the connection to itself; see exclusiveConn
+	ctx          context.Context // the request's context, with its trace
+	route        string
+	key          key.Key                   // set if route is RouteKey
+	slot         atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
+	began        time.Time
+	body         body  // the request's body
+	status       int   // 0 until the response has started
+	bytesWritten int64 // bytes of the response's body so far
+	traceHeaders traceHeaders
 }
 
 func (s *Server) exchange(w http.ResponseWriter, r *http.Request, route string) *exchange {
@@ -47,7 +46,7 @@ func (s *Server) exchange(w http.ResponseWriter, r *http.Request, route string) 
 func (x *exchange) run(fn endpoint) {
 	x.ctx = x.server.config.Events.started(x.request.Context(), x.request, x.route)
 	defer x.finish()
-	x.addTraceHeaders()
+	x.server.setTraceHeaders(x.ctx, x.Header(), &x.traceHeaders)
 	if b := x.request.Body; b != nil && b != http.NoBody {
 		limit := x.server.config.MaxValueSize
 		if x.isForm() {

@@ -1,33 +1,30 @@
 package api
 
 import (
-	"bytes"
 	"context"
-	"slices"
+	"net/http"
 	"strconv"
 	"strings"
 )
 
-func (x *exchange) addTraceHeaders() {
-	if x.conn != nil {
-		x.extraHeaders = x.server.appendTraceLines(x.ctx, x.extraHeadersBuf[:0])
-	} else if traceparent := string(x.server.appendTraceparent(x.ctx, x.extraHeadersBuf[:0])); traceparent != "" {
-		x.addExtraHeader("Traceresponse", traceparent)
-		x.addExtraHeader("Server-Timing", serverTiming(traceparent))
-	}
+// timingPrefix begins the trace in Server-Timing. Browsers show this header to scripts and in their network panel.
+const timingPrefix = `traceparent;desc="`
+
+// traceHeaders is the memory for one response's trace headers. It is part of an exchange, which saves allocations.
+type traceHeaders struct {
+	text   [80]byte // holds timingPrefix, a traceparent and a quote
+	values [2]string
 }
 
-// appendTraceLines appends the Traceresponse and Server-Timing headers, if ctx has a trace. The traceparent needs no
-// escaping, because this node formats it.
-func (s *Server) appendTraceLines(ctx context.Context, b []byte) []byte {
-	const firstName = "Traceresponse: "
-	lines := s.appendTraceparent(ctx, append(b, firstName...))
-	traceparent := lines[len(b)+len(firstName):]
-	if len(traceparent) == 0 {
-		return b
+// setTraceHeaders sets Traceresponse and Server-Timing in h, if ctx has a trace.
+func (s *Server) setTraceHeaders(ctx context.Context, h http.Header, mem *traceHeaders) {
+	b := s.appendTraceparent(ctx, append(mem.text[:0], timingPrefix...))
+	if len(b) == len(timingPrefix) {
+		return
 	}
-	lines = append(append(lines, "\r\nServer-Timing: "+timingPrefix...), traceparent...)
-	return append(lines, "\"\r\n"...)
+	timing := string(append(b, '"'))
+	mem.values = [2]string{timing[len(timingPrefix):len(b)], timing}
+	h["Traceresponse"], h["Server-Timing"] = mem.values[0:1:1], mem.values[1:2:2]
 }
 
 func (s *Server) appendTraceparent(ctx context.Context, b []byte) []byte {
@@ -44,11 +41,6 @@ func (s *Server) traceID(ctx context.Context) string {
 	return id
 }
 
-const timingPrefix = `traceparent;desc="`
-
-// serverTiming formats the trace for Server-Timing. Browsers show this header to scripts and in their network panel.
-func serverTiming(traceparent string) string { return timingPrefix + traceparent + `"` }
-
 // addHopHeaders adds the headers that name the node that coordinated the operation, and the number of hops to that
 // node. Both are known only once the response starts.
 func (x *exchange) addHopHeaders() {
@@ -56,48 +48,7 @@ func (x *exchange) addHopHeaders() {
 		return
 	}
 	if coordinator, hops := x.server.config.Hop(x.ctx); coordinator != "" {
-		x.addExtraHeader("Estorajed-Coordinator", coordinator)
-		x.addExtraHeader("Estorajed-Hops", strconv.Itoa(hops))
+		h, values := x.Header(), []string{coordinator, strconv.Itoa(hops)}
+		h["Estorajed-Coordinator"], h["Estorajed-Hops"] = values[0:1:1], values[1:2:2]
 	}
-}
-
-// Every response has diagnostic headers, such as the trace and the coordinator. For speed, they bypass http.Header:
-// they are kept as raw text in exchange.extraHeaders, and the connection inserts them after the status line.
-// http.Header is a map, and a small Go map holds eight entries. That is too few for the value's headers plus the
-// diagnostic ones. The map would have to grow twice per response, which costs as much as recording all metrics for the
-// request.
-
-// addExtraHeader adds a diagnostic header to the response. The header goes into http.Header instead if x.conn is nil.
-// That is the case in some tests, and for HTTP/2, where requests share a connection.
-func (x *exchange) addExtraHeader(name, value string) {
-	if x.conn == nil {
-		x.Header()[name] = []string{value}
-		return
-	}
-	if x.extraHeaders == nil {
-		x.extraHeaders = x.extraHeadersBuf[:0]
-	}
-	x.extraHeaders = append(append(x.extraHeaders, name...), ": "...)
-	start := len(x.extraHeaders)
-	x.extraHeaders = append(x.extraHeaders, value...)
-	for i, char := range x.extraHeaders[start:] {
-		x.extraHeaders[start+i] = max(char, ' ') // control characters become spaces, so no line break gets in
-	}
-	x.extraHeaders = append(x.extraHeaders, "\r\n"...)
-}
-
-// writeResponse writes net/http's output to the client. The first write of a response begins with the status line, and
-// writeResponse inserts the diagnostic headers after that line. Interim (1xx) responses are left unchanged.
-func (c *conn) writeResponse(p []byte) (int, error) {
-	x := c.request.Load()
-	statusClassEnd := len("HTTP/1.1 1")
-	if x == nil || !bytes.HasPrefix(p, []byte("HTTP/1.")) || len(p) < statusClassEnd || p[statusClassEnd-1] == '1' || len(x.extraHeaders) == 0 {
-		return c.writePlaintext(p)
-	}
-	statusLineEnd := bytes.IndexByte(p, '\n') + 1
-	c.responseBuf = slices.Grow(c.responseBuf[:0], len(p)+len(x.extraHeaders))
-	c.responseBuf = append(append(append(c.responseBuf, p[:statusLineEnd]...), x.extraHeaders...), p[statusLineEnd:]...)
-	x.extraHeaders = nil
-	n, err := c.writePlaintext(c.responseBuf)
-	return min(n, len(p)), err
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -112,5 +113,15 @@ func TestResponsesHaveTheirOwnTraceAndCoordinatorHeaders(t *testing.T) {
 		if injected := r.Header.Get("X-Injected"); injected != "" {
 			t.Errorf("%s: a line break in the coordinator's name injected a header", tc.method)
 		}
+	}
+}
+
+// A handler sees the trace headers only if they are in http.Header, and not added to the bytes on the connection.
+func TestTraceHeadersGoThroughHeader(t *testing.T) {
+	c := testConfig(&memKeys{}, newEventRecorder())
+	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, w.Header().Get("Traceresponse")) })
+	r := doRequest(t, startServer(t, c), "GET", "/metrics", nil, "")
+	if r.body != testTraceparent || r.Header.Get("Traceresponse") != testTraceparent {
+		t.Errorf("the handler saw the trace %q and the client %q, want %q for both", r.body, r.Header.Get("Traceresponse"), testTraceparent)
 	}
 }

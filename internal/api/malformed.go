@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -35,7 +36,9 @@ func (s *Server) refuseMalformed(client net.Addr, status int, text string) []byt
 	s.config.Events.rejected(ctx, ReasonMalformed)
 	// Encoding two strings cannot fail.
 	body, _ := json.Marshal(errorBody{Error: text, TraceID: s.traceID(ctx)})
-	response := malformedResponse(status, s.appendTraceLines(ctx, nil), append(body, '\n'))
+	h := http.Header{"Date": {time.Now().UTC().Format(http.TimeFormat)}, "Content-Type": {"application/json"}}
+	s.setTraceHeaders(ctx, h, new(traceHeaders))
+	response := malformedResponse(status, h, append(body, '\n'))
 	s.config.Events.finished(ctx, Summary{
 		Route: RouteMalformed, Method: MethodOther, Status: status, BytesOut: int64(len(body) + 1), Elapsed: time.Since(began),
 	})
@@ -81,13 +84,11 @@ func (s *Server) malformedText(status int, detail string) string {
 	return strings.ToLower(http.StatusText(status)) + nothingDone
 }
 
-func malformedResponse(status int, traceLines, body []byte) []byte {
+func malformedResponse(status int, h http.Header, body []byte) []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "HTTP/1.1 %d %s\r\n", status, http.StatusText(status))
-	fmt.Fprintf(&b, "Date: %s\r\n", time.Now().UTC().Format(http.TimeFormat))
-	fmt.Fprintf(&b, "Content-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n", len(body))
-	b.Write(traceLines)
-	b.WriteString("\r\n")
-	b.Write(body)
+	_ = (&http.Response{
+		StatusCode: status, ProtoMajor: 1, ProtoMinor: 1, Close: true, Header: h,
+		ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)),
+	}).Write(&b) // writing to a buffer cannot fail
 	return b.Bytes()
 }
