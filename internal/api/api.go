@@ -10,10 +10,10 @@
 // `Expect: 100-continue` therefore gets 100 only if the server wants the body. Conditions such as If-Match may be
 // checked early too, but the write always checks them again, atomically.
 //
-// Every response carries the trace id in the headers Traceresponse and Server-Timing. Except for the 404 for a missing
-// key, every error response has a JSON body. That body says what is wrong, what to do about it and whether anything was
-// changed. One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http
-// answers malformed requests before any handler runs. malformed.go turns those responses into JSON, too.
+// Every handler's response carries the trace id in the headers Traceresponse and Server-Timing. Except for the 404 for a
+// missing key, every error response has a JSON body. That body says what is wrong, what to do about it and whether
+// anything was changed. One function, responseFor (status.go), maps the errors of lower-level packages to status codes.
+// net/http answers malformed requests by itself, in plain text, before any handler runs. malformed.go reports them.
 //
 // The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
 // which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished

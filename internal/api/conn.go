@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bufio"
 	"bytes"
 	"crypto/tls"
 	"io"
@@ -60,7 +61,7 @@ func (l *listener) Close() error {
 }
 
 // A conn is one client's connection. It times out uploads and downloads that stop making progress (stall.go). It also
-// replaces net/http's built-in responses to malformed requests (malformed.go). net/http writes those responses without
+// reports net/http's built-in responses to malformed requests, which it leaves unchanged. net/http writes those responses without
 // calling a handler, so a conn assumes that any write outside a handler is such a response.
 //
 // A conn deliberately does not implement io.ReaderFrom, which would enable sendfile. Values must pass through this
@@ -163,11 +164,22 @@ func (c *conn) Write(p []byte) (int, error) {
 	if c.serving.Load() {
 		return c.writePlaintext(p)
 	}
-	if _, err := c.writePlaintext(c.server.replaceCannedResponse(c.RemoteAddr(), p)); err != nil {
-		return 0, err
+	c.reportUnreadable(p)
+	n, err := c.writePlaintext(p)
+	if err == nil {
+		c.linger()
 	}
-	c.linger()
-	return len(p), nil
+	return n, err
+}
+
+// reportUnreadable reports net/http's response to a request that it could not read. net/http has no hook for that.
+func (c *conn) reportUnreadable(response []byte) {
+	resp, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(response)), nil)
+	if err != nil {
+		return
+	}
+	bodyBytes, _ := io.Copy(io.Discard, resp.Body) // the body ends with the bytes at hand
+	c.server.reportUnreadable(c.RemoteAddr(), resp.StatusCode, int(bodyBytes))
 }
 
 // linger gives a refused client time to stop sending and to read the refusal. Without this delay, bytes that arrive at

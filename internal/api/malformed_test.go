@@ -5,49 +5,59 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 )
 
-func TestMalformedRequestsGetRegularErrors(t *testing.T) {
+// The answer is the one that a bare net/http server gives. The metrics and the log still learn of it.
+func TestMalformedRequestsAreReportedButNotRewritten(t *testing.T) {
 	const host = " HTTP/1.1\r\nHost: x\r\n\r\n"
+	bare := httptest.NewUnstartedServer(http.NotFoundHandler())
+	bare.Config.MaxHeaderBytes = defaultHeaderBytes
+	bare.Start()
+	t.Cleanup(bare.Close)
 	for _, tc := range []struct {
 		name, text string
 		status     int
-		wantText   string
 	}{
-		{"bad escape", "GET /%zz" + host, 400, "a percent sign must be followed by two hexadecimal digits"},
-		{"truncated escape", "GET /100%" + host, 400, "%25 stands for a percent sign itself"},
-		{"bad escape of an upload", "PUT /%zz HTTP/1.1\r\nHost: x\r\nContent-Length: 300000\r\n\r\n" + strings.Repeat("x", 300000), 400, "percent"},
-		{"a space in the path", "GET /a b" + host, 400, "%20 for a space"},
-		{"a control character", "GET /a\x01b" + host, 400, "malformed"},
-		{"no path", "GET" + host, 400, "malformed"},
-		{"no method", " /k" + host, 400, "malformed"},
-		{"a path without a slash", "GET k" + host, 400, "malformed"},
-		{"noise", "\x16\x03\x01\x02\r\n\r\n", 400, "malformed"},
-		{"no host", "GET /k HTTP/1.1\r\n\r\n", 400, "missing required Host header"},
-		{"two hosts", "GET /k HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400, "header is malformed"},
-		{"a bad header", "GET /k HTTP/1.1\r\nHost: x\r\nno colon\r\n\r\n", 400, "header is malformed"},
-		{"a bad header name", "GET /k HTTP/1.1\r\nHost: x\r\na b: c\r\n\r\n", 400, "header"},
-		{"a bad length", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: +3\r\n\r\nabc", 400, "header is malformed"},
-		{"two lengths", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\nabcd", 400, "header is malformed"},
-		{"a long header", "GET /k HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 32<<10) + "\r\n\r\n", 431, "longer than 16384 bytes"},
-		{"a long path", "GET /" + strings.Repeat("x", 32<<10) + host, 431, "longer than 16384 bytes"},
-		{"many headers", "GET /k HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("X: y\r\n", 5000) + "\r\n", 431, "longer than 16384 bytes"},
-		{"unknown transfer encoding", "PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip\r\n\r\n", 501, "transfer encoding"},
-		{"unknown version", "GET /k HTTP/3.0\r\nHost: x\r\n\r\n", 505, "HTTP/1.1"},
-		{"unknown expectation", "PUT /k HTTP/1.1\r\nHost: x\r\nExpect: a miracle\r\nContent-Length: 5\r\n\r\n", 417, "100-continue"},
+		{"bad escape", "GET /%zz" + host, 400},
+		{"truncated escape", "GET /100%" + host, 400},
+		{"bad escape of an upload", "PUT /%zz HTTP/1.1\r\nHost: x\r\nContent-Length: 300000\r\n\r\n" + strings.Repeat("x", 300000), 400},
+		{"a space in the path", "GET /a b" + host, 400},
+		{"a control character", "GET /a\x01b" + host, 400},
+		{"no path", "GET" + host, 400},
+		{"no method", " /k" + host, 400},
+		{"a path without a slash", "GET k" + host, 400},
+		{"noise", "\x16\x03\x01\x02\r\n\r\n", 400},
+		{"no host", "GET /k HTTP/1.1\r\n\r\n", 400},
+		{"two hosts", "GET /k HTTP/1.1\r\nHost: a\r\nHost: b\r\n\r\n", 400},
+		{"a bad header", "GET /k HTTP/1.1\r\nHost: x\r\nno colon\r\n\r\n", 400},
+		{"a bad header name", "GET /k HTTP/1.1\r\nHost: x\r\na b: c\r\n\r\n", 400},
+		{"a bad length", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: +3\r\n\r\nabc", 400},
+		{"two lengths", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 3\r\nContent-Length: 4\r\n\r\nabcd", 400},
+		{"a long header", "GET /k HTTP/1.1\r\nHost: x\r\nX: " + strings.Repeat("x", 32<<10) + "\r\n\r\n", 431},
+		{"a long path", "GET /" + strings.Repeat("x", 32<<10) + host, 431},
+		{"many headers", "GET /k HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("X: y\r\n", 5000) + "\r\n", 431},
+		{"unknown transfer encoding", "PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: gzip\r\n\r\n", 501},
+		{"unknown version", "GET /k HTTP/3.0\r\nHost: x\r\n\r\n", 505},
+		{"unknown expectation", "PUT /k HTTP/1.1\r\nHost: x\r\nExpect: a miracle\r\nContent-Length: 5\r\n\r\n", 417},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			events := newEventRecorder()
 			addr := startServer(t, testConfig(&memKeys{}, events))
 			r := sendRaw(t, addr, "GET", tc.text)
-			if r.StatusCode != tc.status || !r.Close || r.Header.Get("Date") == "" {
+			if r.StatusCode != tc.status || !r.Close {
 				t.Errorf("%.60q = %d %v, want %d", tc.text, r.StatusCode, r.Header, tc.status)
 			}
-			expectErrorBody(t, r, tc.wantText)
+			// A bare server may reset the connection while a long request is still being sent.
+			short := strings.TrimRight(tc.text, "x")
+			if want := sendRaw(t, bare.Listener.Addr().String(), "GET", short); r.Status != want.Status || r.body != want.body || len(r.Header) != len(want.Header) {
+				t.Errorf("%.60q = %s %v %q, want net/http's %s %v %q", tc.text, r.Status, r.Header, r.body, want.Status, want.Header, want.body)
+			}
 			s := events.waitFinished(t, 1)
 			if s.Route != RouteMalformed || s.Status != tc.status || s.BytesOut != int64(len(r.body)) || events.started[0] != RouteMalformed {
 				t.Errorf("request summary %+v, want RouteMalformed, status %d and %d bytes out", s, tc.status, len(r.body))
@@ -193,7 +203,7 @@ func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
 		{"GET", 400, "*"},
 		{"DELETE", 204, ""},
 		{"GET", 404, ""},
-		{"GET", 400, "*"},
+		{"GET", 400, "400 Bad Request"},
 	} {
 		r := readResponse(t, reader, want.method)
 		if r.StatusCode != want.status || want.body != "*" && r.body != want.body {

@@ -5,14 +5,13 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
-	"net/http"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/security"
 )
 
 // The type conn wraps a client connection. With HTTP/1.1 over TLS, it does two jobs. It times out a TCP connection that
-// makes no progress (stall.go). It also replaces net/http's error responses. To see those responses in plain text, the
+// makes no progress (stall.go). It also reports net/http's own error responses. To see those responses in plain text, the
 // conn sits between net/http and the *tls.Conn. With HTTP/2, net/http needs the *tls.Conn itself, so the conn sits
 // below TLS and only enforces the timeout. http2.go enforces the timeouts for each HTTP/2 request.
 
@@ -81,7 +80,8 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 	c.peeked = true
 	if !security.IsTLS(c.firstByte[0]) {
 		if !s.config.PlainText {
-			s.refusePlainText(c)
+			s.refusePlainText(c.Conn)
+			c.linger()
 			return nil, io.EOF
 		}
 		s.markAuthenticated(c)
@@ -109,10 +109,4 @@ func (s *Server) markAuthenticated(c *conn) {
 		c.authenticated.Store(true)
 		s.connLimiter.UnmarkEvictable(c)
 	}
-}
-
-// refusePlainText answers a plain HTTP request with a 400 that tells the client to use HTTPS.
-func (s *Server) refusePlainText(c *conn) {
-	_, _ = c.Conn.Write(s.refuseMalformed(c.RemoteAddr(), http.StatusBadRequest, "this port speaks TLS: write https:// instead of http://; nothing was done"))
-	c.linger()
 }

@@ -130,8 +130,9 @@ func TestTLSKeepsOldVersionsAndPlainTextOut(t *testing.T) {
 	}
 }
 
-func TestMalformedRequestOverTLSGetsJSON(t *testing.T) {
-	address := startServer(t, withTLS(testConfig(&memKeys{}, newEventRecorder())))
+func TestMalformedRequestOverTLSIsReported(t *testing.T) {
+	events := newEventRecorder()
+	address := startServer(t, withTLS(testConfig(&memKeys{}, events)))
 	c, err := tls.Dial("tcp", address, clientTLS())
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +140,9 @@ func TestMalformedRequestOverTLSGetsJSON(t *testing.T) {
 	defer c.Close()
 	fmt.Fprint(c, "GET /%zz HTTP/1.1\r\nHost: x\r\n\r\n")
 	r := readResponse(t, bufio.NewReader(c), "GET")
-	expectErrorBody(t, r, "two hexadecimal digits")
+	if r.StatusCode != 400 || events.waitFinished(t, 1).Route != RouteMalformed {
+		t.Errorf("got %d %q, want a 400 that is reported as malformed", r.StatusCode, r.body)
+	}
 	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 		t.Errorf("the connection ended with %v, want io.EOF from a clean TLS shutdown", err)
 	}
