@@ -6,6 +6,15 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+// A limit admits a request, or refuses it. It may wait. The request holds its slot until the response is written.
+type limit func(x *exchange) error
+
+// inFlight admits at most Limits.InFlight requests at a time.
+func inFlight(x *exchange) error { return x.acquire(&x.server.requests) }
+
+// noLimit admits every request. It is for cheap answers, which must also come while the node is overloaded.
+func noLimit(*exchange) error { return nil }
+
 // A semaphore limits how many requests are in progress at the same time. A request takes a slot by sending to the
 // channel.
 type semaphore chan struct{}

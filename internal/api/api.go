@@ -20,7 +20,7 @@
 // comes last, after the last byte was handed to the connection. Config.Traceparent retrieves the trace that Started
 // attached.
 //
-// Where to read next: endpoints.go defines the routes, and exchange.go has the handling common to all requests. read.go
+// Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys.
 package api
 
@@ -34,8 +34,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/julienschmidt/httprouter"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
@@ -167,15 +165,15 @@ func setDefault[T comparable](field *T, value T) {
 
 // A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener and enforces the Limits.
 type Server struct {
-	config      Config             // constant after New
-	limits      Limits             // constant after New
-	router      *httprouter.Router // constant after New
-	buffers     sync.Pool          // holds *[chunkBytes]byte
-	requests    semaphore          // requests on keys
-	transfers   semaphore          // transfers of long values
-	stalled     semaphore          // clients without progress
-	refusals    semaphore          // 429 responses being written
-	wrongTokens semaphore          // requests with a wrong token that are waiting out WrongTokenDelay
+	config      Config    // constant after New
+	limits      Limits    // constant after New
+	router      *router   // constant after New
+	buffers     sync.Pool // holds *[chunkBytes]byte
+	requests    semaphore // requests on keys
+	transfers   semaphore // transfers of long values
+	stalled     semaphore // clients without progress
+	refusals    semaphore // 429 responses being written
+	wrongTokens semaphore // requests with a wrong token that are waiting out WrongTokenDelay
 	// connLimiter limits the number of open connections. At the limit, it evicts unauthenticated clients. If
 	// Config.Tokens is nil, a client counts as authenticated once it has completed any required TLS handshake.
 	connLimiter *security.ConnLimiter
@@ -201,6 +199,9 @@ func New(c Config) (*Server, error) {
 	s.wrongTokens = make(semaphore, s.limits.WrongTokenWaiters)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
 	s.connLimiter = security.NewConnLimiter(s.limits.Connections, evict)
-	s.router = s.newRouter()
+	var err error
+	if s.router, err = s.newRouter(routes(&s.config)); err != nil {
+		return nil, err
+	}
 	return s, nil
 }

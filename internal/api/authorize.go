@@ -9,13 +9,71 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// authorize returns an error unless the client's token permits the request. If Config.Tokens is nil, every request is
-// permitted. The check runs before the endpoint, so a refusal does not reveal whether a key exists.
-func (x *exchange) authorize() error {
+// A grant returns an error unless the client may send the request. It runs before the route's limit and handler, so a
+// refusal does not reveal whether a key exists.
+type grant func(x *exchange) error
+
+// public allows everybody, even without a token.
+func public(*exchange) error { return nil }
+
+// anyToken allows every valid token, whatever its scopes.
+func anyToken(x *exchange) error {
+	return x.checkToken(func(*security.Token) error { return nil })
+}
+
+// readKey allows the tokens that may read the request's key.
+func readKey(x *exchange) error {
+	return x.checkToken(func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
+}
+
+// writeKey allows the tokens that may write the request's key.
+func writeKey(x *exchange) error {
+	return x.checkToken(func(t *security.Token) error { return checkPrefixes(t, "write", t.Write, string(x.key)) })
+}
+
+// locateKey allows the tokens that may read the key in the path's parameter.
+func locateKey(x *exchange) error {
+	return x.checkToken(func(t *security.Token) error {
+		k, err := x.keyToLocate()
+		if err != nil {
+			return refuse(http.StatusBadRequest, ReasonBadKey, "%v", err)
+		}
+		return checkPrefixes(t, "read", t.Read, string(k))
+	})
+}
+
+// readMetrics allows tokens with the scope metrics or admin, and those that may read all keys. With Config.OpenMetrics
+// it allows everybody.
+func readMetrics(x *exchange) error {
+	if x.server.config.OpenMetrics {
+		return nil
+	}
+	return x.checkToken(func(t *security.Token) error {
+		if !t.Metrics && !t.Admin && !t.Read.Match("") {
+			return forbidden(t, "lacks the scope metrics")
+		}
+		return nil
+	})
+}
+
+// admin allows tokens with the scope admin. If the server has no tokens, it allows only clients on the same machine.
+func admin(x *exchange) error {
+	if x.server.config.Tokens == nil && !x.isLocal() {
+		return refuse(http.StatusForbidden, ReasonBadRequest, "only a client on the node's own machine may request a removal, and it must connect without a proxy; nothing was done")
+	}
+	return x.checkToken(func(t *security.Token) error {
+		if !t.Admin {
+			return forbidden(t, "lacks the scope admin")
+		}
+		return nil
+	})
+}
+
+// checkToken returns an error unless the client has a valid token that passes check. If Config.Tokens is nil, every
+// request is permitted.
+func (x *exchange) checkToken(check func(*security.Token) error) error {
 	c := &x.server.config
-	// Load balancers send no token. If health checks required a token, balancers would consider every node down.
-	public := x.route == RouteHealth || x.route == RouteReady || x.route == RouteMetrics && c.OpenMetrics
-	if c.Tokens == nil || public {
+	if c.Tokens == nil {
 		return nil
 	}
 	secret, ok := security.Bearer(x.request.Header["Authorization"])
@@ -26,7 +84,7 @@ func (x *exchange) authorize() error {
 		if clientConn := underlyingConn(x.request); clientConn != nil {
 			clientConn.authenticated.Store(true)
 		}
-		return x.checkGrants(t)
+		return check(t)
 	}
 	return x.refuseWrongToken()
 }
@@ -57,37 +115,6 @@ func (x *exchange) refuseWrongToken() error {
 	}
 	x.body.waited += time.Since(began) // the delay counts as the client's time, so the server is not reported as slow
 	return r
-}
-
-// checkGrants returns an error unless the token allows the request. Three actions need a specific grant: accessing or
-// locating a key, reading /metrics, and removing a node. For all other requests, any valid token will do.
-func (x *exchange) checkGrants(t *security.Token) error {
-	k, method := x.key, x.request.Method
-	switch x.route {
-	case RouteDelete:
-		if !t.Admin {
-			return forbidden(t, "lacks the scope admin")
-		}
-		return nil
-	case RouteMetrics:
-		if !t.Metrics && !t.Admin && !t.Read.Match("") {
-			return forbidden(t, "lacks the scope metrics")
-		}
-		return nil
-	case RouteNodes:
-		k, _ = x.keyToLocate() // the error can be ignored: the endpoint rejects an invalid key later
-		method = http.MethodGet
-	}
-	if k == "" {
-		return nil
-	}
-	switch method {
-	case http.MethodGet, http.MethodHead:
-		return checkPrefixes(t, "read", t.Read, string(k))
-	case http.MethodPut, http.MethodPost, http.MethodDelete:
-		return checkPrefixes(t, "write", t.Write, string(k))
-	}
-	return nil
 }
 
 // checkPrefixes returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or

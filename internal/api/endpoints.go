@@ -8,76 +8,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/julienschmidt/httprouter"
-
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Each request's route, one of these constants, is passed to Events.Started and Events.Finished. RouteReserved covers
-// requests for a reserved path (/metrics or /_...) that no endpoint handles. RouteMalformed covers requests that could
-// not be parsed.
-const (
-	RouteKey            = "/{key}"
-	RouteMetrics        = "/metrics"
-	RouteHealth         = "/_health"
-	RouteReady          = "/_ready"
-	RouteDiscovery      = "/_nodes_discovery"
-	RouteDiscoveryPlain = "/_nodes_discovery_plain"
-	RouteNodes          = "/_nodes/{key}"
-	RouteDelete         = "/_nodes/delete/{node}"
-	RouteStatus         = "/_cluster_status"
-	RouteReserved       = "/_{reserved}"
-	RouteMalformed      = "malformed"
-)
+func (x *exchange) health() error { return x.probe("live", x.server.config.Health, nil) }
 
-// Routes returns all routes.
-func Routes() []string {
-	return []string{
-		RouteKey, RouteMetrics, RouteHealth, RouteReady, RouteDiscovery, RouteDiscoveryPlain,
-		RouteNodes, RouteDelete, RouteStatus, RouteReserved, RouteMalformed,
-	}
+func (x *exchange) ready() error {
+	return x.probe("ready", x.server.config.Ready, x.server.config.Problem)
 }
-
-const endpointMethods = "GET, HEAD, OPTIONS"
-
-// newRouter registers the endpoints; all other paths go to serveKey. The router's automatic responses are disabled. In
-// particular, it must not redirect, because paths such as /a and /a/ are different keys.
-func (s *Server) newRouter() *httprouter.Router {
-	r := httprouter.New()
-	r.RedirectTrailingSlash, r.RedirectFixedPath = false, false
-	r.HandleMethodNotAllowed, r.HandleOPTIONS = false, false
-	r.NotFound = http.HandlerFunc(s.serveKey)
-	add := func(route, pattern string, enabled bool, fn endpoint) {
-		if !enabled {
-			return
-		}
-		handle := func(w http.ResponseWriter, r *http.Request, _ httprouter.Params) {
-			s.exchange(w, r, route).run(fn)
-		}
-		r.GET(pattern, handle)
-		r.HEAD(pattern, handle)
-		r.OPTIONS(pattern, func(w http.ResponseWriter, r *http.Request, _ httprouter.Params) {
-			s.exchange(w, r, route).run(func(x *exchange) error { return x.answerOptions(endpointMethods) })
-		})
-	}
-	c := &s.config
-	add(RouteHealth, RouteHealth, true, func(x *exchange) error { return x.probe("live", c.Health, nil) })
-	add(RouteReady, RouteReady, true, func(x *exchange) error { return x.probe("ready", c.Ready, c.Problem) })
-	add(RouteMetrics, RouteMetrics, c.Metrics != nil, (*exchange).metrics)
-	add(RouteDiscovery, RouteDiscovery, c.Nodes != nil, (*exchange).discovery)
-	add(RouteDiscoveryPlain, RouteDiscoveryPlain, c.Nodes != nil, (*exchange).discoveryPlain)
-	add(RouteNodes, nodesPrefix+"*key", c.Locate != nil, (*exchange).locate)
-	add(RouteStatus, RouteStatus, c.Status != nil, func(x *exchange) error {
-		x.sendJSON(http.StatusOK, c.Status())
-		return nil
-	})
-	s.addRemoveRoute(r)
-	return r
-}
-
-const nodesPrefix = "/_nodes/"
 
 // probe answers a liveness or readiness check. If the check fails, the response is a 503 with the reason. If the check
 // passes, the response is a 200 with okStatus and any problem that problemText reports.
@@ -98,6 +38,11 @@ func (x *exchange) probe(okStatus string, check func() error, problemText func()
 
 func (x *exchange) metrics() error {
 	x.server.config.Metrics.ServeHTTP(x, x.request.WithContext(x.ctx))
+	return nil
+}
+
+func (x *exchange) clusterStatus() error {
+	x.sendJSON(http.StatusOK, x.server.config.Status())
 	return nil
 }
 
@@ -126,7 +71,7 @@ func (x *exchange) discoveryPlain() error {
 // keyToLocate returns the key in a /_nodes/{key} path. net/url has already decoded the path, but key.FromPath expects
 // an encoded path. The key is therefore escaped again.
 func (x *exchange) keyToLocate() (key.Key, error) {
-	return key.FromPath("/" + url.PathEscape(strings.TrimPrefix(x.request.URL.Path, nodesPrefix)))
+	return key.FromPath("/" + url.PathEscape(strings.TrimPrefix(x.params.ByName("key"), "/")))
 }
 
 // locate responds with a key's partition and replicas.

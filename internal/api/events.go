@@ -30,7 +30,7 @@ type Events struct {
 
 // Summary describes a finished request.
 type Summary struct {
-	Route    string // one of the Route constants
+	Route    string // the label of the request's route; see Routes
 	Method   string // a method that HTTP defines, or MethodOther
 	Status   int    // the status sent; if the response was aborted, a status that says why, such as StatusClientGone
 	BytesIn  int64  // bytes read from the request's body

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/julienschmidt/httprouter"
+
 	"github.com/estorajed/estorajed/internal/key"
 )
 
@@ -27,8 +29,9 @@ type exchange struct {
 	request      *http.Request
 	conn         *conn           // nil unless the request has the connection to itself; see exclusiveConn
 	ctx          context.Context // the request's context, with its trace
-	route        string
-	key          key.Key                   // set if route is RouteKey
+	route        *route
+	key          key.Key                   // set if the path is a key
+	params       httprouter.Params         // the parts of the path that the route's pattern names
 	slot         atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
 	began        time.Time
 	body         body  // the request's body
@@ -37,14 +40,11 @@ type exchange struct {
 	traceHeaders traceHeaders
 }
 
-func (s *Server) exchange(w http.ResponseWriter, r *http.Request, route string) *exchange {
-	return &exchange{ResponseWriter: w, server: s, request: r, conn: exclusiveConn(r), route: route, began: time.Now()}
-}
-
-// run answers a request with the given endpoint, and handles the steps common to all requests: events, tracing,
-// authorization and errors.
-func (x *exchange) run(fn endpoint) {
-	x.ctx = x.server.config.Events.started(x.request.Context(), x.request, x.route)
+// answer answers a request by its row of the table of routes. It handles the steps common to all requests: events,
+// tracing, authorization, admission and errors.
+func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k key.Key, params httprouter.Params) {
+	x := &exchange{ResponseWriter: w, server: s, request: r, conn: exclusiveConn(r), route: row, key: k, params: params, began: time.Now()}
+	x.ctx = s.config.Events.started(r.Context(), r, row.label)
 	defer x.finish()
 	x.server.setTraceHeaders(x.ctx, x.Header(), &x.traceHeaders)
 	if b := x.request.Body; b != nil && b != http.NoBody {
@@ -60,9 +60,12 @@ func (x *exchange) run(fn endpoint) {
 	if c := x.conn; c != nil {
 		c.request.Store(x)
 	}
-	err := x.authorize()
+	err := row.grant(x)
 	if err == nil {
-		err = fn(x)
+		err = row.limit(x)
+	}
+	if err == nil {
+		err = row.handle(x)
 	}
 	if err != nil {
 		x.fail(err)
@@ -85,7 +88,7 @@ func underlyingConn(r *http.Request) *conn {
 	return c
 }
 
-// finish turns a panic into a 500 and reports how the request ended. It is deferred by exchange.run.
+// finish turns a panic into a 500 and reports how the request ended. It is deferred by Server.answer.
 func (x *exchange) finish() {
 	defer x.release()       // free the request's semaphore slot only after the response is written
 	if isHTTP2(x.request) { // set a deadline for net/http's final write, after the handler returns
@@ -97,7 +100,7 @@ func (x *exchange) finish() {
 		cause = x.respondToPanic()
 	}
 	x.server.config.Events.finished(x.ctx, Summary{
-		Route: x.route, Method: methodName(x.request.Method), Status: x.finalStatus(),
+		Route: x.route.label, Method: methodName(x.request.Method), Status: x.finalStatus(),
 		BytesIn: x.body.bytesRead, BytesOut: x.bytesWritten, Elapsed: time.Since(x.began), Waited: x.body.waited,
 	})
 	if cause != nil {

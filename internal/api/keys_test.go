@@ -10,6 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 )
 
+// The Allow headers of keys and of most endpoints.
+const keyMethods, endpointMethods = "GET, HEAD, PUT, POST, DELETE, OPTIONS", "GET, HEAD, OPTIONS"
+
 func TestEachPathIsASeparateKey(t *testing.T) {
 	keysByPath := map[string]key.Key{
 		"/a": "a", "/a/": "a/", "/a//b": "a//b", "/a/b": "a/b", "//x": "/x", "///": "//", "/..": "..", "/../..": "../..",

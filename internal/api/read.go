@@ -13,7 +13,11 @@ import (
 )
 
 // get answers GET and HEAD.
-func (x *exchange) get(eventual bool) error {
+func (x *exchange) get() error {
+	eventual, err := wantsEventual(x.request.URL, false)
+	if err != nil {
+		return err
+	}
 	condition, err := conditionOf(x.request.Header)
 	if err != nil {
 		return err

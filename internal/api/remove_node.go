@@ -4,8 +4,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-
-	"github.com/julienschmidt/httprouter"
 )
 
 // Commands that change the cluster use the admin port (package admin). As an exception, the public API also offers
@@ -14,11 +12,8 @@ import (
 
 // remove answers DELETE /_nodes/delete/{node}: the named node hands its partitions to the other nodes and leaves the
 // cluster.
-func (x *exchange) remove(node string) error {
-	if x.server.config.Tokens == nil && !x.isLocal() {
-		return refuse(http.StatusForbidden, ReasonBadRequest, "only a client on the node's own machine may request a removal, and it must connect without a proxy; nothing was done")
-	}
-	message, err := x.server.config.Remove(x.ctx, node)
+func (x *exchange) remove() error {
+	message, err := x.server.config.Remove(x.ctx, x.params.ByName("node"))
 	if err != nil {
 		return refuse(http.StatusConflict, ReasonBadRequest, "%v", err)
 	}
@@ -40,13 +35,4 @@ func (x *exchange) isLocal() bool {
 	}
 	localAddr, _ := x.request.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	return client.Addr().Unmap().IsLoopback() || localAddr != nil && client.Addr().Unmap() == localAddr.AddrPort().Addr().Unmap()
-}
-
-func (s *Server) addRemoveRoute(r *httprouter.Router) {
-	if s.config.Remove == nil {
-		return
-	}
-	r.DELETE(nodesPrefix+"delete/:node", func(w http.ResponseWriter, r *http.Request, p httprouter.Params) {
-		s.exchange(w, r, RouteDelete).run(func(x *exchange) error { return x.remove(p.ByName("node")) })
-	})
 }

@@ -104,5 +104,5 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		c.serving.Store(!c.multiplexed)
 	}
-	s.router.ServeHTTP(w, r)
+	s.dispatch(w, r)
 }

@@ -102,7 +102,7 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 }
 
 // markAuthenticated marks a client as authenticated after its handshake, so that its connection cannot be evicted at
-// the connection limit. If tokens are required, markAuthenticated does nothing. In that case exchange.authorize marks
+// the connection limit. If tokens are required, markAuthenticated does nothing. In that case exchange.checkToken marks
 // the client when a valid token arrives.
 func (s *Server) markAuthenticated(c *conn) {
 	if s.config.Tokens == nil {

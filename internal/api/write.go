@@ -10,6 +10,9 @@ import (
 
 // put answers PUT and POST, both of which write the key's value.
 func (x *exchange) put() error {
+	if _, err := wantsEventual(x.request.URL, true); err != nil {
+		return err
+	}
 	change := register.Change{Kind: register.Data}
 	if err := x.precheck(&change); err != nil {
 		return err
@@ -139,6 +142,9 @@ func (x *exchange) rootCause(err error) error {
 
 // delete answers DELETE.
 func (x *exchange) delete() error {
+	if _, err := wantsEventual(x.request.URL, true); err != nil {
+		return err
+	}
 	condition, err := writeConditionOf(x.request.Header)
 	if err != nil {
 		return err

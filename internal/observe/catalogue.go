@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -254,9 +255,9 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 //   - On endpoints such as /_health, GET and HEAD become GET. All other methods become _OTHER.
 //   - On reserved paths that have no endpoint, and in malformed requests, every method becomes _OTHER.
 func foldRequest(labels []int) {
-	switch {
-	case labels[0] == RouteKey:
-	case labels[0] >= RouteReserved || labels[1] > MethodHead:
+	switch route := Routes.Values[labels[0]]; {
+	case route == api.RouteKey:
+	case route == api.RouteReserved || route == api.RouteMalformed || labels[1] > MethodHead:
 		labels[1] = MethodOther
 	default:
 		labels[1] = MethodGet
@@ -274,21 +275,6 @@ func foldRequestCode(labels []int) {
 	case "200", "400", "404", "405", "408", "431", "499", "500", "503":
 	default:
 		labels[2] = len(Codes.Values) - 1
-	}
-}
-
-// foldDuration is like foldRequest, but also rewrites labels[2], the index of the status class. It replaces the classes
-// that cannot occur, so that they need no series:
-//   - 1xx never ends a request.
-//   - 3xx occurs only on RouteKey.
-//   - 2xx with the method _OTHER occurs only on RouteKey and RouteDelete.
-func foldDuration(labels []int) {
-	foldRequest(labels)
-	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
-		labels[2] = Class2xx
-	}
-	if labels[0] != RouteKey && labels[0] != RouteDelete && labels[1] == MethodOther && labels[2] == Class2xx {
-		labels[2] = Class4xx
 	}
 }
 

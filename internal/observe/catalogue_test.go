@@ -141,9 +141,9 @@ func TestImpossibleLabelCombinationsAreFolded(t *testing.T) {
 	}{
 		{"PUT on a key", observe.RouteKey, observe.MethodPut, `method="PUT",route="/{key}"`},
 		{"unknown method on a key", observe.RouteKey, observe.MethodOther, `method="_OTHER",route="/{key}"`},
-		{"GET on an endpoint", observe.RouteHealth, observe.MethodGet, `method="GET",route="/_health"`},
-		{"POST on an endpoint is folded", observe.RouteHealth, observe.MethodPost, `method="_OTHER",route="/_health"`},
-		{"GET on a reserved name is folded", observe.RouteReserved, observe.MethodGet, `method="_OTHER",route="/_{reserved}"`},
+		{"GET on an endpoint", observe.Routes.Index("/_health"), observe.MethodGet, `method="GET",route="/_health"`},
+		{"POST on an endpoint is folded", observe.Routes.Index("/_health"), observe.MethodPost, `method="_OTHER",route="/_health"`},
+		{"GET on a reserved name is folded", observe.Routes.Index("/_{reserved}"), observe.MethodGet, `method="_OTHER",route="/_{reserved}"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			before := seriesValue(t, m, "estorajed_http_requests_total", tc.want)
@@ -157,10 +157,22 @@ func TestImpossibleLabelCombinationsAreFolded(t *testing.T) {
 
 func TestRemovalOfANodeIsNotTimedAsAClientError(t *testing.T) {
 	m := newTestMetrics()
-	m.HTTPDuration.At(observe.RouteDelete, observe.MethodDelete, observe.Class2xx).Observe(0.001, telemetry.Trace{})
+	m.HTTPDuration.At(observe.Routes.Index("/_nodes/delete/{node}"), observe.MethodDelete, observe.Class2xx).Observe(0.001, telemetry.Trace{})
 	const want = `estorajed_http_request_duration_seconds_count{code_class="2xx",method="_OTHER",route="/_nodes/delete/{node}"} 1`
 	if !strings.Contains(scrape(t, m, "text/plain"), want) {
 		t.Errorf("the metrics lack %s", want)
+	}
+}
+
+func TestEndpointsAreTimedInTheClassOfTheirStatus(t *testing.T) {
+	m := newTestMetrics()
+	route := observe.Routes.Index("/_cluster_status")
+	m.HTTPDuration.At(route, observe.MethodGet, observe.Class3xx).Observe(0.001, telemetry.Trace{})
+	m.HTTPDuration.At(route, observe.MethodPost, observe.Class2xx).Observe(0.001, telemetry.Trace{})
+	for _, labels := range []string{`code_class="3xx",method="GET"`, `code_class="2xx",method="_OTHER"`} {
+		if got := seriesValue(t, m, "estorajed_http_request_duration_seconds_count", labels+`,route="/_cluster_status"`); got != "1" {
+			t.Errorf("{%s} counts %s requests, want 1", labels, got)
+		}
 	}
 }
 

@@ -14,20 +14,8 @@ import (
 
 // The constants in this file are indexes into a label's list of values. They select a series in telemetry.Family.At.
 
-// Values of the "route" label, one for each route of the API.
-const (
-	RouteKey = iota
-	RouteMetrics
-	RouteHealth
-	RouteReady
-	RouteDiscovery
-	RouteDiscoveryPlain
-	RouteNodes
-	RouteDelete
-	RouteStatus
-	RouteReserved
-	RouteMalformed
-)
+// RouteKey is the first value of the "route" label. All values come from the API's table of routes.
+const RouteKey = 0
 
 // Values of the "method" label.
 const (
@@ -202,11 +190,7 @@ func messageKinds() (names []string) {
 // as api.RouteKey. Two values are never counted: "patience" in Overloads and "recovery" in DetectedBy. They remain so
 // that existing queries keep working.
 var (
-	Routes = label("route", []string{
-		RouteKey: api.RouteKey, RouteMetrics: api.RouteMetrics, RouteHealth: api.RouteHealth, RouteReady: api.RouteReady,
-		RouteDiscovery: api.RouteDiscovery, RouteDiscoveryPlain: api.RouteDiscoveryPlain, RouteNodes: api.RouteNodes,
-		RouteDelete: api.RouteDelete, RouteStatus: api.RouteStatus, RouteReserved: api.RouteReserved, RouteMalformed: api.RouteMalformed,
-	})
+	Routes  = label("route", api.Routes())
 	Methods = label("method", []string{
 		MethodGet: "GET", MethodHead: "HEAD", MethodPost: "POST", MethodPut: "PUT", MethodDelete: "DELETE", MethodOther: "_OTHER",
 	})

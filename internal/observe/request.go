@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -108,7 +107,7 @@ func traceOf(ctx context.Context) telemetry.Trace {
 }
 
 func (ro *requestObserver) started(ctx context.Context, r *http.Request, route string) context.Context {
-	routeIndex := routeIndexOf(route)
+	routeIndex := Routes.Index(route)
 	ro.metrics.HTTPInFlight.At(routeIndex).Add(1)
 	state := &requestContext{req: r, route: routeIndex}
 	traceparent, tracestate := singleValue(r.Header["Traceparent"]), ""
@@ -122,17 +121,6 @@ func (ro *requestObserver) started(ctx context.Context, r *http.Request, route s
 	// The span's context is a child of state, so requestOf still finds state.
 	ctx, state.span = ro.tracer.StartWithOptions(state, ro.spanNames[routeIndex][Methods.Index(r.Method)], serverSpanOptions)
 	return ctx
-}
-
-// routeIndexOf returns the index of route in Routes.
-func routeIndexOf(route string) int {
-	if route == api.RouteKey { // the usual case needs no search
-		return RouteKey
-	}
-	if i := slices.Index(Routes.Values, route); i >= 0 {
-		return i
-	}
-	return RouteMalformed
 }
 
 // singleValue returns a header's value if the header was sent exactly once, and "" otherwise.

@@ -20,8 +20,8 @@ import (
 )
 
 func TestLabelsMatchNamesOfTheAPI(t *testing.T) {
-	if got := observe.Routes.Values; !slices.Equal(got, api.Routes()) {
-		t.Errorf("routes are %q, want %q as in package api", got, api.Routes())
+	if got := observe.Routes.Values; got[observe.RouteKey] != api.RouteKey || got[observe.Routes.Index("unknown")] != api.RouteMalformed {
+		t.Errorf("routes are %q, want keys first and malformed requests last", got)
 	}
 	if got := observe.Rejections.Values; !slices.Equal(got, append(api.Reasons(), "other")) {
 		t.Errorf("reasons are %q, want %q as in package api", got, api.Reasons())

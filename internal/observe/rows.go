@@ -17,7 +17,7 @@ func (f *families) http() []telemetry.Metric {
 			Use:  "The rate shows the load. The share of 5xx on /{key} counts against the error budget.",
 		},
 		{
-			Name: "http_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Routes, Methods, CodeClasses}, Essential: true, Fold: foldDuration,
+			Name: "http_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Routes, Methods, CodeClasses}, Essential: true, Fold: foldRequest,
 			Buckets: telemetry.DurationBuckets(), Lazy: hideUnusedDuration, Target: &f.HTTPDuration,
 			Help: "Time from receiving the request header to sending the last byte of the response.",
 			Use:  "Watch p50, p99 and p99.9 by route and method. Exemplars link to traces.",

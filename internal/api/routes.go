@@ -1,0 +1,66 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+)
+
+// A route is one row of the table of routes. It says all about the requests that it matches. New refuses a table in
+// which a row lacks any of the first six fields.
+type route struct {
+	pattern  string   // keyPattern, or a reserved path in httprouter's syntax: ":name" is a segment, "*name" the rest
+	methods  []string // a row with GET also answers OPTIONS, unless another row with its pattern does
+	grant    grant    // who may send the request; see authorize.go
+	limit    limit    // what the request waits for before it is handled; see admission.go
+	label    string   // names the route in metrics, spans and log lines
+	handle   endpoint
+	disabled bool // Config lacks what the handler needs, so the row matches nothing
+}
+
+// keyPattern matches every path that is a key.
+const keyPattern = "/{key}"
+
+// routes returns the table of routes. A request that matches no row is refused; see router.go.
+func routes(c *Config) []route {
+	get, put, del, options := []string{http.MethodGet, http.MethodHead}, []string{http.MethodPut, http.MethodPost}, []string{http.MethodDelete}, []string{http.MethodOptions}
+	return []route{
+		{pattern: keyPattern, methods: get, grant: readKey, limit: inFlight, label: RouteKey, handle: (*exchange).get},
+		{pattern: keyPattern, methods: put, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).put},
+		{pattern: keyPattern, methods: del, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).delete},
+		{pattern: keyPattern, methods: options, grant: anyToken, limit: noLimit, label: RouteKey, handle: (*exchange).keyOptions},
+		{pattern: "/metrics", methods: get, grant: readMetrics, limit: noLimit, label: "/metrics", handle: (*exchange).metrics, disabled: c.Metrics == nil},
+
+		// Load balancers send no token. If health checks required a token, balancers would consider every node down.
+		{pattern: "/_health", methods: get, grant: public, limit: noLimit, label: RouteHealth, handle: (*exchange).health},
+		{pattern: "/_ready", methods: get, grant: public, limit: noLimit, label: RouteReady, handle: (*exchange).ready},
+		{pattern: "/", methods: options, grant: public, limit: noLimit, label: RouteReady, handle: (*exchange).serverOptions},
+
+		{pattern: "/_nodes_discovery", methods: get, grant: anyToken, limit: noLimit, label: "/_nodes_discovery", handle: (*exchange).discovery, disabled: c.Nodes == nil},
+		{pattern: "/_nodes_discovery_plain", methods: get, grant: anyToken, limit: noLimit, label: "/_nodes_discovery_plain", handle: (*exchange).discoveryPlain, disabled: c.Nodes == nil},
+		{pattern: "/_nodes/*key", methods: get, grant: locateKey, limit: noLimit, label: "/_nodes/{key}", handle: (*exchange).locate, disabled: c.Locate == nil},
+		{pattern: "/_nodes/delete/:node", methods: del, grant: admin, limit: noLimit, label: "/_nodes/delete/{node}", handle: (*exchange).remove, disabled: c.Remove == nil},
+		{pattern: "/_cluster_status", methods: get, grant: anyToken, limit: noLimit, label: "/_cluster_status", handle: (*exchange).clusterStatus, disabled: c.Status == nil},
+	}
+}
+
+// These are the labels that other code treats specially. RouteReserved covers requests for a reserved path (/metrics or
+// /_...) that match no row. RouteMalformed covers requests that could not be parsed.
+const (
+	RouteKey       = "/{key}"
+	RouteHealth    = "/_health"
+	RouteReady     = "/_ready"
+	RouteReserved  = "/_{reserved}"
+	RouteMalformed = "malformed"
+)
+
+// Routes returns every label that Events.Started and Events.Finished can get. RouteKey is the first, and RouteMalformed
+// is the last.
+func Routes() []string {
+	labels := []string{RouteKey}
+	for _, row := range routes(&Config{}) {
+		if !slices.Contains(labels, row.label) {
+			labels = append(labels, row.label)
+		}
+	}
+	return append(labels, RouteReserved, RouteMalformed)
+}
