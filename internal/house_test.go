@@ -46,11 +46,12 @@ func layers() map[string][]string {
 		"repair":      {"key", "ring", "register", "inventory"},
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
-		"admin":     {},
-		"api":       {"api/apitypes", "key", "ring", "register", "security", "socket", "stack"},
-		"telemetry": {},
-		"observe":   {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
-		"node":      {anyPackage},
+		"admin":        {},
+		"api":          {"api/apitypes", "key", "ring", "register", "security", "api/httpconn"},
+		"api/httpconn": {"security", "socket", "stack"},
+		"telemetry":    {},
+		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
+		"node":         {anyPackage},
 		// entry: the command line
 		"config": {"ring"},
 		"cli":    {"config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},

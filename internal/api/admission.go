@@ -68,6 +68,14 @@ func (x *exchange) release() {
 	}
 }
 
+// Stalled frees the request's slot in Server.requests, so that a stalled client blocks no others. A request for a long
+// value holds a slot in Server.transfers instead, and keeps that slot.
+func (x *exchange) Stalled() {
+	if x.slot.CompareAndSwap(&x.server.requests, nil) {
+		<-x.server.requests
+	}
+}
+
 // acquireTransfer moves a request to the transfers semaphore if the value's length is unknown or exceeds
 // register.InlineMax, the size limit for short values. Such requests have a separate limit, because their duration
 // depends on the client's bandwidth.

@@ -21,7 +21,7 @@
 // attached.
 //
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
-// and write.go implement the operations on keys.
+// and write.go implement the operations on keys. Package httpconn handles the connections.
 package api
 
 import (
@@ -30,12 +30,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
@@ -135,8 +136,6 @@ const (
 	defaultWrongTokens = 64 // far below the connection limit, so that token guessers cannot exhaust it
 
 	chunkBytes = 64 << 10 // size of the buffer that a value streams through
-
-	stalledAfter = 10 * time.Second // time without progress after which a client counts towards Limits.Stalled
 )
 
 func (l Limits) withDefaults() Limits {
@@ -165,24 +164,15 @@ func setDefault[T comparable](field *T, value T) {
 
 // A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener and enforces the Limits.
 type Server struct {
-	config      Config    // constant after New
-	limits      Limits    // constant after New
-	router      *router   // constant after New
-	buffers     sync.Pool // holds *[chunkBytes]byte
-	requests    semaphore // requests on keys
-	transfers   semaphore // transfers of long values
-	stalled     semaphore // clients without progress
-	refusals    semaphore // 429 responses being written
-	wrongTokens semaphore // requests with a wrong token that are waiting out WrongTokenDelay
-	// connLimiter limits the number of open connections. At the limit, it evicts unauthenticated clients. If
-	// Config.Tokens is nil, a client counts as authenticated once it has completed any required TLS handshake.
-	connLimiter *security.ConnLimiter
-
-	aborting atomic.Bool // the server is stopping and cuts off unfinished requests
-
-	mu       sync.Mutex     // guards ended
-	ended    bool           // no new request may begin
-	handlers sync.WaitGroup // requests in progress
+	config      Config           // constant after New
+	limits      Limits           // constant after New
+	router      *router          // constant after New
+	buffers     sync.Pool        // holds *[chunkBytes]byte
+	requests    semaphore        // requests on keys
+	transfers   semaphore        // transfers of long values
+	refusals    semaphore        // 429 responses being written
+	wrongTokens semaphore        // requests with a wrong token that are waiting out WrongTokenDelay
+	conns       *httpconn.Server // constant after New
 }
 
 // New checks the configuration and builds a server; it starts nothing.
@@ -195,13 +185,30 @@ func New(c Config) (*Server, error) {
 	}
 	s := &Server{config: c, limits: c.Limits.withDefaults()}
 	s.requests, s.transfers = make(semaphore, s.limits.InFlight), make(semaphore, s.limits.Transfers)
-	s.stalled, s.refusals = make(semaphore, s.limits.Stalled), make(semaphore, s.limits.Refusals)
+	s.refusals = make(semaphore, s.limits.Refusals)
 	s.wrongTokens = make(semaphore, s.limits.WrongTokenWaiters)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
-	s.connLimiter = security.NewConnLimiter(s.limits.Connections, evict)
+	s.conns = s.newConns()
 	var err error
 	if s.router, err = s.newRouter(routes(&s.config)); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
+
+func (s *Server) newConns() *httpconn.Server {
+	c, l := &s.config, &s.limits
+	return httpconn.New(httpconn.Config{
+		Handler: s, TLS: c.TLS, PlainText: c.PlainText, NeedsToken: c.Tokens != nil,
+		Limits: httpconn.Limits{
+			HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout, StallTimeout: l.StallTimeout, StopTimeout: l.StopTimeout,
+			HeaderBytes: l.HeaderBytes, Connections: l.Connections, Stalled: l.Stalled,
+		},
+		RefusePlainText: s.refusePlainText, Unreadable: s.reportUnreadable, HandshakeFailed: c.Events.tlsHandshakeFailed,
+		Failed: func(err error) { c.Events.failed(context.Background(), err) },
+	})
+}
+
+// Serve answers requests from l until ctx ends; see httpconn.Server.Serve. A request that is cut off at shutdown is
+// reported through Events.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error { return s.conns.Serve(ctx, l) }

@@ -81,9 +81,7 @@ func (x *exchange) checkToken(check func(*security.Token) error) error {
 		return unauthorized("a token is needed: send the header 'Authorization: Bearer TOKEN'")
 	}
 	if t := c.Tokens.Find(secret); t != nil {
-		if clientConn := underlyingConn(x.request); clientConn != nil {
-			clientConn.authenticated.Store(true)
-		}
+		x.conn.Authenticated()
 		return check(t)
 	}
 	return x.refuseWrongToken()

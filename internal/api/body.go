@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 )
 
 const bodyDrainTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
@@ -14,40 +16,39 @@ const bodyDrainTimeout = 10 * time.Second // time limit for draining a body that
 // the client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops
 // after Content-Length bytes, without reading to io.EOF.
 type body struct {
-	source    io.Reader     // nil if the request has no body
-	conn      *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
-	stream    *exchange     // set only for HTTP/2, where deadlines apply to the request, not the connection
-	trailer   *http.Header  // the request's trailer; net/http fills it in at the end of the body
-	waited    time.Duration // time spent waiting for the client, including while sending the response
-	size      int64         // declared length, or -1 if unknown
-	bytesRead int64         // bytes read so far
-	digests   digests       // the client's checksums, verified at the end of the body
-	err       error         // sticky error that every later Read returns; io.EOF after a complete body
+	source    io.Reader        // nil if the request has no body
+	conn      *httpconn.Stream // the client's connection; set together with source
+	trailer   *http.Header     // the request's trailer; net/http fills it in at the end of the body
+	waited    time.Duration    // time spent waiting for the client, including while sending the response
+	size      int64            // declared length, or -1 if unknown
+	bytesRead int64            // bytes read so far
+	digests   digests          // the client's checksums, verified at the end of the body
+	err       error            // sticky error that every later Read returns; io.EOF after a complete body
 }
 
 // open sets up b to read from r.Body. A body of undeclared length is limited to maxBytes.
-func (b *body) open(w http.ResponseWriter, r *http.Request, maxBytes int64) {
+func (b *body) open(conn *httpconn.Stream, w http.ResponseWriter, r *http.Request, maxBytes int64) {
 	b.source = r.Body
 	b.size = r.ContentLength
 	b.trailer = &r.Trailer
 	if b.size < 0 {
 		b.source = http.MaxBytesReader(w, r.Body, maxBytes)
 	}
-	b.conn = exclusiveConn(r)
+	b.conn = conn
 	b.setDrainDeadline()
 }
 
 // setDrainDeadline sets a deadline for discarding the rest of a body that is no longer needed. net/http drains such a
 // body before it sends the response.
 func (b *body) setDrainDeadline() {
-	if b.conn == nil || b.source == nil || b.err == io.EOF {
+	if b.source == nil || b.err == io.EOF {
 		return
 	}
 	timeout := bodyDrainTimeout
 	if errors.Is(b.err, os.ErrDeadlineExceeded) {
 		timeout = 0 // a read has already timed out, so do not wait again
 	}
-	_ = b.conn.SetReadDeadline(time.Now().Add(timeout))
+	b.conn.LimitDrain(timeout)
 }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -76,20 +77,10 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// receive reads from the client. The timeout for a client that sends nothing (stall.go) applies only during this call.
-// After the body's last byte, net/http starts its own read to detect a disconnect. That read must not time out.
+// receive reads from the client, and records how long that took.
 func (b *body) receive(p []byte) (int, error) {
-	if b.conn != nil {
-		b.conn.readingBody.Store(true)
-		defer b.conn.readingBody.Store(false)
-	}
 	began := time.Now()
-	n, err := 0, error(nil)
-	if b.stream == nil {
-		n, err = b.source.Read(p)
-	} else {
-		n, err = b.stream.readHTTP2(b.source, p)
-	}
+	n, err := b.conn.ReadBody(b.source, p)
 	b.waited += time.Since(began)
 	return n, err
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/key"
 )
 
@@ -27,7 +28,7 @@ type exchange struct {
 	http.ResponseWriter
 	server       *Server
 	request      *http.Request
-	conn         *conn           // nil unless the request has the connection to itself; see exclusiveConn
+	conn         httpconn.Stream // the request's use of its connection
 	ctx          context.Context // the request's context, with its trace
 	route        *route
 	key          key.Key                   // set if the path is a key
@@ -43,7 +44,8 @@ type exchange struct {
 // answer answers a request by its row of the table of routes. It handles the steps common to all requests: events,
 // tracing, authorization, admission and errors.
 func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k key.Key, params httprouter.Params) {
-	x := &exchange{ResponseWriter: w, server: s, request: r, conn: exclusiveConn(r), route: row, key: k, params: params, began: time.Now()}
+	x := &exchange{ResponseWriter: w, server: s, request: r, route: row, key: k, params: params, began: time.Now()}
+	s.conns.Open(&x.conn, w, r, x)
 	x.ctx = s.config.Events.started(r.Context(), r, row.label)
 	defer x.finish()
 	x.server.setTraceHeaders(x.ctx, x.Header(), &x.traceHeaders)
@@ -52,13 +54,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k ke
 		if x.isForm() {
 			limit += maxFormOverhead
 		}
-		x.body.open(x.ResponseWriter, x.request, limit)
-		if isHTTP2(x.request) {
-			x.body.stream = x
-		}
-	}
-	if c := x.conn; c != nil {
-		c.request.Store(x)
+		x.body.open(&x.conn, x.ResponseWriter, x.request, limit)
 	}
 	err := row.grant(x)
 	if err == nil {
@@ -72,28 +68,10 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k ke
 	}
 }
 
-// exclusiveConn returns r's connection if r has exclusive use of it. It returns nil for HTTP/2, where requests share a
-// connection, and in tests that bring their own ResponseWriter.
-func exclusiveConn(r *http.Request) *conn {
-	if c := underlyingConn(r); c != nil && !c.multiplexed {
-		return c
-	}
-	return nil
-}
-
-// underlyingConn returns the connection on which r arrived, even for HTTP/2. It returns nil in tests that bring their
-// own ResponseWriter.
-func underlyingConn(r *http.Request) *conn {
-	c, _ := r.Context().Value(connKey{}).(*conn)
-	return c
-}
-
 // finish turns a panic into a 500 and reports how the request ended. It is deferred by Server.answer.
 func (x *exchange) finish() {
-	defer x.release()       // free the request's semaphore slot only after the response is written
-	if isHTTP2(x.request) { // set a deadline for net/http's final write, after the handler returns
-		_ = http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Now().Add(x.server.limits.StallTimeout))
-	}
+	defer x.release() // free the request's semaphore slot only after the response is written
+	x.conn.Finish()
 	cause := recover()
 	if cause != nil && cause != http.ErrAbortHandler {
 		x.server.config.Events.panicked(x.ctx, cause, debug.Stack())
@@ -131,7 +109,7 @@ func (x *exchange) finalStatus() int {
 // started, fail cuts the connection instead.
 func (x *exchange) fail(err error) {
 	resp := responseFor(err)
-	if x.server.aborting.Load() && (resp.status == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
+	if x.server.conns.Aborting() && (resp.status == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
 		resp, err = shutdownResponse, fmt.Errorf("%s: %w", shutdownResponse.text, err)
 	}
 	if resp.reason != "" {
@@ -195,12 +173,7 @@ func (x *exchange) Write(p []byte) (int, error) {
 	if x.status == 0 {
 		x.status = http.StatusOK
 	}
-	n, err := 0, error(nil)
-	if isHTTP2(x.request) {
-		n, err = x.writeHTTP2(p)
-	} else {
-		n, err = x.ResponseWriter.Write(p)
-	}
+	n, err := x.conn.Write(p)
 	x.bytesWritten += int64(n)
 	return n, err
 }

@@ -82,8 +82,8 @@ func withOptions(table []route) []route {
 	return rows
 }
 
-// dispatch answers a request by its row, or refuses it if it matches none.
-func (s *Server) dispatch(w http.ResponseWriter, r *http.Request) {
+// ServeHTTP answers a request by its row, or refuses it if it matches none.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	path := r.URL.Path
 	if path == "*" || path == "" { // both stand for the whole server
 		path = "/"

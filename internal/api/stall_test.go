@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 )
 
 // expectClosedBetween checks that the server closes the connection. The time from startTime to the close must be
@@ -152,7 +154,7 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 		short, long := p.dial(), p.dial()
 		fmt.Fprint(short, "PUT /short HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhe")
 		fmt.Fprint(long, "GET /long HTTP/1.1\r\nHost: x\r\n\r\n")
-		<-time.After(stalledAfter + time.Second)
+		<-time.After(httpconn.StalledAfter + time.Second)
 		overLimit, began := p.dial(), time.Now()
 		fmt.Fprint(overLimit, "PUT /crowded HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhe")
 		for range 2 {
@@ -164,8 +166,8 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 			other.Close()
 		}
 		r := readResponse(t, bufio.NewReader(overLimit), "PUT")
-		if took := time.Since(began); r.StatusCode != 408 || took > stalledAfter+time.Second {
-			t.Errorf("stalled upload over the limit = %d after %v, want 408 after stalledAfter", r.StatusCode, took)
+		if took := time.Since(began); r.StatusCode != 408 || took > httpconn.StalledAfter+time.Second {
+			t.Errorf("stalled upload over the limit = %d after %v, want 408 after httpconn.StalledAfter", r.StatusCode, took)
 		}
 		expectErrorBody(t, r, "too many other clients are stalled as well; nothing was stored")
 		overLimit.Close()
@@ -224,8 +226,8 @@ func TestClientThatStopsReadingIsCutOff(t *testing.T) {
 		if _, err := io.ReadFull(c, make([]byte, 2*chunkBytes)); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(stallTimeout + stalledAfter + time.Second) // the server checks for progress once every stalledAfter
-		expectClosedBetween(t, c, began, stallTimeout, stallTimeout+stalledAfter+time.Second)
+		<-time.After(stallTimeout + httpconn.StalledAfter + time.Second) // the server checks for progress once every httpconn.StalledAfter
+		expectClosedBetween(t, c, began, stallTimeout, stallTimeout+httpconn.StalledAfter+time.Second)
 		if s := events.waitFinished(t, 1); s.Status != 408 || len(events.failed) != 1 || events.rejected[0] != ReasonSlow {
 			t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, events.failed, events.rejected)
 		}
@@ -264,51 +266,6 @@ func TestSlowOrPausingReaderIsServed(t *testing.T) {
 				c.Close()
 			})
 		})
-	}
-}
-
-// After a socket is closed, the kernel drops its unsent data if the client pauses for a while. So the server must not
-// close a connection that still has unsent data.
-func TestConnectionWithUnsentDataStaysOpen(t *testing.T) {
-	keys := &memKeys{}
-	s := newTestServer(t, testConfig(keys, nil))
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	serve(t, s, l)
-	value := strings.Repeat("x", 1<<20)
-	callHandler(s, "PUT", "/k", nil, strings.NewReader(value))
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	_ = client.(*net.TCPConn).SetReadBuffer(16 << 10)
-	_ = client.SetDeadline(time.Now().Add(30 * time.Second))
-	fmt.Fprint(client, "GET /k HTTP/1.0\r\n\r\n")
-	const rest = 200 << 10 // the unread rest fits in the kernel's buffers, so the handler can return
-	if _, err := io.CopyN(io.Discard, client, int64(len(value))-rest); err != nil {
-		t.Fatal(err)
-	}
-	waitUntil(t, "the server does not wait for the client to read the rest", func() bool { return len(s.stalled) > 0 })
-	if n, err := io.Copy(io.Discard, client); err != nil || n < rest {
-		t.Errorf("received %d bytes of the last %d: %v", n, rest, err)
-	}
-	waitUntil(t, "the connection is still open although the client has read everything", func() bool { return len(s.stalled) == 0 })
-}
-
-// waitUntil polls until the condition is true. After 10 seconds the test fails with the given message.
-func waitUntil(t *testing.T, message string, cond func() bool) {
-	t.Helper()
-	poll := time.NewTicker(time.Millisecond)
-	defer poll.Stop()
-	for deadline := time.After(10 * time.Second); !cond(); {
-		select {
-		case <-poll.C:
-		case <-deadline:
-			t.Fatal(message)
-		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -65,7 +66,7 @@ func responseFor(err error) errorResponse {
 		return responseForBodyError(b.cause)
 	}
 	if g, ok := errors.AsType[*clientGoneError](err); ok {
-		if stall, ok := errors.AsType[*stallError](g); ok {
+		if stall, ok := errors.AsType[*httpconn.StallError](g); ok {
 			return responseForStall(stall)
 		}
 		return errorResponse{status: StatusClientGone, text: err.Error()}
@@ -155,7 +156,7 @@ func responseForBodyError(cause error) errorResponse {
 	if maxBytesErr, ok := errors.AsType[*http.MaxBytesError](cause); ok {
 		return errorResponse(*tooLarge(maxBytesErr.Limit))
 	}
-	if stall, ok := errors.AsType[*stallError](cause); ok {
+	if stall, ok := errors.AsType[*httpconn.StallError](cause); ok {
 		return responseForStall(stall)
 	}
 	if errors.Is(cause, io.ErrUnexpectedEOF) {
@@ -175,7 +176,7 @@ func responseForBodyError(cause error) errorResponse {
 
 // responseForStall returns the response for a client that made no progress. The stall is also reported to the operator,
 // who can raise -stall-timeout if needed.
-func responseForStall(e *stallError) errorResponse {
+func responseForStall(e *httpconn.StallError) errorResponse {
 	return errorResponse{
 		status: http.StatusRequestTimeout, reason: ReasonSlow, report: true,
 		header: map[string]string{"Connection": "close"},

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -54,8 +55,8 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		{"anything else", errors.New("secret"), 500, 0, "", true, "log has the cause"},
 		{"a disk's error", &os.PathError{Op: "read", Path: "secret", Err: os.ErrInvalid}, 500, 0, "", true, "log has the cause"},
 		{"body too long", &bodyError{&http.MaxBytesError{Limit: 7}}, 413, 0, ReasonTooLarge, false, "longer than 7 bytes"},
-		{"body too slow", &bodyError{&stallError{idleFor: time.Minute}}, 408, 0, ReasonSlow, true, "no data was transferred for 1m0s (-stall-timeout); nothing was stored"},
-		{"response not read for too long", &clientGoneError{&stallError{tooManyStalled: true}}, 408, 0, ReasonSlow, true, "too many other clients"},
+		{"body too slow", &bodyError{&httpconn.StallError{IdleFor: time.Minute}}, 408, 0, ReasonSlow, true, "no data was transferred for 1m0s (-stall-timeout); nothing was stored"},
+		{"response not read for too long", &clientGoneError{&httpconn.StallError{TooManyStalled: true}}, 408, 0, ReasonSlow, true, "too many other clients"},
 		{"body cut short", &bodyError{io.ErrUnexpectedEOF}, 400, 0, ReasonBadRequest, false, "prematurely; nothing was stored"},
 		{"body reset", &bodyError{&net.OpError{Op: "read", Err: os.ErrClosed}}, StatusClientGone, 0, "", false, ""},
 		{"body garbled", &bodyError{errors.New("bad chunk")}, 400, 0, ReasonBadRequest, false, "bad chunk; nothing was stored"},

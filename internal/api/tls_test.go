@@ -18,6 +18,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 )
 
 // selfSignedCert makes a certificate for the host "node".
@@ -237,7 +239,7 @@ func TestSlowReaderOverTLS(t *testing.T) {
 			pause time.Duration
 			whole bool
 		}{
-			{"a pause within the timeout", stallTimeout - stalledAfter, true},
+			{"a pause within the timeout", stallTimeout - httpconn.StalledAfter, true},
 			{"a pause beyond the timeout", 2 * stallTimeout, false},
 		} {
 			t.Run(fmt.Sprintf("%s, HTTP/2 %v", tc.name, useHTTP2), func(t *testing.T) {
@@ -282,7 +284,7 @@ func TestStalledStreamsDoNotBlockOthers(t *testing.T) {
 				roundTrip(t, h2Client, "PUT", "https://node/slow", &slowBody{[]string{"he", "llo"}, time.Minute})
 			})
 		}
-		<-time.After(stalledAfter + time.Second)
+		<-time.After(httpconn.StalledAfter + time.Second)
 		began := time.Now()
 		if resp, _ := roundTrip(t, h2Client, "GET", "https://node/other", nil); resp.StatusCode != 404 || time.Since(began) > time.Second {
 			t.Errorf("GET while other streams are stalled = %d after %v, want 404 within a second", resp.StatusCode, time.Since(began))

@@ -98,9 +98,7 @@ func (x *exchange) checkLength() error {
 	if _, sent := x.request.Header["Content-Length"]; sent || x.request.ProtoAtLeast(1, 1) {
 		return nil
 	}
-	if c := x.conn; c != nil {
-		c.refused.Store(true)
-	}
+	x.conn.LingerOnClose()
 	return &refusal{
 		status: http.StatusLengthRequired, reason: ReasonBadRequest, header: map[string]string{"Connection": "close"},
 		text: "an HTTP/1.0 write needs a Content-Length, so that the server knows where the body ends; nothing was stored",

@@ -1,4 +1,4 @@
-package api
+package httpconn
 
 import (
 	"context"
@@ -61,7 +61,7 @@ func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Co
 		return secured
 	}
 	if ctx.Err() == nil && !security.IsProbeError(err) {
-		s.config.Events.tlsHandshakeFailed(c.RemoteAddr(), err)
+		s.config.HandshakeFailed(c.RemoteAddr(), err)
 	}
 	c.aborted.Store(true)
 	c.Close()
@@ -80,7 +80,7 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 	c.peeked = true
 	if !security.IsTLS(c.firstByte[0]) {
 		if !s.config.PlainText {
-			s.refusePlainText(c.Conn)
+			s.config.RefusePlainText(c.Conn)
 			c.linger()
 			return nil, io.EOF
 		}
@@ -102,10 +102,10 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 }
 
 // markAuthenticated marks a client as authenticated after its handshake, so that its connection cannot be evicted at
-// the connection limit. If tokens are required, markAuthenticated does nothing. In that case exchange.checkToken marks
+// the connection limit. If tokens are required, markAuthenticated does nothing. In that case Stream.Authenticated marks
 // the client when a valid token arrives.
 func (s *Server) markAuthenticated(c *conn) {
-	if s.config.Tokens == nil {
+	if !s.config.NeedsToken {
 		c.authenticated.Store(true)
 		s.connLimiter.UnmarkEvictable(c)
 	}

@@ -1,4 +1,4 @@
-package api
+package httpconn
 
 import (
 	"bufio"
@@ -50,7 +50,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	socket.LimitUnsent(c, maxUnsentBytes)
 	accepted := &conn{Conn: socket.Wrap(c), server: l.server, awaitingFirstRequest: true, release: sync.OnceFunc(l.server.connLimiter.Release)}
-	accepted.authenticated.Store(l.server.config.Tokens == nil && l.server.config.TLS == nil)
+	accepted.authenticated.Store(!l.server.config.NeedsToken && l.server.config.TLS == nil)
 	accepted.markIdle()
 	return accepted, nil
 }
@@ -80,14 +80,14 @@ type conn struct {
 	authenticated atomic.Bool // the client is authenticated, or needs no authentication
 
 	// The fields below are used only by the connection's serving goroutine and its helper goroutines.
-	awaitingFirstRequest bool                     // no byte of the first request has arrived yet
-	firstByte            [1]byte                  // the connection's first byte; read ahead to recognise TLS
-	peeked               bool                     // the next read must return firstByte
-	multiplexed          bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
-	socketReads          uint64                   // number of reads from Conn that returned data
-	request              atomic.Pointer[exchange] // the latest request
-	stalled              atomic.Bool              // the client has stalled and holds a slot in server.stalled
-	acked                uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
+	awaitingFirstRequest bool                   // no byte of the first request has arrived yet
+	firstByte            [1]byte                // the connection's first byte; read ahead to recognise TLS
+	peeked               bool                   // the next read must return firstByte
+	multiplexed          bool                   // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
+	socketReads          uint64                 // number of reads from Conn that returned data
+	request              atomic.Pointer[Stream] // the latest request
+	stalled              atomic.Bool            // the client has stalled and holds a slot in server.stalled
+	acked                uint64                 // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
 
 // markIdle is called when a connection starts waiting for a request. If the client has not authenticated, the
@@ -179,7 +179,7 @@ func (c *conn) reportUnreadable(response []byte) {
 		return
 	}
 	bodyBytes, _ := io.Copy(io.Discard, resp.Body) // the body ends with the bytes at hand
-	c.server.reportUnreadable(c.RemoteAddr(), resp.StatusCode, int(bodyBytes))
+	c.server.config.Unreadable(c.RemoteAddr(), resp.StatusCode, int(bodyBytes))
 }
 
 // linger gives a refused client time to stop sending and to read the refusal. Without this delay, bytes that arrive at

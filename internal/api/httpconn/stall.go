@@ -1,4 +1,4 @@
-package api
+package httpconn
 
 import (
 	"errors"
@@ -11,24 +11,27 @@ import (
 
 // Clients may be slow, and may pause. Examples are a paused media player, a client on a slow link, and a database dump
 // that waits for a lock. The server limits only two things: a connection's time without any progress, and the number of
-// stalled clients. A client counts as stalled once it has made no progress for stalledAfter. It then holds a slot in
-// the Server.stalled semaphore until its request ends. In exchange, the client gives up its slot in Server.requests,
-// the limit on concurrent requests. So a stalled client blocks no other client.
+// stalled clients. A client counts as stalled once it has made no progress for StalledAfter. It then holds a slot in
+// the Server.stalled semaphore until its request ends. In exchange, Request.Stalled lets the request give up its slot
+// in the limit on concurrent requests. So a stalled client blocks no other client.
 
-// A stallError says that a client was cut off because its connection made no progress.
-type stallError struct {
-	idleFor        time.Duration
-	tooManyStalled bool // cut off before the timeout, because too many others were stalled as well
+// StalledAfter is the time without progress after which a client counts towards Limits.Stalled.
+const StalledAfter = 10 * time.Second
+
+// A StallError says that a client was cut off because its connection made no progress.
+type StallError struct {
+	IdleFor        time.Duration
+	TooManyStalled bool // cut off before the timeout, because too many others were stalled as well
 }
 
-func (e *stallError) Error() string {
-	if e.tooManyStalled {
-		return fmt.Sprintf("no data was transferred for %v, and too many other clients are stalled as well", e.idleFor)
+func (e *StallError) Error() string {
+	if e.TooManyStalled {
+		return fmt.Sprintf("no data was transferred for %v, and too many other clients are stalled as well", e.IdleFor)
 	}
-	return fmt.Sprintf("no data was transferred for %v (-stall-timeout)", e.idleFor)
+	return fmt.Sprintf("no data was transferred for %v (-stall-timeout)", e.IdleFor)
 }
 
-func (e *stallError) Unwrap() error { return os.ErrDeadlineExceeded }
+func (e *StallError) Unwrap() error { return os.ErrDeadlineExceeded }
 
 // readBody reads more of a request's body.
 func (c *conn) readBody(p []byte) (int, error) {
@@ -86,15 +89,15 @@ func (c *conn) writeSocket(p []byte) (sent int, err error) {
 
 // nextWait returns how long to wait before checking again on a connection that has been idle for the given time.
 func (c *conn) nextWait(idle time.Duration) time.Duration {
-	return min(stalledAfter, c.server.limits.StallTimeout-idle)
+	return min(StalledAfter, c.server.limits.StallTimeout-idle)
 }
 
 // handleStall handles a connection that has made no progress for the given time. It either marks the connection as
-// stalled, or returns a *stallError if the connection must be closed.
+// stalled, or returns a *StallError if the connection must be closed.
 func (c *conn) handleStall(idle time.Duration) error {
 	if idle >= c.server.limits.StallTimeout {
 		c.aborted.Store(true)
-		return &stallError{idleFor: idle}
+		return &StallError{IdleFor: idle}
 	}
 	if c.stalled.Load() {
 		return nil
@@ -104,10 +107,10 @@ func (c *conn) handleStall(idle time.Duration) error {
 		c.stalled.Store(true)
 	default:
 		c.aborted.Store(true)
-		return &stallError{idleFor: idle, tooManyStalled: true}
+		return &StallError{IdleFor: idle, TooManyStalled: true}
 	}
-	if x := c.request.Load(); x != nil && x.slot.Load() == &c.server.requests {
-		x.release() // a request for a long value holds a slot in Server.transfers instead, and keeps that slot
+	if st := c.request.Load(); st != nil {
+		st.request.Stalled()
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package api
+package httpconn
 
 import (
 	"io"
@@ -8,7 +8,7 @@ import (
 
 // HTTP/2 carries many requests over one connection. One request can stall while the connection as a whole still makes
 // progress. Each read and write of an HTTP/2 request is therefore timed separately. Two limits apply to the time
-// without progress. At stalledAfter, the request counts as stalled. At Limits.StallTimeout, the request is cut off.
+// without progress. At StalledAfter, the request counts as stalled. At Limits.StallTimeout, the request is cut off.
 
 // maxHTTP2WriteBytes is the maximum size of one write to an HTTP/2 response. The stall timeout restarts with each
 // write.
@@ -19,14 +19,12 @@ func http2Config() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 100, MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}
 }
 
-func isHTTP2(r *http.Request) bool { return r.ProtoMajor == 2 }
-
 // withStallTimeout runs one read or write that waits for the client. If the client stalls for too long,
 // withStallTimeout interrupts the read or write by setting a deadline in the past.
-func (x *exchange) withStallTimeout(setDeadline func(time.Time) error, fn func() (int, error)) (int, error) {
-	done, stallErrs := make(chan struct{}), make(chan *stallError, 1)
-	timer := time.AfterFunc(min(stalledAfter, x.server.limits.StallTimeout), func() {
-		if err := x.waitStalled(done); err != nil {
+func (st *Stream) withStallTimeout(setDeadline func(time.Time) error, fn func() (int, error)) (int, error) {
+	done, stallErrs := make(chan struct{}), make(chan *StallError, 1)
+	timer := time.AfterFunc(min(StalledAfter, st.server.limits.StallTimeout), func() {
+		if err := st.waitStalled(done); err != nil {
 			stallErrs <- err
 			_ = setDeadline(time.Now().Add(-time.Second))
 		}
@@ -47,39 +45,37 @@ func (x *exchange) withStallTimeout(setDeadline func(time.Time) error, fn func()
 // waitStalled is called when a read or write has stopped making progress. It takes a slot in Server.stalled, which
 // limits the number of stalled clients, and waits until the done channel is closed. It returns an error if no slot is
 // free, or if the stall timeout expires.
-func (x *exchange) waitStalled(done <-chan struct{}) *stallError {
+func (st *Stream) waitStalled(done <-chan struct{}) *StallError {
 	select {
-	case x.server.stalled <- struct{}{}:
-		defer func() { <-x.server.stalled }()
+	case st.server.stalled <- struct{}{}:
+		defer func() { <-st.server.stalled }()
 	default:
-		return &stallError{idleFor: stalledAfter, tooManyStalled: true}
+		return &StallError{IdleFor: StalledAfter, TooManyStalled: true}
 	}
-	if x.slot.CompareAndSwap(&x.server.requests, nil) {
-		<-x.server.requests // free the slot in Server.requests, so that the stalled request blocks no others
-	}
-	timeout := x.server.limits.StallTimeout
-	timer := time.NewTimer(timeout - min(stalledAfter, timeout))
+	st.request.Stalled()
+	timeout := st.server.limits.StallTimeout
+	timer := time.NewTimer(timeout - min(StalledAfter, timeout))
 	defer timer.Stop()
 	select {
 	case <-done:
 		return nil
 	case <-timer.C:
-		return &stallError{idleFor: timeout}
+		return &StallError{IdleFor: timeout}
 	}
 }
 
 // readHTTP2 reads from the request's body.
-func (x *exchange) readHTTP2(source io.Reader, p []byte) (int, error) {
-	return x.withStallTimeout(http.NewResponseController(x.ResponseWriter).SetReadDeadline, func() (int, error) { return source.Read(p) })
+func (st *Stream) readHTTP2(source io.Reader, p []byte) (int, error) {
+	return st.withStallTimeout(http.NewResponseController(st.writer).SetReadDeadline, func() (int, error) { return source.Read(p) })
 }
 
 // writeHTTP2 writes to the response's body.
-func (x *exchange) writeHTTP2(p []byte) (written int, err error) {
-	rc := http.NewResponseController(x.ResponseWriter)
+func (st *Stream) writeHTTP2(p []byte) (written int, err error) {
+	rc := http.NewResponseController(st.writer)
 	for err == nil && written < len(p) {
 		part := p[written:min(written+maxHTTP2WriteBytes, len(p))]
 		var n int
-		n, err = x.withStallTimeout(rc.SetWriteDeadline, func() (int, error) { return x.ResponseWriter.Write(part) })
+		n, err = st.withStallTimeout(rc.SetWriteDeadline, func() (int, error) { return st.writer.Write(part) })
 		written += n
 	}
 	return written, err
