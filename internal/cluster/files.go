@@ -177,21 +177,6 @@ func nearestExisting(dir string) string {
 	}
 }
 
-// preallocate reserves disk space for the database before the disk fills up. It ignores errors, because etcd may not
-// need the space.
-func preallocate(dir string) {
-	name := databaseFile(dir)
-	if missingBytes(databaseReserveBytes, name) == 0 {
-		return
-	}
-	file, err := os.OpenFile(name, os.O_RDWR, 0)
-	if err != nil {
-		return
-	}
-	defer file.Close()
-	_ = unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, databaseReserveBytes)
-}
-
 // ReadDatabase reads all pages of a stopped etcd's database, as etcd does when it starts. A damaged page may crash the
 // process, because bbolt may panic in its own goroutine, where the caller cannot recover. So call ReadDatabase in a
 // separate process: see Config.CheckDatabase.

@@ -11,8 +11,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -172,12 +170,4 @@ func (d *Dir) writeIdentity() error {
 	}
 	padding := max(0, identitySize-checksumSize-1-len(text))
 	return d.save(identityName, append(text, bytes.Repeat([]byte{' '}, padding)...))
-}
-
-// exchange swaps two files. It falls back to a rename if the target is missing or the file system cannot swap.
-func exchange(from, to string) error {
-	if unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_EXCHANGE) == nil {
-		return nil
-	}
-	return os.Rename(from, to)
 }

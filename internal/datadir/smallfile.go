@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 )
 
 // The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
@@ -159,11 +157,6 @@ func overwrite(path string, text []byte) error {
 	}
 	_, err = f.Write(text)
 	return errors.Join(err, f.Truncate(int64(len(text))), f.Sync(), f.Close())
-}
-
-// isCorruption reports whether err means that the disk or the file system has lost or corrupted a file's contents.
-func isCorruption(err error) bool {
-	return errors.Is(err, unix.EIO) || errors.Is(err, unix.EUCLEAN) || errors.Is(err, unix.EBADMSG)
 }
 
 // checksumSize is the length of the encoded checksum: a leading tab and one character per bit.

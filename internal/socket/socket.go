@@ -45,16 +45,6 @@ func LimitUnsent(c net.Conn, bytes int) {
 	control(c, func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
 }
 
-// Info returns the kernel's state of the connection, or nil if there is none.
-func Info(c net.Conn) (info *unix.TCPInfo) {
-	control(c, func(fd int) {
-		if got, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			info = got
-		}
-	})
-	return info
-}
-
 // control calls f with the descriptor of the TCP connection below c. It looks through wrappers that have a NetConn
 // method, such as *tls.Conn. It does nothing if there is no open TCP connection.
 func control(c net.Conn, f func(fd int)) {

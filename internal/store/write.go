@@ -348,11 +348,6 @@ func isResourceShortage(err error) bool {
 // as soon as a sync fails.
 func retryable(err error) bool { return isFull(err) || isResourceShortage(err) }
 
-// isCorruption reports whether err indicates corruption: the disk or the file system cannot return the file's contents.
-func isCorruption(err error) bool {
-	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EUCLEAN) || errors.Is(err, syscall.EBADMSG)
-}
-
 // damageError turns a read error into a *register.DamageError. A lack of descriptors or memory is not damage.
 func damageError(name string, err error) error {
 	if isResourceShortage(err) {

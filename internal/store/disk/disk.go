@@ -11,7 +11,6 @@ package disk
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 
@@ -32,22 +31,6 @@ type FS struct {
 	fd       int // descriptor of root
 	kind     string
 	syncEach bool
-}
-
-// hasReliableSyncfs reports whether a file system's syncfs writes everything and reports errors. The magic argument is
-// the file system's type number from statfs.
-func hasReliableSyncfs(magic int64) (kind string, ok bool) {
-	switch magic {
-	case unix.EXT4_SUPER_MAGIC:
-		return "ext4", true
-	case unix.XFS_SUPER_MAGIC:
-		return "xfs", true
-	case unix.BTRFS_SUPER_MAGIC:
-		return "btrfs", true
-	case unix.TMPFS_MAGIC:
-		return "tmpfs", true
-	}
-	return fmt.Sprintf("%#x", magic), false
 }
 
 // Open returns an FS for the directory named by root, which must exist.
@@ -72,17 +55,6 @@ func Open(root string) (*FS, error) {
 		kind, ok = kind+" on Linux "+release, false
 	}
 	return &FS{root: root, fd: fd, kind: kind, syncEach: !ok}, nil
-}
-
-// syncfsReportsErrors returns true if syncfs reports all errors in the given kernel release. Since Linux 5.8, syncfs
-// reports writeback errors. Since 5.17, it also reports errors of the file system's journal. If the release string
-// cannot be parsed, syncfsReportsErrors returns false.
-func syncfsReportsErrors(release string) bool {
-	var major, minor int
-	if n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor); n < 2 {
-		return false
-	}
-	return major > 5 || major == 5 && minor >= 17
 }
 
 // Kind returns the type of the file system, plus the kernel release if the kernel is too old for a reliable syncfs.
@@ -201,14 +173,6 @@ func (d *FS) SyncDir(dir string) error {
 		return err
 	}
 	return errors.Join(d.wrapErr("fsync", dir, retryOnEINTR(func() error { return blockingCall(unix.SYS_FSYNC, fd) })), d.wrapErr("close", dir, unix.Close(fd)))
-}
-
-// SyncAll ensures that everything written to the file system is durable.
-func (d *FS) SyncAll() error {
-	if err := blockingCall(unix.SYS_SYNCFS, d.fd); err != nil {
-		return &os.PathError{Op: "syncfs", Path: d.root, Err: err}
-	}
-	return nil
 }
 
 // Usage returns how full the file system is. Only space that is available to this process counts as free.

@@ -69,22 +69,6 @@ func (f *file) Truncate(size int64) error {
 	return nil
 }
 
-// Allocate reserves space. If the file system does not support fallocate, Allocate writes zeros.
-func (f *file) Allocate(size int64) error {
-	for {
-		err := unix.Fallocate(f.fd, 0, 0, size)
-		switch err {
-		case nil:
-			return nil
-		case unix.EINTR:
-			continue
-		case unix.EOPNOTSUPP, unix.ENOSYS:
-			return f.writeZeros(size)
-		}
-		return f.wrapErr("fallocate", err)
-	}
-}
-
 func (f *file) writeZeros(size int64) error {
 	zeros := make([]byte, 1<<20)
 	for off := int64(0); off < size; off += int64(len(zeros)) {
@@ -94,24 +78,6 @@ func (f *file) writeZeros(size int64) error {
 	}
 	return nil
 }
-
-// Sync makes the file's bytes and size durable. A failed sync is not retried, because the kernel may have dropped what
-// it could not write. A retry would then succeed although data was lost.
-func (f *file) Sync() error {
-	for {
-		err := blockingCall(unix.SYS_FDATASYNC, f.fd)
-		if err == unix.EINTR {
-			continue
-		}
-		if err != nil {
-			return f.wrapErr("fdatasync", err)
-		}
-		return nil
-	}
-}
-
-// DropCache asks the kernel to drop the file's clean pages.
-func (f *file) DropCache() { _ = unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED) }
 
 // Close closes the descriptor. A second Close does nothing, even if the first one failed, because the kernel may
 // already have reused the descriptor's number.
