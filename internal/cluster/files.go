@@ -76,19 +76,20 @@ func findLocked(dir string) (string, error) {
 		return "", err
 	}
 	for _, name := range names {
-		lock := unix.Flock_t{Type: unix.F_WRLCK}
-		held, err := isLocked(name, func(fd uintptr) error { return unix.FcntlFlock(fd, unix.F_OFD_SETLK, &lock) })
+		held, err := isLocked(name, tryLockWAL)
 		if held || err != nil {
 			return name, err
 		}
 	}
 	name := databaseFile(dir)
-	held, err := isLocked(name, func(fd uintptr) error { return unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) })
+	held, err := isLocked(name, tryFlock)
 	if !held {
 		name = ""
 	}
 	return name, err
 }
+
+func tryFlock(fd uintptr) error { return unix.Flock(int(fd), unix.LOCK_EX|unix.LOCK_NB) }
 
 // isLocked reports whether a file is locked. To find out, it tries to lock the file as etcd would, and releases the
 // lock at once.
@@ -144,7 +145,7 @@ func checkSpace(dir string) error {
 	if err := unix.Statfs(nearestExisting(dir), &stat); err != nil {
 		return &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	if int64(stat.Bavail)*stat.Frsize < need {
+	if freeBytes(&stat) < need {
 		return fmt.Errorf("no space left on the disk of %s: the free space is below the %d MiB that etcd may need", dir, (need+1<<20-1)>>20)
 	}
 	if stat.Files > 0 && stat.Ffree < marginInodes {

@@ -1,7 +1,10 @@
+//go:build !portable
+
 package cluster
 
 import (
 	"os"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 )
@@ -19,4 +22,16 @@ func preallocate(dir string) {
 	}
 	defer file.Close()
 	_ = unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, databaseReserveBytes)
+}
+
+func freeBytes(stat *unix.Statfs_t) int64 { return int64(stat.Bavail) * int64(stat.Frsize) }
+
+// openSocketFolder returns a short path for unix sockets, valid until release is called. It keeps dir open, and reaches
+// it through /proc.
+func openSocketFolder(dir string) (path string, release func(), err error) {
+	folder, err := os.Open(dir)
+	if err != nil {
+		return "", nil, err
+	}
+	return "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())), func() { folder.Close() }, nil
 }

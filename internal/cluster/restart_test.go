@@ -365,9 +365,10 @@ func redirectWAL(t *testing.T, dir, device string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := unix.Dup3(int(dev.Fd()), fd, unix.O_CLOEXEC); err != nil {
+		if err := unix.Dup2(int(dev.Fd()), fd); err != nil {
 			t.Fatal(err)
 		}
+		unix.CloseOnExec(fd)
 	}
 }
 

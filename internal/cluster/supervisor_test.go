@@ -251,9 +251,7 @@ func TestFailedSyncWhileClosingIsFinal(t *testing.T) {
 	}
 }
 
-func lockWAL(fd int) error {
-	return unix.FcntlFlock(uintptr(fd), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
-}
+func lockWAL(fd int) error { return tryLockWAL(uintptr(fd)) }
 
 func TestSupervisorRefusesReplacedFiles(t *testing.T) {
 	for _, tc := range []struct {

@@ -14,7 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// With TLS between nodes, etcd listens on two unix sockets in its directory. A tlsProxy forwards connections from
+// With TLS between nodes, etcd listens on two unix sockets. A tlsProxy forwards connections from
 // etcd's TCP ports to these sockets. The proxy applies the same certificate checks as other connections between nodes.
 // Unlike etcd's own listeners, it can accept both TLS and plain text on one port.
 
@@ -22,11 +22,11 @@ import (
 const writeTimeout = 5 * time.Second
 
 type tlsProxy struct {
-	// folder is etcd's directory. A socket's path is limited to 107 bytes, and the directory's path may be too long. So
-	// the proxy keeps the directory open, and the sockets use short paths under /proc/self/fd.
-	folder       *os.File
-	peer, client string // paths of the unix sockets
-	ports        ports
+	// A socket's path is limited to about 100 bytes, and the path of etcd's directory may be too long. So the sockets
+	// use the short path from openSocketFolder.
+	releaseFolder func()
+	peer, client  string // paths of the unix sockets
+	ports         ports
 }
 
 // openTLSProxy listens on etcd's TCP ports, and changes the configuration e so that etcd listens on unix sockets
@@ -43,18 +43,18 @@ func openTLSProxy(c Config, e *embed.Config) (*tlsProxy, error) {
 	for _, socket := range stale {
 		os.Remove(socket)
 	}
-	folder, err := os.Open(c.Dir)
+	folder, releaseFolder, err := openSocketFolder(c.Dir)
 	if err != nil {
 		return nil, err
 	}
 	// Each start uses new socket names. The etcd server of an earlier, failed start may still be shutting down. It
 	// would delete the new sockets if they had the old names.
-	base := "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())) + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
-	proxy := &tlsProxy{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
+	base := folder + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
+	proxy := &tlsProxy{releaseFolder: releaseFolder, peer: base + "p.sock", client: base + "c.sock"}
 	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: proxy.peer}}, []url.URL{{Scheme: "unix", Host: proxy.client}}
 	p, err := openPorts(context.Background(), c)
 	if err != nil {
-		folder.Close()
+		releaseFolder()
 		return nil, err
 	}
 	proxy.ports = ports{c.Network.Listen(p.peer), c.Network.Listen(p.client, "h2")}
@@ -65,7 +65,7 @@ func openTLSProxy(c Config, e *embed.Config) (*tlsProxy, error) {
 
 func (p *tlsProxy) close() {
 	p.ports.close()
-	p.folder.Close()
+	p.releaseFolder()
 }
 
 // relay proxies each accepted connection to the socket, until l is closed. If the dial fails, relay closes the

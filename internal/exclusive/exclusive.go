@@ -30,7 +30,7 @@ func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error
 		if holder := PortHolder(bind, port); holder != "" {
 			return nil, fmt.Errorf("-%s %d is in use on %s by %s: stop that process, or give another -%s", flag, port, displayAddr, holder, flag)
 		}
-		return nil, fmt.Errorf("-%s %d is in use on %s: stop the process that listens on that port (run 'ss -tlnp' as root to find it), or give another -%s", flag, port, displayAddr, flag)
+		return nil, fmt.Errorf("-%s %d is in use on %s: stop the process that listens on that port (run '%s' as root to find it), or give another -%s", flag, port, displayAddr, listenersCommand, flag)
 	case errors.Is(err, syscall.EACCES):
 		return nil, fmt.Errorf("-%s %d needs privileges that this process lacks: give a -%s above 1023", flag, port, flag)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):

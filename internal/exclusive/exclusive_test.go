@@ -2,36 +2,11 @@ package exclusive
 
 import (
 	"errors"
-	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 )
-
-func TestErrorForTakenPortNamesHolderAndFlag(t *testing.T) {
-	for _, tc := range []struct{ held, bind, displayAddr string }{
-		{"127.0.0.1", "127.0.0.1", "127.0.0.1"},
-		{"127.0.0.1", "", "all interfaces"},
-		{"", "127.0.0.1", "127.0.0.1"},
-		{"::1", "::1", "::1"},
-		{"127.0.0.1", "localhost", "localhost"},
-	} {
-		t.Run(tc.held+" against "+tc.bind, func(t *testing.T) {
-			l, err := Port(t.Context(), "port", tc.held, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer l.Close()
-			port := l.Addr().(*net.TCPAddr).Port
-			want := fmt.Sprintf("-peer-port %d is in use on %s by %s: stop that process, or give another -peer-port", port, tc.displayAddr, describeSelf(t))
-			if _, err := Port(t.Context(), "peer-port", tc.bind, port); err == nil || err.Error() != want {
-				t.Errorf("got %v\nwant %s", err, want)
-			}
-		})
-	}
-}
 
 func TestErrorNamesAddressOfOtherMachine(t *testing.T) {
 	for bind, want := range map[string]string{

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package exclusive
 
 import (
@@ -12,6 +14,9 @@ import (
 
 	"golang.org/x/sys/unix"
 )
+
+// listenersCommand lists the processes that listen on TCP ports.
+const listenersCommand = "ss -tlnp"
 
 // PortHolder names the process whose listener conflicts with the given address and port, in the form 'nginx (process
 // 12)'. It returns "" if /proc does not reveal that process, for example because another user owns it.

@@ -1,7 +1,10 @@
+//go:build !portable
+
 package exclusive
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"strings"
@@ -16,6 +19,29 @@ func describeSelf(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return fmt.Sprintf("%s (process %d)", strings.TrimSpace(string(name)), os.Getpid())
+}
+
+func TestErrorForTakenPortNamesHolderAndFlag(t *testing.T) {
+	for _, tc := range []struct{ held, bind, displayAddr string }{
+		{"127.0.0.1", "127.0.0.1", "127.0.0.1"},
+		{"127.0.0.1", "", "all interfaces"},
+		{"", "127.0.0.1", "127.0.0.1"},
+		{"::1", "::1", "::1"},
+		{"127.0.0.1", "localhost", "localhost"},
+	} {
+		t.Run(tc.held+" against "+tc.bind, func(t *testing.T) {
+			l, err := Port(t.Context(), "port", tc.held, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer l.Close()
+			port := l.Addr().(*net.TCPAddr).Port
+			want := fmt.Sprintf("-peer-port %d is in use on %s by %s: stop that process, or give another -peer-port", port, tc.displayAddr, describeSelf(t))
+			if _, err := Port(t.Context(), "peer-port", tc.bind, port); err == nil || err.Error() != want {
+				t.Errorf("got %v\nwant %s", err, want)
+			}
+		})
+	}
 }
 
 func TestHolderListensAtTheSameAddress(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build !portable
+
 package socket
 
 import (
@@ -6,12 +8,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// TCP states of a closing connection with unacknowledged data (include/net/tcp_states.h).
+const (
+	tcpFinWait1 = 4
+	tcpLastAck  = 9
+	tcpClosing  = 11
+)
+
 // Info returns the kernel's state of the connection, or nil if there is none.
-func Info(c net.Conn) (info *unix.TCPInfo) {
+func Info(c net.Conn) (state *SendState) {
 	control(c, func(fd int) {
-		if got, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			info = got
+		if info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			closing := info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing
+			state = &SendState{Unsent: info.Notsent_bytes > 0, Closing: closing, Acked: info.Bytes_acked}
 		}
 	})
-	return info
+	return state
 }

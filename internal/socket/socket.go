@@ -45,6 +45,13 @@ func LimitUnsent(c net.Conn, bytes int) {
 	control(c, func(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
 }
 
+// A SendState tells how far the kernel has come with the data that was written to a connection.
+type SendState struct {
+	Unsent  bool   // some data has not been sent yet
+	Closing bool   // the sending side is shut down, and the peer has not acknowledged all data
+	Acked   uint64 // bytes that the peer has acknowledged
+}
+
 // control calls f with the descriptor of the TCP connection below c. It looks through wrappers that have a NetConn
 // method, such as *tls.Conn. It does nothing if there is no open TCP connection.
 func control(c net.Conn, f func(fd int)) {

@@ -145,9 +145,6 @@ func TestOptionsReachTheSocketBelowTLS(t *testing.T) {
 	if limit != 12345 {
 		t.Errorf("the limit is %d, want 12345", limit)
 	}
-	if info := Info(secured); info == nil || info.State != unix.BPF_TCP_ESTABLISHED {
-		t.Errorf("Info returned %+v, want an established connection", info)
-	}
 }
 
 func TestOtherConnectionsStayAsTheyAre(t *testing.T) {

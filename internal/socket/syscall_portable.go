@@ -1,4 +1,4 @@
-//go:build race
+//go:build !linux || portable || race
 
 package socket
 
@@ -6,6 +6,7 @@ import "syscall"
 
 // With the race detector, read and write use the ordinary system calls. Those tell the detector that a write happens
 // before the read that receives its bytes. Without that ordering, the detector would report races that do not exist.
+// Other systems than Linux use the ordinary calls too. macOS allows system calls only through its C library.
 
 func read(fd uintptr, p []byte) (int, error) {
 	n, err := syscall.Read(int(fd), p)

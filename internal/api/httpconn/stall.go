@@ -129,7 +129,7 @@ func (c *conn) endStall() {
 // closeLater returns false if there is no unsent data, if the server is aborting its requests, or if Server.stalled has
 // no free slot. The caller must then close the connection itself.
 func (c *conn) closeLater() bool {
-	if info := socket.Info(c.Conn); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
+	if info := socket.Info(c.Conn); info == nil || !info.Unsent || c.server.aborting.Load() {
 		return false
 	}
 	select {
@@ -160,16 +160,9 @@ const (
 	maxCloseCheckInterval = time.Second
 )
 
-// TCP states of a closing connection with unacknowledged data (include/net/tcp_states.h).
-const (
-	tcpFinWait1 = 4
-	tcpLastAck  = 9
-	tcpClosing  = 11
-)
-
 func (c *conn) stillSending() bool {
 	info := socket.Info(c.Conn)
-	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
+	return info != nil && info.Closing
 }
 
 // ackAdvanced reports whether the client has acknowledged any bytes since the last call. Acknowledgements reveal
@@ -181,6 +174,6 @@ func (c *conn) ackAdvanced() bool {
 		return false
 	}
 	before := c.acked
-	c.acked = info.Bytes_acked
+	c.acked = info.Acked
 	return c.acked != before
 }

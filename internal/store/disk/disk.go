@@ -7,6 +7,9 @@
 // that descriptor, so the FS keeps using the same directory even if another one is moved or mounted over its path.
 // SyncAll uses this descriptor, too. The kernel reports a failed writeback to every descriptor that was open at the
 // time of the failure, so SyncAll sees every such failure.
+//
+// Only Linux has syncfs, fdatasync and fallocate. Other systems use disk_portable.go, and the store then syncs each file
+// and folder. The build tag 'portable' selects that code on Linux, for tests.
 package disk
 
 import (
@@ -44,15 +47,10 @@ func Open(root string) (*FS, error) {
 		unix.Close(fd)
 		return nil, &os.PathError{Op: "statfs", Path: root, Err: err}
 	}
-	var uname unix.Utsname
-	if err := unix.Uname(&uname); err != nil {
+	kind, ok, err := describe(&st)
+	if err != nil {
 		unix.Close(fd)
-		return nil, os.NewSyscallError("uname", err)
-	}
-	release := unix.ByteSliceToString(uname.Release[:])
-	kind, ok := hasReliableSyncfs(st.Type)
-	if !syncfsReportsErrors(release) {
-		kind, ok = kind+" on Linux "+release, false
+		return nil, err
 	}
 	return &FS{root: root, fd: fd, kind: kind, syncEach: !ok}, nil
 }
@@ -172,7 +170,7 @@ func (d *FS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.wrapErr("fsync", dir, retryOnEINTR(func() error { return blockingCall(unix.SYS_FSYNC, fd) })), d.wrapErr("close", dir, unix.Close(fd)))
+	return errors.Join(d.wrapErr("fsync", dir, retryOnEINTR(func() error { return syncFolder(fd) })), d.wrapErr("close", dir, unix.Close(fd)))
 }
 
 // Usage returns how full the file system is. Only space that is available to this process counts as free.
@@ -181,9 +179,8 @@ func (d *FS) Usage() (vfs.Usage, error) {
 	if err := unix.Fstatfs(d.fd, &st); err != nil {
 		return vfs.Usage{}, &os.PathError{Op: "statfs", Path: d.root, Err: err}
 	}
-	// statfs counts blocks in units of Frsize. Bsize is only the preferred I/O size, and may be larger (NFS, FUSE).
 	return vfs.Usage{
-		Size: int64(st.Blocks) * st.Frsize, Free: int64(st.Bavail) * st.Frsize,
+		Size: int64(st.Blocks) * blockBytes(&st), Free: int64(st.Bavail) * blockBytes(&st),
 		Inodes: int64(st.Files), FreeInodes: int64(st.Ffree),
 	}, nil
 }

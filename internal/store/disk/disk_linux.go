@@ -1,3 +1,5 @@
+//go:build !portable
+
 package disk
 
 import (
@@ -7,9 +9,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// describe names the file system, and reports whether one syncfs can replace the syncs of single files.
+func describe(st *unix.Statfs_t) (kind string, trustSyncfs bool, err error) {
+	var uname unix.Utsname
+	if err := unix.Uname(&uname); err != nil {
+		return "", false, os.NewSyscallError("uname", err)
+	}
+	release := unix.ByteSliceToString(uname.Release[:])
+	kind, ok := hasReliableSyncfs(uint32(st.Type)) // the field is signed, and has 32 bits on some machines
+	if !syncfsReportsErrors(release) {
+		return kind + " on Linux " + release, false, nil
+	}
+	return kind, ok, nil
+}
+
 // hasReliableSyncfs reports whether a file system's syncfs writes everything and reports errors. The magic argument is
 // the file system's type number from statfs.
-func hasReliableSyncfs(magic int64) (kind string, ok bool) {
+func hasReliableSyncfs(magic uint32) (kind string, ok bool) {
 	switch magic {
 	case unix.EXT4_SUPER_MAGIC:
 		return "ext4", true
@@ -33,6 +49,12 @@ func syncfsReportsErrors(release string) bool {
 	}
 	return major > 5 || major == 5 && minor >= 17
 }
+
+// blockBytes returns the unit of statfs's block counts. Bsize is only the preferred I/O size, and may be larger (NFS,
+// FUSE).
+func blockBytes(st *unix.Statfs_t) int64 { return int64(st.Frsize) }
+
+func syncFolder(fd int) error { return blockingCall(unix.SYS_FSYNC, fd) }
 
 // SyncAll ensures that everything written to the file system is durable.
 func (d *FS) SyncAll() error {

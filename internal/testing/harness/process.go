@@ -33,10 +33,8 @@ func (p *Process) launch(args []string) error {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), p.Env...)
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Pdeathsig: syscall.SIGKILL, // the child must not outlive a test that panics
-		Setpgid:   true,            // Ctrl-C reaches only the parent, which then stops the child
-	}
+	cmd.SysProcAttr = endWithParent(syscall.SIGKILL) // the child must not outlive a test that panics
+	cmd.SysProcAttr.Setpgid = true                   // Ctrl-C reaches only the parent, which then stops the child
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("launch: %w", err)
 	}
@@ -200,7 +198,7 @@ type SyscallInjector struct{ cmd *exec.Cmd }
 // system calls. In each thread, the first use of each listed call fails with EIO. Later uses are not affected.
 func FailSyncs(pid int, calls string) (*SyscallInjector, error) {
 	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
+	cmd.SysProcAttr = endWithParent(syscall.SIGTERM)
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
