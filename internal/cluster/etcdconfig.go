@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"math"
 	"net"
 	"net/url"
 	"strconv"
@@ -21,11 +22,15 @@ import (
 const (
 	heartbeatInterval = 200 * time.Millisecond
 	electionTimeout   = 2 * time.Second
-	defaultQuota      = 512 << 20 // database size limit in bytes; a cluster of 1000 nodes uses 1% of it
-	retention         = "1h"      // how long old revisions are kept; a node that is further behind rereads everything
-	streamsMax        = 1000      // concurrent streams per client
+	retention         = "1h" // how long old revisions are kept; a node that is further behind rereads everything
+	streamsMax        = 1000 // concurrent streams per client
 	minPingInterval   = time.Second
 )
+
+// defaultQuota is the database's size limit in bytes: 512 MiB, of which a cluster of 1000 nodes uses 1%. On 32-bit
+// machines it is 204 MiB. etcd maps up to twice the quota, and a second database while it receives a snapshot. That
+// must fit into the address space.
+const defaultQuota = min(512<<20, math.MaxInt/10)
 
 // clusterToken distinguishes estorajed's etcd clusters from unrelated ones.
 const clusterToken = "estorajed"

@@ -40,7 +40,9 @@ type slowNodes struct {
 	until [256]atomic.Int64 // when each node stops counting as slow, in Unix nanoseconds
 }
 
-func (s *slowNodes) entry(node ring.NodeID) *atomic.Int64 { return &s.until[int(node)%len(s.until)] }
+func (s *slowNodes) entry(node ring.NodeID) *atomic.Int64 {
+	return &s.until[uint(node)%uint(len(s.until))]
+}
 
 // isSlow reports whether the node is still marked as slow.
 func (s *slowNodes) isSlow(node ring.NodeID, now time.Time) bool {

@@ -102,7 +102,7 @@ func decodeDigestRequest(w *wire.Inquiry) (inventory.DigestRequest, error) {
 	if len(w.GetPlaces()) > digestsMax {
 		return inventory.DigestRequest{}, malformed("the request asks for more digests than fit in one answer")
 	}
-	return inventory.DigestRequest{Epoch: w.GetEpoch(), Depth: int(w.GetDepth()), Indexes: toInts(w.GetPlaces())}, nil
+	return inventory.DigestRequest{Epoch: w.GetEpoch(), Depth: toInt(w.GetDepth()), Indexes: toInts(w.GetPlaces())}, nil
 }
 
 func encodeDigests(d *inventory.Digests) *wire.Digests {
@@ -124,12 +124,12 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 		return inventory.Digests{}, malformed("the answer lists more moves than there are partitions")
 	}
 	d := inventory.Digests{
-		Epoch: w.GetEpoch(), Values: w.GetValues(), Owed: int(min(w.GetOwed(), countMax)),
+		Epoch: w.GetEpoch(), Values: w.GetValues(), Owed: int(min(w.GetOwed(), countMax, math.MaxInt)),
 		CatchingUpFor: time.Duration(min(w.GetCatchingMillis(), countMax)) * time.Millisecond, Floor: register.Time(w.GetFloor()),
 		Obstacle: w.GetObstacle(), Load: inventory.Load{Busy: w.GetBusy(), Slowdown: float64(w.GetSlowdownPercent()) / 100},
 	}
 	for _, m := range w.GetMoves() {
-		d.Moves = append(d.Moves, inventory.Move{Partition: int(m.GetPartition()), Epoch: m.GetEpoch(), Complete: m.GetComplete(), Keys: int64(min(m.GetKeys(), math.MaxInt64))})
+		d.Moves = append(d.Moves, inventory.Move{Partition: toInt(m.GetPartition()), Epoch: m.GetEpoch(), Complete: m.GetComplete(), Keys: int64(min(m.GetKeys(), math.MaxInt64))})
 	}
 	return d, nil
 }
@@ -146,7 +146,7 @@ func decodeListRequest(w *wire.Listing) (inventory.ListRequest, error) {
 		return inventory.ListRequest{}, malformed("the request lists more leaves than a partition has")
 	}
 	return inventory.ListRequest{
-		Epoch: w.GetEpoch(), Partition: int(w.GetPartition()), Leaves: toInts(w.GetLeaves()), Slice: w.GetSlice(), Slices: w.GetSlices(),
+		Epoch: w.GetEpoch(), Partition: toInt(w.GetPartition()), Leaves: toInts(w.GetLeaves()), Slice: w.GetSlice(), Slices: w.GetSlices(),
 	}, nil
 }
 
@@ -193,7 +193,10 @@ func toUint32s(values []int) []uint32 {
 func toInts(values []uint32) []int {
 	list := make([]int, len(values))
 	for i, n := range values {
-		list[i] = int(n)
+		list[i] = toInt(n)
 	}
 	return list
 }
+
+// toInt converts a number from another node. The result is never negative, even if int has 32 bits.
+func toInt(n uint32) int { return int(min(uint64(n), math.MaxInt)) }

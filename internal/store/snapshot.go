@@ -244,7 +244,7 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 	if sparse {
 		minPartitionSize = partitionSize - leafCount*8 + 1
 	}
-	if count < 0 || len(rest) < count*minPartitionSize+4 {
+	if count < 0 || int64(len(rest)) < int64(count)*int64(minPartitionSize)+4 {
 		return snapshot{}, errCheckpointDamaged
 	}
 	s.parts = make([]partition, count)
@@ -296,7 +296,7 @@ func decodeTrustState(b []byte, parts int) (trustState, error) {
 	for range le.Uint32(take(4)) {
 		m := mark{part: int(le.Uint32(take(4))), leaf: int(le.Uint32(take(4)))}
 		n, width := binary.Uvarint(b)
-		if width <= 0 || n < 1 || n > key.Max || uint64(len(b)-width) < n || m.part >= parts || m.leaf >= leafCount {
+		if width <= 0 || n < 1 || n > key.Max || uint64(len(b)-width) < n || uint(m.part) >= uint(parts) || uint(m.leaf) >= leafCount {
 			return d, errCheckpointDamaged
 		}
 		k, rest := key.Key(b[width:width+int(n)]), b[width+int(n):]
@@ -309,7 +309,7 @@ func decodeTrustState(b []byte, parts int) (trustState, error) {
 	for range le.Uint32(take(4)) {
 		leafID := inventory.LeafID{Partition: int(le.Uint32(take(4))), Leaf: int(le.Uint32(take(4)))}
 		n := int(le.Uint32(take(4)))
-		if leafID.Partition >= parts || leafID.Leaf >= leafCount || len(b) < 16*n {
+		if uint(leafID.Partition) >= uint(parts) || uint(leafID.Leaf) >= leafCount || uint(len(b)/16) < uint(n) {
 			return d, errCheckpointDamaged
 		}
 		t := make(trustedShares, n)
