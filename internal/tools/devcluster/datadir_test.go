@@ -23,23 +23,36 @@ func writeEmpty(t *testing.T, files ...string) {
 	}
 }
 
+func everyAddress(string) bool { return true }
+
+func TestNodesShareTheOnlyLoopbackAddress(t *testing.T) {
+	dir := t.TempDir()
+	onlyOne := func(host string) bool { return host == "127.0.0.1" }
+	for _, isLocal := range []func(string) bool{onlyOne, everyAddress} { // addresses that appear later change nothing
+		got, err := nodeAddresses(dir, "127.0.0.11", isLocal)
+		if want := []string{"127.0.0.1", "127.0.0.1", "127.0.0.1"}; err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %v, %v; want %v", got, err, want)
+		}
+	}
+}
+
 func TestNodesKeepTheirAddresses(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := nodeAddresses(dir, "127.0.0"); err == nil { // an invalid address must not be saved
+	if _, err := nodeAddresses(dir, "127.0.0", everyAddress); err == nil { // an invalid address must not be saved
 		t.Error("an invalid address was accepted")
 	}
 	for _, first := range []string{"127.0.0.11", "127.0.0.21"} { // the second call must reuse the saved addresses
-		got, err := nodeAddresses(dir, first)
+		got, err := nodeAddresses(dir, first, everyAddress)
 		if want := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}; err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, %v; want %v", got, err, want)
 		}
 	}
 	legacyDir := t.TempDir()
 	writeEmpty(t, filepath.Join(legacyDir, "node_1", "identity"))
-	if got, err := nodeAddresses(legacyDir, "127.0.0.11"); err != nil || got[0] != "127.0.0.1" {
+	if got, err := nodeAddresses(legacyDir, "127.0.0.11", everyAddress); err != nil || got[0] != "127.0.0.1" {
 		t.Errorf("a cluster without saved addresses: got %v, %v; want 127.0.0.1 first", got, err)
 	}
-	if _, err := nodeAddresses(t.TempDir(), "here"); err == nil || !strings.Contains(err.Error(), "-first") {
+	if _, err := nodeAddresses(t.TempDir(), "here", everyAddress); err == nil || !strings.Contains(err.Error(), "-first") {
 		t.Errorf("an invalid address: got %v, want an error that names -first", err)
 	}
 }

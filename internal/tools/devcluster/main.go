@@ -3,6 +3,8 @@
 //
 // Each node has its own loopback address and uses the default ports, as if it ran on its own machine. If a node is
 // killed, the others keep running, and the program prints the command that restarts the killed node.
+//
+// A Mac has only one loopback address. There the nodes share 127.0.0.1, and each has its own ports.
 package main
 
 import (
@@ -30,14 +32,22 @@ const (
 
 func main() {
 	runtime.LockOSThread() // child processes are killed when the thread that started them ends
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	context.AfterFunc(ctx, stop) // a second signal kills this program and its children at once
+	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
 	err := run(ctx, os.Args[1:], os.Stdout)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cluster:", err)
 		os.Exit(1)
 	}
+}
+
+// stopSignals returns the signals that stop the cluster. They include the hangup of the terminal, because only Linux
+// ends the children of a program that has died.
+func stopSignals() []os.Signal {
+	if signal.Ignored(syscall.SIGHUP) { // under nohup
+		return []os.Signal{os.Interrupt, syscall.SIGTERM}
+	}
+	return []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP}
 }
 
 // run parses args, starts the nodes and the balancer, and stops them before it returns.
@@ -49,7 +59,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	dataDir := flags.String("data", "data-cluster", "folder for all data and logs")
 	oldDataDir := flags.String("former", "", "old data folder; if it exists, it is moved to -data")
 	moveOnly := flags.Bool("move-only", false, "move the -former folder to -data, then exit")
-	firstAddr := flags.String("first", "127.0.0.1", "address of the first node of a new cluster; the other nodes get consecutive addresses")
+	firstAddr := flags.String("first", "127.0.0.1", "address of the first node of a new cluster; the other nodes get consecutive addresses; with 'shared', or if this machine lacks them, all use 127.0.0.1 and add 10, 20 and 30 to the ports")
 	var ports harness.Ports
 	flags.IntVar(&ports.API, "port", 8000, "each node's port for clients")
 	flags.IntVar(&ports.Peer, "peer-port", 9000, "each node's port for the other nodes")
@@ -70,14 +80,14 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err := os.MkdirAll(*dataDir, 0o700); err != nil {
 		return err
 	}
-	hosts, err := nodeAddresses(*dataDir, *firstAddr)
+	hosts, err := nodeAddresses(*dataDir, *firstAddr, isLocalAddress)
 	if err != nil {
 		return err
 	}
-	if err := checkPorts(ctx, hosts, ports, *balancerPort); err != nil {
+	cluster := newCluster(hosts, ports, *daemon, *dataDir)
+	if err := checkPorts(ctx, cluster, *balancerPort); err != nil {
 		return err
 	}
-	cluster := harness.NewClusterAt(hosts, ports, *daemon, *dataDir)
 	balancer, err := harness.NewBalancer(*caddy, *caddyfile, filepath.Join(*dataDir, "caddy"), *balancerPort, cluster.Addresses()...)
 	if err != nil {
 		return err
@@ -176,10 +186,15 @@ func (e *environment) reportExit(i int) {
 	fmt.Fprintf(e.out, "%s has exited %s. To restart it, run this in another terminal:\n\n  %s\n\n", harness.NodeName(i), cause, strings.Join(d.Args(), " "))
 }
 
-// stop stops the balancer first, so that it sends no request to a node that is gone.
+// stop stops the balancer first, so that it sends no request to a node that is gone. A second signal kills all
+// processes at once.
 func (e *environment) stop() error {
+	defer e.cluster.Kill()
+	defer e.balancer.Kill()
+	ctx, release := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer release()
 	fmt.Fprintln(e.out, "\nstopping; the nodes need a few seconds to drain their requests...")
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	var err error
 	if e.balancer.Running() {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -112,7 +111,7 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 		t.Errorf("stop: %v\n%s", err, out)
 	}
 	for _, pid := range regexp.MustCompile(`kill -9 (\d+)`).FindAllStringSubmatch(out.String(), -1) {
-		if _, err := os.Stat("/proc/" + pid[1]); !errors.Is(err, os.ErrNotExist) {
+		if n, _ := strconv.Atoi(pid[1]); !errors.Is(syscall.Kill(n, 0), syscall.ESRCH) {
 			t.Errorf("process %s is still running after the command has exited", pid[1])
 		}
 	}
@@ -125,6 +124,26 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Errorf("second stop: %v\n%s", err, out)
 	}
+}
+
+func TestClusterRunsOnOneAddress(t *testing.T) {
+	daemon, err := harness.Build(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The shifted ports cannot come from package freeport, so they lie below its range.
+	c := newCluster([]string{harness.Host, harness.Host, harness.Host}, harness.Ports{API: 10100, Peer: 10101, EtcdClient: 10102, EtcdPeer: 10103}, daemon, t.TempDir())
+	defer c.Kill()
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	if err := c.Start(ctx, nil); err != nil {
+		t.Fatal(err)
+	}
+	if err := request(http.MethodPut, c.Nodes[0].URL("greeting"), "hello"); err != nil {
+		t.Fatal(err)
+	}
+	c.Nodes[0].Kill()
+	eventually(t, func() error { return request(http.MethodGet, c.Nodes[2].URL("greeting"), "hello") })
 }
 
 // request sends a PUT or GET request. A PUT writes the given value. A GET must return the given value, but an empty

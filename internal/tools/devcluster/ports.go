@@ -13,11 +13,11 @@ import (
 )
 
 // checkPorts checks that the addresses of the nodes and the balancer are free. The error names each one that is in use.
-func checkPorts(ctx context.Context, hosts []string, ports harness.Ports, balancerPort int) error {
+func checkPorts(ctx context.Context, cluster *harness.Cluster, balancerPort int) error {
 	var errs []error
-	for _, host := range hosts {
-		for _, port := range []int{ports.API, ports.Peer, ports.EtcdClient, ports.EtcdPeer} {
-			errs = append(errs, checkFree(ctx, host, port))
+	for _, d := range cluster.Nodes {
+		for _, port := range []int{d.Ports.API, d.Ports.Peer, d.Ports.EtcdClient, d.Ports.EtcdPeer} {
+			errs = append(errs, checkFree(ctx, d.Host, port))
 		}
 	}
 	return errors.Join(append(errs, checkFree(ctx, harness.Host, balancerPort))...)
