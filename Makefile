@@ -1,6 +1,6 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger nfpm cluster test test-rules test-system test-observability test-install race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger nfpm cluster test test-rules test-system test-observability test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
@@ -30,13 +30,21 @@ IMAGE     ?= estorajed
 VERSION    = $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
 TOOL      := go tool -modfile=.ci/tools.mod
+# What 'make cross' builds. These binaries only prove that the code compiles and works, so they are not optimised.
+PLATFORMS ?= linux/386 linux/arm darwin/arm64 darwin/amd64
+CROSS     := -gcflags='all=-N -l -dwarf=false -c=1'
+# The packages that have a portable way beside Linux's. The build tag 'portable' selects it on Linux.
+PORTABLE  := ./internal/store/disk ./internal/datadir ./internal/exclusive ./internal/socket
+# The packages of 'make test'. The bench and the chaos campaign need Linux.
+ANYWHERE   = go list -e ./... | grep -v -e /internal/tools/bench -e /internal/tools/chaos
+TESTED     = $(if $(filter linux,$(shell go env GOOS)),./...,$(shell $(ANYWHERE)))
 # The packages that 'make race' tests. The excluded packages build and run a daemon, and depend on its timing.
 PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e /internal/tools/bench -e /internal/tools/devcluster)
 
 # Binaries for releases and benchmarks are optimised with the profile in cmd/estorajed/default.pgo. Using a profile
 # recompiles every package, so the targets on the next line turn it off and share the same cached packages. The tests of
 # the image, the Debian package and the dashboards keep the profile, because they run the build that is shipped.
-released test test-system test-upgrade test-install race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
+released test test-system test-upgrade test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
@@ -56,7 +64,7 @@ run: build ## build and start one node, its data in ./data; ARGS='-port 8080' fo
 define program
 	@test -x bin/$1 && test "$$(cat bin/.$1 2>/dev/null)" = '$3' || { \
 		echo 'building $1 ($3)'; \
-		dir=$$(go mod download -json $2@$3 | sed -n 's/^\t"Dir": "\(.*\)",$$/\1/p') && \
+		dir=$$(go mod download -json $2@$3 | sed -n 's/^[[:space:]]*"Dir": "\(.*\)",$$/\1/p') && \
 		CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go build -C "$$dir" -trimpath -gcflags 'all=-dwarf=false -l -c=1' -tags '$6' -ldflags '-s -w $5' -o '$(CURDIR)/bin/$1' ./$4 && \
 		echo '$3' > bin/.$1; \
 	}
@@ -110,8 +118,8 @@ cluster: build caddy ## three nodes and Caddy on this machine, until Ctrl-C; DAT
 
 # The acceptance tests take longest. So they start first, and run beside the other packages.
 test: caddy ## all tests that need neither root nor Debian packages
-	go vet ./...
-	go test -vet=off -timeout 20m -p $$(($$(nproc) + 1)) ./internal/testing/acceptance ./...
+	go vet $(TESTED)
+	go test -vet=off -timeout 20m -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1)) ./internal/testing/acceptance $(TESTED)
 
 test-rules: prometheus ## the rules of Prometheus: each alert fires when it should, and stays silent in a similar but harmless situation
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
@@ -119,6 +127,21 @@ test-rules: prometheus ## the rules of Prometheus: each alert fires when it shou
 
 test-system: ## power cuts, full disks, slow tests, and other tests that need root and Debian packages (.ci/run installs them)
 	go test -tags system -count=1 -timeout 30m -run '^TestSystem' ./internal/testing/acceptance
+
+cross: ## bin/cross/OS-ARCH/estorajed, not optimised, for macOS and 32-bit Linux; PLATFORMS=darwin/arm64 builds only that one
+	@for platform in $(PLATFORMS); do \
+		echo "building for $$platform"; os=$${platform%/*} arch=$${platform#*/}; \
+		CGO_ENABLED=0 GOOS=$$os GOARCH=$$arch go build -buildvcs=false $(CROSS) -ldflags '-s -w' -o bin/cross/$$os-$$arch/ ./cmd/estorajed ./internal/tools/devcluster || exit; \
+	done
+
+test-platforms: ## the portable code that a Mac runs, with power cuts, and the 386 binary (needs root and an x86 machine)
+	@$(MAKE) -s cross PLATFORMS=linux/386
+	go build -tags portable -o bin/portable/ ./cmd/estorajed
+	go test -tags portable -vet=off $(PORTABLE)
+	go test -tags portable -vet=off -run 'Contract|Stray' ./internal/store
+	ACCEPTANCE_BINARY='$(CURDIR)/bin/portable/estorajed' go test -tags system -vet=off -count=1 -run '^Test(SystemPowerCutLoses.*|SystemFullDiskRefusesOnlyWrites|ClusterOverTLS)$$' ./internal/testing/acceptance
+	ACCEPTANCE_BINARY='$(CURDIR)/bin/cross/linux-386/estorajed' go test -tags system -vet=off -count=1 -run '^Test(ValuesOfBoundaryLengthsSurviveAKill|ClusterOverTLS)$$' ./internal/testing/acceptance
+	OTHER_BUILDS='$(CURDIR)/bin/portable/estorajed $(CURDIR)/bin/cross/linux-386/estorajed' go test -tags system -vet=off -count=1 -run '^TestPlatforms' ./internal/testing/acceptance
 
 released: ## bin/released/COMMIT, the daemon of each released version
 	@for commit in $(RELEASED); do \
@@ -195,6 +218,7 @@ lint: ## format, vet, modern idioms, staticcheck, dead code, go.mod
 	@test -z "$$($(TOOL) gofumpt -l cmd internal | tee -a /dev/stderr)" || { echo 'gofumpt would change these: $(TOOL) gofumpt -w cmd internal'; exit 1; }
 	go vet -tags system,mutants,profile ./...
 	go vet -tags unobserved ./internal/node
+	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster
 	@test -z "$$(go fix -tags system,mutants,profile -diff ./... | tee -a /dev/stderr)" || { echo 'there are newer idioms: go fix ./...'; exit 1; }
 	$(TOOL) staticcheck -tags system,mutants,profile ./...
 	@test -z "$$($(TOOL) deadcode -tags system,mutants,profile -test ./... | tee -a /dev/stderr)" || { echo 'these functions are unreachable'; exit 1; }
