@@ -18,14 +18,11 @@ const readDatabaseCommand = "read-etcd-database"
 
 const readDatabaseTimeout = time.Minute // timeout for reading the database, which is at most 512 MiB
 
-// selfExecutable refers to the running executable, even after an upgrade has replaced the file on disk.
-const selfExecutable = "/proc/self/exe"
-
 // checkDatabase returns an error if it finds damage in the named etcd database file.
 func checkDatabase(name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), readDatabaseTimeout)
 	defer cancel()
-	return findDamage(name, exec.CommandContext(ctx, selfExecutable, readDatabaseCommand, name))
+	return findDamage(name, exec.CommandContext(ctx, selfExecutable(), readDatabaseCommand, name))
 }
 
 // findDamage runs the child process that reads the database. It reports damage only if the child exits on its own with
