@@ -134,14 +134,22 @@ cross: ## bin/cross/OS-ARCH/estorajed, not optimised, for macOS and 32-bit Linux
 		CGO_ENABLED=0 GOOS=$$os GOARCH=$$arch go build -buildvcs=false $(CROSS) -ldflags '-s -w' -o bin/cross/$$os-$$arch/ ./cmd/estorajed ./internal/tools/devcluster || exit; \
 	done
 
-test-platforms: ## the portable code that a Mac runs, with power cuts, and the 386 binary (needs root and an x86 machine)
-	@$(MAKE) -s cross PLATFORMS=linux/386
+# Debian's kernel, unpacked but not installed. The virtual machine for the 386 binary boots it.
+bin/vmlinuz:
+	@mkdir -p bin; tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && chmod 777 "$$tmp" && cd "$$tmp" && \
+		apt-get download -qq $$(apt-cache depends linux-image-cloud-amd64 | awk '/Depends: linux-image/ { print $$2 }') && \
+		dpkg-deb --fsys-tarfile *.deb | tar -x --wildcards './boot/vmlinuz*' && mv boot/vmlinuz* '$(CURDIR)/$@'
+
+test-platforms: bin/vmlinuz ## the portable code that a Mac runs, with power cuts; the ARM and 386 binaries, emulated (needs root, qemu-user, qemu-system-x86 and busybox-static)
+	@$(MAKE) -s cross PLATFORMS='linux/386 linux/arm'
+	@printf '#!/bin/sh\nexec qemu-arm "$${0%%/*}/estorajed" "$$@"\n' | install /dev/stdin bin/cross/linux-arm/emulated
 	go build -tags portable -o bin/portable/ ./cmd/estorajed
 	go test -tags portable -vet=off $(PORTABLE)
 	go test -tags portable -vet=off -run 'Contract|Stray' ./internal/store
-	ACCEPTANCE_BINARY='$(CURDIR)/bin/portable/estorajed' go test -tags system -vet=off -count=1 -run '^Test(SystemPowerCutLoses.*|SystemFullDiskRefusesOnlyWrites|ClusterOverTLS)$$' ./internal/testing/acceptance
-	ACCEPTANCE_BINARY='$(CURDIR)/bin/cross/linux-386/estorajed' go test -tags system -vet=off -count=1 -run '^Test(ValuesOfBoundaryLengthsSurviveAKill|ClusterOverTLS)$$' ./internal/testing/acceptance
-	OTHER_BUILDS='$(CURDIR)/bin/portable/estorajed $(CURDIR)/bin/cross/linux-386/estorajed' go test -tags system -vet=off -count=1 -run '^TestPlatforms' ./internal/testing/acceptance
+	ACCEPTANCE_BINARY='$(CURDIR)/bin/portable/estorajed' go test -tags system -vet=off -count=1 ./internal/testing/acceptance \
+		-run '^Test(SystemPowerCutLosesNoAcknowledgedWrite|SystemFullDiskRefusesOnlyWrites|ClusterOverTLS|NodeSurvivesDamagedEtcdDatabase)$$'
+	OTHER_BUILDS='$(CURDIR)/bin/portable/estorajed $(CURDIR)/bin/cross/linux-arm/emulated' BUILD_386='$(CURDIR)/bin/cross/linux-386/estorajed' \
+		KERNEL='$(CURDIR)/bin/vmlinuz' go test -tags system -vet=off -count=1 -run '^TestPlatform' -v ./internal/testing/acceptance
 
 released: ## bin/released/COMMIT, the daemon of each released version
 	@for commit in $(RELEASED); do \
@@ -218,7 +226,7 @@ lint: ## format, vet, modern idioms, staticcheck, dead code, go.mod
 	@test -z "$$($(TOOL) gofumpt -l cmd internal | tee -a /dev/stderr)" || { echo 'gofumpt would change these: $(TOOL) gofumpt -w cmd internal'; exit 1; }
 	go vet -tags system,mutants,profile ./...
 	go vet -tags unobserved ./internal/node
-	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster
+	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster ./internal/cli
 	@test -z "$$(go fix -tags system,mutants,profile -diff ./... | tee -a /dev/stderr)" || { echo 'there are newer idioms: go fix ./...'; exit 1; }
 	$(TOOL) staticcheck -tags system,mutants,profile ./...
 	@test -z "$$($(TOOL) deadcode -tags system,mutants,profile -test ./... | tee -a /dev/stderr)" || { echo 'these functions are unreachable'; exit 1; }

@@ -4,12 +4,16 @@ package acceptance
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -17,6 +21,7 @@ import (
 // TestPlatformsShareClusterAndData runs the usual build and those named in $OTHER_BUILDS as one cluster. Then each node
 // restarts with its neighbour's build, and so reads files that another build wrote. 'make test-platforms' runs it.
 func TestPlatformsShareClusterAndData(t *testing.T) {
+	t.Parallel()
 	builds := append(strings.Fields(os.Getenv("OTHER_BUILDS")), binary)
 	if len(builds) != 3 {
 		t.Fatal("OTHER_BUILDS must name two binaries: run 'make test-platforms'")
@@ -51,5 +56,27 @@ func TestPlatformsShareClusterAndData(t *testing.T) {
 		if entries, err := os.ReadDir(d.DataPath + "/quarantine"); err != nil || len(entries) > 0 {
 			t.Errorf("%s has damaged files: %v, %v", d.DataPath, entries, err)
 		}
+	}
+}
+
+const machineTimeout = 4 * time.Minute // for the virtual machine, from boot to power-off
+
+// TestPlatform386StoresAndReadsKeys runs $BUILD_386 in a virtual machine that boots $KERNEL. Many kernels cannot run
+// 32-bit programs, and the user mode of Debian's QEMU crashes Go programs for the 386.
+func TestPlatform386StoresAndReadsKeys(t *testing.T) {
+	t.Parallel()
+	root, archive := t.TempDir(), filepath.Join(t.TempDir(), "initramfs")
+	mustRun(t, "install", "-D", "/bin/busybox", root+"/bin/busybox")
+	mustRun(t, "install", "testdata/init-386.sh", root+"/init")
+	mustRun(t, "install", os.Getenv("BUILD_386"), root+"/estorajed")
+	mustRun(t, "sh", "-c", `cd "$0" && find . | busybox cpio -o -H newc >"$1"`, root, archive)
+	ctx, cancel := context.WithTimeout(t.Context(), machineTimeout)
+	defer cancel()
+	console, err := exec.CommandContext(
+		ctx, "qemu-system-x86_64", "-cpu", "max", "-m", "1024", "-nic", "none", "-nographic", "-no-reboot",
+		"-kernel", os.Getenv("KERNEL"), "-initrd", archive, "-append", "console=ttyS0 quiet panic=-1",
+	).CombinedOutput()
+	if err != nil || !bytes.Contains(console, []byte("linux/386")) || !bytes.Contains(console, []byte("all values were read back")) {
+		t.Errorf("the 386 binary did not store and read its keys (%v):\n%s", err, console)
 	}
 }
