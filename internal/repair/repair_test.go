@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -393,7 +394,7 @@ func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 		}{
 			{3, []int{0, 1, 2, 3}, 4},
 			{3, nil, 0},
-			{3, []int{p, -1, partitions, 1 << 40}, 1},
+			{3, []int{p, -1, partitions, math.MaxInt}, 1},
 			{2, []int{0, 1}, 2},
 			{1, []int{0, 1}, 0},
 			{4, []int{0, 1}, 0},
@@ -409,7 +410,7 @@ func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 				t.Errorf("epoch %d: %+v, %v", tc.epoch, e, err)
 			}
 		}
-		if e, err := c.nodes[0].Repairer.List(t.Context(), inventory.ListRequest{Epoch: 3, Partition: 1 << 40}); err != nil || len(e.List) > 0 {
+		if e, err := c.nodes[0].Repairer.List(t.Context(), inventory.ListRequest{Epoch: 3, Partition: math.MaxInt}); err != nil || len(e.List) > 0 {
 			t.Errorf("List of a nonexistent partition = %+v, %v; want an empty list", e, err)
 		}
 	})

@@ -86,8 +86,8 @@ func TestLargestTableFitsIntoEtcd(t *testing.T) {
 	for p := range table.Sets {
 		table.Sets[p].Epoch = 1
 		for i := range PlacesMax / PartitionsMax / 2 {
-			table.Sets[p].Current = append(table.Sets[p].Current, NodeID(1<<32-1-(p+i)%NodesMax))
-			table.Sets[p].Next = append(table.Sets[p].Next, NodeID(1<<32-1-(p+i+7)%NodesMax))
+			table.Sets[p].Current = append(table.Sets[p].Current, 1<<32-1-NodeID((p+i)%NodesMax))
+			table.Sets[p].Next = append(table.Sets[p].Next, 1<<32-1-NodeID((p+i+7)%NodesMax))
 		}
 	}
 	b, err := table.Encode()
