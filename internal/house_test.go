@@ -53,8 +53,9 @@ func layers() map[string][]string {
 		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
 		"node":         {anyPackage},
 		// entry: the command line
+		"client": {"api/apitypes"},
 		"config": {"ring"},
-		"cli":    {"config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
+		"cli":    {"client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

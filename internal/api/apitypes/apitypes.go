@@ -28,3 +28,9 @@ type Copy struct {
 	Type   string `json:"content_type,omitempty"`
 	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks
 }
+
+// A Result is the body of a successful probe or admin command.
+type Result struct {
+	Status  string `json:"status"`
+	Trouble string `json:"trouble,omitempty"` // what is wrong although the node serves
+}

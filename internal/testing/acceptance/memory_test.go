@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -77,11 +78,7 @@ func putHuge(ctx context.Context, c harness.Client, i int) error {
 }
 
 func getHuge(ctx context.Context, c harness.Client, i int) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("http://%s/huge/%d", c.Host, i), nil)
-	if err != nil {
-		return err
-	}
-	resp, err := c.HTTP.Do(req)
+	resp, err := c.API.Do(ctx, client.Request{Path: fmt.Sprint("/huge/", i)})
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 		conn.Close()
 	}
 
-	load.writers[0].client.HTTP.CloseIdleConnections() // all writers share this client
+	load.writers[0].client.API.CloseIdleConnections() // all writers share this client
 	ctx, cancel := context.WithTimeout(t.Context(), shortageRecoveryTimeout)
 	defer cancel()
 	if err := s.Ready(ctx); err != nil {

@@ -12,26 +12,25 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/client"
 )
 
 // RequestTimeout is the timeout of one request; the daemon's own timeouts are shorter.
 const RequestTimeout = 30 * time.Second
 
-// A Client speaks HTTP to one daemon, or to the balancer. It is safe for use by many goroutines.
+// A Client speaks HTTP to one daemon, or to the balancer. It reads each response whole, so that tests can inspect it.
+// It is safe for use by many goroutines.
 type Client struct {
-	HTTP *http.Client
+	API  client.Client
 	Host string // host:port
 }
 
 // NewClient returns a client that keeps up to conns idle connections open.
 func NewClient(server Server, conns int) Client {
-	return Client{
-		HTTP: &http.Client{
-			Transport: &http.Transport{MaxIdleConnsPerHost: conns, MaxIdleConns: conns, DisableCompression: true},
-			Timeout:   RequestTimeout,
-		},
-		Host: server.Address(),
-	}
+	api := client.New(client.Config{URL: url.URL{Scheme: "http", Host: server.Address()}, Conns: conns})
+	api.Timeout = RequestTimeout
+	return Client{API: api, Host: server.Address()}
 }
 
 // A Response holds the status, the headers and the complete body that a server sent.
@@ -53,20 +52,15 @@ func (r Response) String() string {
 
 // Do sends one request for a key and reads the whole answer. Request headers are given as alternating names and values.
 func (c Client) Do(ctx context.Context, method, key string, body io.Reader, header ...string) (Response, error) {
-	return c.send(ctx, method, url.URL{Path: "/" + key}, body, header...)
+	r := client.Request{Method: method, Path: client.KeyPath(key), Header: http.Header{}, Body: body}
+	for i := 0; i < len(header); i += 2 {
+		r.Header.Set(header[i], header[i+1])
+	}
+	return c.send(ctx, r)
 }
 
-// send is like [Client.Do], but accepts any path and query.
-func (c Client) send(ctx context.Context, method string, target url.URL, body io.Reader, header ...string) (Response, error) {
-	target.Scheme, target.Host = "http", c.Host
-	req, err := http.NewRequestWithContext(ctx, method, target.String(), body)
-	if err != nil {
-		return Response{}, err
-	}
-	for i := 0; i < len(header); i += 2 {
-		req.Header.Set(header[i], header[i+1])
-	}
-	resp, err := c.HTTP.Do(req)
+func (c Client) send(ctx context.Context, r client.Request) (Response, error) {
+	resp, err := c.API.Do(ctx, r)
 	if err != nil {
 		return Response{}, err
 	}
@@ -84,7 +78,7 @@ func (c Client) Get(ctx context.Context, key string) (Response, error) {
 
 // GetEventual reads with eventual consistency, so a single replica may answer.
 func (c Client) GetEventual(ctx context.Context, key string) (Response, error) {
-	return c.send(ctx, http.MethodGet, url.URL{Path: "/" + key, RawQuery: "consistency=eventual"}, nil)
+	return c.send(ctx, client.Request{Path: client.KeyPath(key), Query: url.Values{"consistency": {"eventual"}}})
 }
 
 func (c Client) Put(ctx context.Context, key, value string, header ...string) (Response, error) {

@@ -96,7 +96,7 @@ func (rec *Recorder) Operations() (ops []porcupine.Operation, unknown int) {
 func (rec *Recorder) HistoryClient(server Server, rng *rand.Rand, onRequest func(Request)) *HistoryClient {
 	rec.Clients++
 	c := NewClient(server, 1)
-	c.HTTP.Timeout = rec.timeout
+	c.API.Timeout = rec.timeout
 	return &HistoryClient{recorder: rec, client: c, id: rec.Clients, rng: rng, onRequestDone: onRequest, seen: map[string]version{}}
 }
 
@@ -129,12 +129,12 @@ func (c *HistoryClient) Run(ctx context.Context, maxPause, maxBackoff time.Durat
 		case <-time.After(RandomDuration(c.rng, wait)):
 		}
 	}
-	c.client.HTTP.CloseIdleConnections()
+	c.client.API.CloseIdleConnections()
 }
 
 // ReadAll reads every key of the era. It repeats each read until the read succeeds or ctx ends.
 func (c *HistoryClient) ReadAll(ctx context.Context) error {
-	defer c.client.HTTP.CloseIdleConnections()
+	defer c.client.API.CloseIdleConnections()
 	rec := c.recorder
 	for n := range rec.unknownCounts {
 		for generation := range rec.generation(n) + 1 {

@@ -32,7 +32,7 @@ func NewLedgerClient(servers []Server, prefix string, maxKeys int, timeout time.
 	lc := &LedgerClient{prefix: prefix, keyLimit: maxKeys, rng: rng, onRequestDone: onRequest}
 	for _, s := range servers {
 		c := NewClient(s, 1)
-		c.HTTP.Timeout = timeout
+		c.API.Timeout = timeout
 		lc.clients = append(lc.clients, c)
 	}
 	return lc
@@ -143,7 +143,7 @@ func (lc *LedgerClient) read(ctx context.Context, c Client, ledger *KeyLedger) e
 // answer, or ctx ends.
 func (lc *LedgerClient) Audit(ctx context.Context, s Server) error {
 	c := NewClient(s, 1)
-	defer c.HTTP.CloseIdleConnections()
+	defer c.API.CloseIdleConnections()
 	var errs []error
 	for _, ledger := range lc.ledgers {
 		var v Violation

@@ -66,8 +66,8 @@ func (c *VerdictChecker) findKeys(ctx context.Context, partitions int) error {
 	keys, missing := make([]string, partitions), partitions
 	for i := range maxKeysTried * partitions {
 		key := fmt.Sprintf("probe/%s/%d", c.client.Host, i) // the checkers of other nodes use other keys
-		var placement struct{ Partition int }
-		if err := c.getJSON(ctx, "_nodes/"+key, &placement); err != nil {
+		placement, err := c.asker().Locate(ctx, key, false)
+		if err != nil {
 			return err
 		}
 		if keys[placement.Partition] != "" {

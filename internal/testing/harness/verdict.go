@@ -2,12 +2,12 @@ package harness
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/client"
 )
 
 const (
@@ -97,7 +97,7 @@ func (c *VerdictChecker) Watch(ctx context.Context, report func(Judgement)) {
 // A fault may end before the node has noticed it. So a contradiction counts only if a second round of probes shows it
 // too, and the verdict still stays the same.
 func (c *VerdictChecker) Check(ctx context.Context) Judgement {
-	defer c.client.HTTP.CloseIdleConnections()
+	defer c.client.API.CloseIdleConnections()
 	var j Judgement
 	if j.Verdict, j.Err = c.Verdict(ctx); j.Err != nil {
 		return j
@@ -200,20 +200,14 @@ func (c *VerdictChecker) pause(ctx context.Context) error {
 }
 
 // Verdict returns what the node says now.
-func (c *VerdictChecker) Verdict(ctx context.Context) (v Verdict, err error) {
-	err = c.getJSON(ctx, "_cluster_status", &v)
-	return v, err
+func (c *VerdictChecker) Verdict(ctx context.Context) (Verdict, error) {
+	s, err := c.asker().Status(ctx)
+	return Verdict{s.Verdict, s.Waiting, s.Partitions, s.Unavailable, s.ReadOnly, s.Damaged, s.Degraded, s.Survives}, err
 }
 
-func (c *VerdictChecker) getJSON(ctx context.Context, path string, out any) error {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-	defer cancel()
-	resp, err := c.client.Get(ctx, path)
-	if err != nil {
-		return err
-	}
-	if resp.Status != http.StatusOK {
-		return fmt.Errorf("/%s of %s: %s", path, c.client.Host, resp)
-	}
-	return json.Unmarshal(resp.Body, out)
+// asker returns the client for questions about the cluster, which must be answered sooner than requests for keys.
+func (c *VerdictChecker) asker() client.Client {
+	api := c.client.API
+	api.Timeout = statusTimeout
+	return api
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os/exec"
 	"regexp"
@@ -69,37 +68,22 @@ func checkDropped(from, to int) error {
 	return nil
 }
 
-// get sends a GET request to a node.
-func (m *member) get(ctx context.Context, path string) (status int, header http.Header, body string, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, m.URL(path), nil)
-	if err != nil {
-		return 0, nil, "", err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return 0, nil, "", err
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(resp.Body)
-	return resp.StatusCode, resp.Header, string(b), err
-}
-
 // checkResponse returns nil if the node answers a GET of path with the given status and a body that contains substr.
 func (m *member) checkResponse(ctx context.Context, path string, status int, substr string) error {
-	got, _, body, err := m.get(ctx, path)
-	if err == nil && (got != status || !strings.Contains(body, substr)) {
-		err = fmt.Errorf("/%s of %s returned status %d; want status %d and a body that contains %q", path, m, got, status, substr)
+	got, err := m.client.Get(ctx, path)
+	if err == nil && (got.Status != status || !strings.Contains(string(got.Body), substr)) {
+		err = fmt.Errorf("/%s of %s returned status %d; want status %d and a body that contains %q", path, m, got.Status, status, substr)
 	}
 	return err
 }
 
 // checkClock returns nil if a node's clock is close to wantTime.
 func (m *member) checkClock(ctx context.Context, wantTime time.Time) error {
-	_, header, _, err := m.get(ctx, "_health")
+	resp, err := m.client.Get(ctx, "_health")
 	if err != nil {
 		return err
 	}
-	nodeTime, err := http.ParseTime(header.Get("Date"))
+	nodeTime, err := http.ParseTime(resp.Header.Get("Date"))
 	if err != nil {
 		return errors.New(m.String() + " sent no valid Date header")
 	}

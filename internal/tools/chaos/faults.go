@@ -240,7 +240,8 @@ func (t *targets) restartIfAsked(ctx context.Context, m *member) error {
 	_ = harness.Await(ctx, func() error { // a timeout is ignored: campaign.awaitRecovery checks the node's health later
 		statusCtx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
-		_, _, body, err := m.get(statusCtx, "_cluster_status")
+		resp, err := m.client.Get(statusCtx, "_cluster_status")
+		body := string(resp.Body)
 		needsRestart = err == nil && strings.Contains(body, "start the node again")
 		if err == nil && !needsRestart && strings.Contains(body, "etcd does not run") {
 			return errors.New(body)

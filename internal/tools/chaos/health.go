@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -51,34 +51,15 @@ const statusTimeout = 2 * time.Second
 func (m *member) checkHealthy(ctx context.Context, nodes int) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	var s struct {
-		Members []struct {
-			Name, State, Reason string
-			Ready               bool
-		}
-		Rebalance struct {
-			Left  int `json:"partitions_left"`
-			Waits string
-		}
-		Etcd struct {
-			Voters []struct {
-				Name    string
-				Healthy bool
-			}
-			HasLeader bool `json:"has_leader"`
-			Connected bool
-			Trouble   string
-		}
-	}
 	if err := m.checkResponse(ctx, "_ready", http.StatusOK, ""); err != nil {
 		return err
 	}
-	status, _, body, err := m.get(ctx, "_cluster_status")
+	s, err := m.client.API.Status(ctx)
 	if err != nil {
 		return err
 	}
-	if err := json.Unmarshal([]byte(body), &s); err != nil || status != http.StatusOK {
-		return fmt.Errorf("/_cluster_status says %d: %s", status, body)
+	if s.Rebalance == nil {
+		return fmt.Errorf("/_cluster_status shows that the node waits: %s", s.Waiting)
 	}
 	for _, other := range s.Members {
 		if !other.Ready {
@@ -86,7 +67,7 @@ func (m *member) checkHealthy(ctx context.Context, nodes int) error {
 		}
 	}
 	if s.Rebalance.Left > 0 {
-		return fmt.Errorf("/_cluster_status shows that %d partitions still have to move: %s", s.Rebalance.Left, s.Rebalance.Waits)
+		return fmt.Errorf("/_cluster_status shows that %d partitions still have to move: %s", s.Rebalance.Left, s.Rebalance.WaitReason)
 	}
 	voters := 0
 	for _, v := range s.Etcd.Voters {
@@ -108,25 +89,15 @@ func (c *campaign) checkCopiesEqual(ctx context.Context) error {
 	defer cancel()
 	var errs []error
 	for _, m := range c.members {
-		var s struct {
-			Repair struct {
-				Peers []struct {
-					Name          string
-					OwedKeys      int     `json:"owed_keys"`
-					Differing     int     `json:"differing_partitions"`
-					AgreedSeconds float64 `json:"agreed_seconds"`
-				}
-			}
-		}
-		_, _, body, err := m.get(ctx, "_cluster_status")
-		if err == nil {
-			err = json.Unmarshal([]byte(body), &s)
+		s, err := m.client.API.Status(ctx)
+		if s.Repair == nil {
+			s.Repair = &apitypes.Repair{}
 		}
 		if err == nil && len(s.Repair.Peers) != len(c.members)-1 {
 			err = errors.New("the number of peers is wrong")
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("/_cluster_status of %s says %q: %w", m, body, err))
+			errs = append(errs, fmt.Errorf("/_cluster_status of %s says %+v: %w", m, s.Repair, err))
 			continue
 		}
 		for _, p := range s.Repair.Peers {

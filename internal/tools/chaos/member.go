@@ -23,6 +23,7 @@ const imageBytes = 2 << 30
 // A member is a node with its disk, its network and its clock.
 type member struct {
 	*harness.Daemon
+	client    harness.Client
 	disk      harness.Image
 	index     int    // position among the nodes, counting from 0
 	skewPath  string // path of the file that holds the node's clock skew, in seconds
@@ -43,7 +44,7 @@ func newMembers(binary, dir string, n int) ([]*member, error) {
 	for i, d := range cluster.Nodes {
 		name := harness.NodeName(i)
 		m := &member{
-			Daemon: d, index: i, skewPath: filepath.Join(dir, name+".clock"),
+			Daemon: d, client: harness.NewClient(d, 1), index: i, skewPath: filepath.Join(dir, name+".clock"),
 			disk: harness.Image{File: filepath.Join(dir, name+".ext4"), Dir: filepath.Join(dir, name)},
 		}
 		if err := errors.Join(m.disk.Create(imageBytes), m.disk.Mount(), m.setSkew(0)); err != nil {

@@ -1,0 +1,89 @@
+package client
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+)
+
+// A ConnectionError means that no complete response arrived.
+type ConnectionError struct {
+	Address string
+	Err     error
+
+	timeout time.Duration
+	inBody  bool
+}
+
+func (e *ConnectionError) Error() string {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](e.Err)
+	_, plain := errors.AsType[tls.RecordHeaderError](e.Err)
+	switch {
+	case e.inBody:
+		return fmt.Sprintf("the response from %s was cut short: %v", e.Address, e.Err)
+	case untrusted:
+		return fmt.Sprintf("the server on %s is not trusted: %v", e.Address, e.Err)
+	case plain:
+		return fmt.Sprintf("the server on %s does not speak TLS", e.Address)
+	case errors.Is(e.Err, context.DeadlineExceeded) && e.timeout > 0:
+		return fmt.Sprintf("no answer from %s within %v", e.Address, e.timeout)
+	}
+	return fmt.Sprintf("no node answers on %s: %v", e.Address, e.Err)
+}
+
+func (e *ConnectionError) Unwrap() error { return e.Err }
+
+// NotSent reports whether the request certainly did not reach the server. Otherwise it may have taken effect.
+func (e *ConnectionError) NotSent() bool {
+	op, _ := errors.AsType[*net.OpError](e.Err)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](e.Err)
+	_, plain := errors.AsType[tls.RecordHeaderError](e.Err)
+	return op != nil && op.Op == "dial" || untrusted || plain
+}
+
+// A StatusError is a response whose status is not 2xx.
+type StatusError struct {
+	Address string
+	Status  int
+	Message string // the server's explanation; empty if the body is not an error of estorajed
+}
+
+const maxErrorSize = 64 << 10 // bytes that are read of an error's body
+
+func newStatusError(address string, resp *http.Response) *StatusError {
+	var body struct{ Error string }
+	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorSize))
+	_ = json.Unmarshal(text, &body) // the status stands without a message, too
+	return &StatusError{Address: address, Status: resp.StatusCode, Message: body.Error}
+}
+
+func (e *StatusError) Error() string {
+	if e.Message == "" {
+		return (&ProtocolError{e.Address, e.Status}).Error()
+	}
+	return e.Message
+}
+
+// StatusOf returns the status of the *StatusError in err, or 0 if there is none.
+func StatusOf(err error) int {
+	if e, ok := errors.AsType[*StatusError](err); ok {
+		return e.Status
+	}
+	return 0
+}
+
+// A ProtocolError is a successful response whose body is not what a node would send.
+type ProtocolError struct {
+	Address string
+	Status  int
+}
+
+func (e *ProtocolError) Error() string {
+	return fmt.Sprintf("the server on %s is not estorajed (%d %s)", e.Address, e.Status, http.StatusText(e.Status))
+}

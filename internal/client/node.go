@@ -1,0 +1,68 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+)
+
+// Ready asks whether the node serves. If it does not, the error is a *StatusError with the reason.
+func (c Client) Ready(ctx context.Context) (apitypes.Result, error) {
+	return c.result(ctx, Request{Path: "/_ready"})
+}
+
+// Status returns the cluster as the node sees it.
+func (c Client) Status(ctx context.Context) (s apitypes.Status, err error) {
+	_, err = c.decode(ctx, Request{Path: "/_cluster_status"}, &s)
+	return s, err
+}
+
+// Locate returns the partition and the replicas of a key. If withCopies is set, the node also asks each replica what it
+// holds.
+func (c Client) Locate(ctx context.Context, key string, withCopies bool) (p apitypes.Placement, err error) {
+	r := Request{Path: "/_nodes/" + url.PathEscape(key)}
+	if withCopies {
+		r.Query = url.Values{"copies": {"true"}}
+	}
+	_, err = c.decode(ctx, r, &p)
+	return p, err
+}
+
+// Command sends an admin command, such as "drain", "node_3", and returns the description of its effect. A *StatusError
+// with status 409 or 503 means that nothing was changed; after a 503, a later attempt may succeed.
+func (c Client) Command(ctx context.Context, words []string, query url.Values) (string, error) {
+	path := "/_cluster"
+	for _, word := range words {
+		path += "/" + url.PathEscape(word)
+	}
+	result, err := c.result(ctx, Request{Method: http.MethodPost, Path: path, Query: query})
+	return result.Status, err
+}
+
+func (c Client) result(ctx context.Context, r Request) (result apitypes.Result, err error) {
+	status, err := c.decode(ctx, r, &result)
+	if err == nil && result.Status == "" {
+		err = &ProtocolError{c.address, status}
+	}
+	return result, err
+}
+
+const maxJSONSize = 16 << 20 // bytes
+
+// decode sends a request, and decodes the JSON of its response into out.
+func (c Client) decode(ctx context.Context, r Request, out any) (status int, err error) {
+	resp, err := c.Call(ctx, r)
+	if err != nil {
+		return 0, err
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxJSONSize))
+	if err == nil && json.Unmarshal(text, out) != nil {
+		err = &ProtocolError{c.address, resp.StatusCode}
+	}
+	return resp.StatusCode, err
+}
