@@ -2,9 +2,9 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,35 +17,16 @@ import (
 // defaultCertsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.
 const defaultCertsFolder = "certs"
 
-// certsCommand is the command 'estorajed certs'. It issues a certificate for each node or client named in its
-// arguments. Without arguments, it issues one for each node of -initialCluster.
-type certsCommand struct {
-	args       []string // positional arguments: NAME=HOST,HOST... for nodes, NAME for clients
-	forClients bool
-}
-
-// parseCerts separates the arguments of 'estorajed certs' from the flags. For any other command it returns args
-// unchanged and a nil command.
-func parseCerts(args []string) ([]string, *certsCommand, error) {
-	if len(args) == 0 || args[0] != "certs" {
-		return args, nil, nil
+// certs issues a certificate for each node or client named in its arguments. Without arguments, it issues one for each
+// node of -initialCluster.
+func certs(_ context.Context, in *invocation) error {
+	c, stdout, forClients := in.config, in.stdout, in.args.On("client")
+	if forClients && len(in.words) == 0 {
+		return usagef("-client needs the names of the clients: estorajed certs -client NAME")
 	}
-	c, rest := &certsCommand{}, slices.Clone(args[1:])
-	c.forClients = takeSwitch(&rest, "client")
-	for i := positionalIndex(rest); i >= 0; i = positionalIndex(rest) {
-		c.args = append(c.args, rest[i])
-		rest = slices.Delete(rest, i, i+1)
-	}
-	if c.forClients && len(c.args) == 0 {
-		return nil, nil, errors.New("-client needs the names of the clients: estorajed certs -client NAME")
-	}
-	return rest, c, nil
-}
-
-func (cmd *certsCommand) run(c config.Config, stdout, stderr io.Writer) int {
-	holders, err := cmd.holders(c)
+	holders, err := certificateHolders(c, in.words, forClients)
 	if err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	folder := defaultCertsFolder
 	// Only -certs on the command line changes the output folder. The same setting in the environment or the
@@ -55,7 +36,7 @@ func (cmd *certsCommand) run(c config.Config, stdout, stderr io.Writer) int {
 	}
 	newCA, err := security.Issue(folder, holders)
 	if err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	if newCA {
 		fmt.Fprintf(stdout, "%s: a new CA. Anyone with ca.key can issue certificates. Store it safely, away from the nodes: you need it to renew or add certificates.\n", folder)
@@ -67,16 +48,17 @@ func (cmd *certsCommand) run(c config.Config, stdout, stderr io.Writer) int {
 		}
 		fmt.Fprintf(stdout, "%s: %s\n", filepath.Join(folder, h.Name), description)
 	}
-	if cmd.forClients {
+	if forClients {
 		fmt.Fprintf(stdout, "\nGive each client its folder: curl --cacert ca.crt --cert tls.crt --key tls.key https://...\n")
-		return exitSuccess
+		return nil
 	}
 	fmt.Fprintf(stdout, "\nCopy each node's folder to its machine, and start the node with -certs set to that folder.\nClients need ca.crt: curl --cacert %s https://...\n", filepath.Join(folder, "ca.crt"))
-	return exitSuccess
+	return nil
 }
 
-// holders lists the nodes or clients that get a certificate.
-func (cmd *certsCommand) holders(c config.Config) (list []security.Holder, err error) {
+// certificateHolders lists the nodes or clients that get a certificate. args are NAME=HOST,HOST... for nodes, and NAME
+// for clients.
+func certificateHolders(c config.Config, args []string, forClients bool) (list []security.Holder, err error) {
 	add := func(name string, hosts ...string) error {
 		if _, err := config.ParseNodeName(name); err != nil || strings.Trim(name, ".") == "" {
 			return fmt.Errorf("%s: %w", config.Quote(name), cmp.Or(err, errors.New("not a name")))
@@ -89,12 +71,12 @@ func (cmd *certsCommand) holders(c config.Config) (list []security.Holder, err e
 		list = append(list, security.Holder{Name: name, Hosts: hosts})
 		return nil
 	}
-	for _, arg := range cmd.args {
+	for _, arg := range args {
 		name, hosts, found := strings.Cut(arg, "=")
 		switch {
-		case cmd.forClients && found:
+		case forClients && found:
 			err = fmt.Errorf("%s: a client has no host: write its name alone", config.Quote(arg))
-		case cmd.forClients:
+		case forClients:
 			err = add(name)
 		case !found || hosts == "":
 			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", config.Quote(arg))
@@ -135,19 +117,4 @@ func nodeHosts(name string, hosts ...string) []string {
 		}
 	}
 	return hosts
-}
-
-// openCertificates reads this node's certificates. It returns nil if -certs is not set.
-func openCertificates(c config.Config) (*security.Certificates, error) {
-	if c.Certificates == "" && c.UsesPeerTLS() {
-		return nil, c.Setting("initialCluster").WrapError(errors.New("https:// needs certificates: create them by running 'estorajed certs' with the same -initialCluster, then set -certs to this node's folder"))
-	}
-	if c.Certificates == "" {
-		return nil, nil
-	}
-	loaded, err := security.OpenCertificates(c.Certificates)
-	if err != nil {
-		return nil, c.Setting("certs").WrapError(err)
-	}
-	return loaded, nil
 }

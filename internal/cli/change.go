@@ -2,11 +2,8 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -14,202 +11,119 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/admin"
+	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 )
 
-// A changeCommand is a command that changes the cluster, such as 'estorajed drain', or previews such a change. It is
-// sent to the admin port of a node on this machine. The user selects this receiving node by repeating the flags that it
-// was started with.
-type changeCommand struct {
-	path string
-	wait bool // ask again until the answer is yes
-}
-
-// changeArgs lists the arguments of each command. "NODE..." stands for one node or more.
-var changeArgs = map[string][]string{
-	"drain": {"NODE"}, "remove": {"NODE"}, "forget": {"NODE..."}, "undrain": {"NODE"}, "weight": {"NODE", "NUMBER"}, "pause": nil, "resume": nil, "cancel": nil,
-}
-
-// plannableCommands returns the commands that 'estorajed plan' can preview.
-func plannableCommands() []string { return []string{"stop", "drain", "undrain", "remove", "weight"} }
-
 const changeTimeout = 25 * time.Second // longer than the node's own time limit for a command
 
-// parseChange separates a changeCommand and its arguments from the flags that select the node. It returns those flags
-// with "health" prepended, so that Parse finds the node's configuration as it does for 'estorajed health'. No health
-// check runs. For any other command, parseChange returns args unchanged and a nil command.
-func parseChange(args []string) ([]string, *changeCommand, error) {
-	prefix := ""
-	if len(args) > 0 && args[0] == "plan" {
-		prefix = "plan "
-		if slices.ContainsFunc(args, isHelp) {
-			return []string{"-help"}, nil, nil
-		}
-		if args = args[1:]; len(args) == 0 || !slices.Contains(plannableCommands(), args[0]) {
-			return nil, nil, fmt.Errorf("plan needs a command: estorajed plan %s NODE", strings.Join(plannableCommands(), "|"))
-		}
-	}
-	if len(args) == 0 {
-		return args, nil, nil
-	}
-	argNames, ok := changeArgs[args[0]]
-	command := prefix + args[0]
-	planStop := command == "plan stop"
-	if planStop {
-		argNames = []string{"NODE"}
-	} else if !ok {
-		return args, nil, nil
-	}
-	rest := slices.Clone(args[1:])
-	if slices.ContainsFunc(rest, isHelp) {
-		return []string{"-help"}, nil, nil
-	}
-	confirmed := args[0] == "forget" && takeSwitch(&rest, "yes")
-	wait := planStop && takeSwitch(&rest, "wait")
-	var positional []string
-	for range argNames {
-		i := positionalIndex(rest)
-		if i < 0 || rest[i] == "" {
-			return nil, nil, fmt.Errorf("%s needs more arguments: estorajed %s %s", args[0], command, strings.Join(argNames, " "))
-		}
-		positional = append(positional, rest[i])
-		rest = slices.Delete(rest, i, i+1)
-	}
-	for i := positionalIndex(rest); i >= 0 && slices.Contains(argNames, "NODE..."); i = positionalIndex(rest) {
-		positional[0] += "," + rest[i]
-		rest = slices.Delete(rest, i, i+1)
-	}
-	c := &changeCommand{path: "/_cluster/" + strings.ReplaceAll(command, " ", "/"), wait: wait}
-	if len(positional) > 0 {
-		c.path += "/" + url.PathEscape(positional[0])
-	}
-	if len(positional) > 1 {
-		c.path += "?weight=" + url.QueryEscape(positional[1])
-	}
-	if confirmed {
-		c.path += "?yes=true"
-	}
-	return append([]string{"health"}, rest...), c, nil
+// change runs the commands whose only arguments are a node and, for weight, a number.
+func change(ctx context.Context, in *invocation) error {
+	return newChangeRequest([]string{in.command.name}, in.words).run(ctx, in)
 }
 
-// run sends the command to the node on this machine, prints its answer, and returns the exit code.
-func (ch *changeCommand) run(ctx context.Context, c config.Config, stdout, stderr io.Writer) int {
-	post := ch.post
-	if ch.wait {
-		post = func(ctx context.Context, c config.Config) (string, error) { return ch.postUntilYes(ctx, c, stderr) }
+func forget(ctx context.Context, in *invocation) error {
+	r := newChangeRequest([]string{"forget"}, []string{strings.Join(in.words, ",")})
+	if in.args.On("yes") {
+		r.query.Set("yes", "true")
 	}
-	message, err := post(ctx, c)
+	return r.run(ctx, in)
+}
+
+// A changeRequest asks a node to change the cluster, or to preview a change. With -url it goes to that node's API.
+// Otherwise it goes to the admin port of a node on this machine.
+type changeRequest struct {
+	path  []string
+	query url.Values
+}
+
+// newChangeRequest returns the request for a command. args are at most a node and its weight.
+func newChangeRequest(command, args []string) changeRequest {
+	r := changeRequest{path: command, query: url.Values{}}
+	if len(args) > 0 {
+		r.path = append(r.path, args[0])
+	}
+	if len(args) > 1 {
+		r.query.Set("weight", args[1])
+	}
+	return r
+}
+
+// run sends the request and prints the answer.
+func (r changeRequest) run(ctx context.Context, in *invocation) error {
+	t, err := findTarget(in)
 	if err != nil {
-		fmt.Fprintf(stderr, "estorajed: %s\n", printable(err.Error()))
-		return exitFailure
+		return err
 	}
-	fmt.Fprintln(stdout, printable(message))
-	return exitSuccess
+	message, err := r.send(ctx, t)
+	if err == nil {
+		fmt.Fprintln(in.stdout, printable(message))
+	}
+	return err
 }
 
-// Timing of -wait.
-const (
-	waitInterval     = 500 * time.Millisecond
-	waitNoteInterval = 10 * time.Second // between two notes that say why the answer is still no
-	waitSilenceLimit = time.Minute      // a node that was just restarted may not answer at once
-)
-
-// postUntilYes repeats the command while a refusal may pass by itself, or while the node does not answer.
-func (ch *changeCommand) postUntilYes(ctx context.Context, c config.Config, stderr io.Writer) (string, error) {
-	var notedAt time.Time
-	for answeredAt := time.Now(); ; {
-		message, err := ch.post(ctx, c)
-		_, notYet := errors.AsType[admin.NotYetError](err)
-		_, refused := errors.AsType[refusalError](err)
-		if notYet {
-			answeredAt = time.Now()
-		} else if err == nil || refused || time.Since(answeredAt) > waitSilenceLimit {
-			return message, err
-		}
-		if time.Since(notedAt) >= waitNoteInterval {
-			notedAt = time.Now()
-			fmt.Fprintf(stderr, "waiting: %s\n", printable(err.Error()))
-		}
-		select {
-		case <-ctx.Done():
+func (r changeRequest) send(ctx context.Context, t *target) (string, error) {
+	receiver := t.node
+	if !t.byURL {
+		clusterID, err := intendedCluster(ctx, t)
+		if err != nil {
 			return "", err
-		case <-time.After(waitInterval):
 		}
+		if r.query.Del("cluster"); clusterID != "" {
+			r.query.Set("cluster", clusterID)
+		}
+		receiver = client.New(client.Config{URL: url.URL{Scheme: "http", Host: admin.Address(t.config.Host, t.config.AdminPort)}})
+		defer receiver.CloseIdleConnections()
 	}
-}
-
-// A refusalError is a node's final no.
-type refusalError string
-
-func (e refusalError) Error() string { return string(e) }
-
-func (ch *changeCommand) post(ctx context.Context, c config.Config) (string, error) {
-	c, err := targetConfig(c)
+	receiver.Timeout = changeTimeout
+	message, err := receiver.Command(ctx, r.path, r.query)
 	if err != nil {
-		return "", err
+		return "", r.explainFailure(err, t.byURL)
 	}
-	clusterID, err := intendedCluster(ctx, c)
-	if err != nil {
-		return "", err
-	}
-	address, path := admin.Address(c.Host, c.AdminPort), ch.path
-	if clusterID != "" {
-		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(clusterID)
-	}
-	status, body, err := client{}.request(ctx, http.MethodPost, address, path, changeTimeout)
-	if err != nil {
-		return "", ch.explainFailure(err)
-	}
-	var resp struct{ Status, Error string }
-	switch err := json.Unmarshal(body, &resp); {
-	case err != nil || resp.Status == "" && resp.Error == "":
-		return "", fmt.Errorf("the server on %s does not accept admin commands (%d %s)", address, status, http.StatusText(status))
-	case status == http.StatusServiceUnavailable:
-		return "", admin.NotYetError(resp.Error)
-	case resp.Error != "":
-		return "", refusalError(resp.Error)
-	}
-	return resp.Status, nil
+	return message, nil
 }
 
 // intendedCluster asks the node's API for the id of its cluster. The id is sent with the command, because the admin
 // port may belong to another cluster's node on this machine. Such a node sees that the id differs, and refuses.
 //
-// Failing to get the id is an error if the user selected a receiving node with flags (see SelectsNode). If the user
+// Failing to get the id is an error if the user selected a receiving node with flags (see selectsNode). If the user
 // selected none, intendedCluster returns "" instead, and the command goes to whichever node holds the admin port. A
 // plain 'estorajed drain NODE' thus works even if the API is not at its default address.
-func intendedCluster(ctx context.Context, c config.Config) (string, error) {
-	apiClient, err := newClient(c)
-	if err != nil {
-		return "", err
+func intendedCluster(ctx context.Context, t *target) (string, error) {
+	s, err := t.node.Status(ctx)
+	if err == nil && s.Cluster == "" {
+		err = fmt.Errorf("the server on %s names no cluster", t.node.URL())
 	}
-	address := c.LocalAddress()
-	var resp struct{ Cluster string }
-	status, body, err := apiClient.request(ctx, http.MethodGet, address, "/_cluster_status", viewTimeout)
 	switch {
-	case err != nil:
-	case status == http.StatusUnauthorized:
-		return "", responseError(address, status, body)
-	case status != http.StatusOK:
-		err = responseError(address, status, body)
-	case json.Unmarshal(body, &resp) != nil || resp.Cluster == "":
-		err = fmt.Errorf("the server on %s names no cluster", address)
-	default:
-		return resp.Cluster, nil
-	}
-	if !c.SelectsNode() {
+	case err == nil || client.StatusOf(err) == http.StatusUnauthorized:
+		return s.Cluster, err
+	case !selectsNode(t.config):
 		return "", nil
 	}
-	return "", fmt.Errorf("cannot tell which cluster is meant: %w; nothing was changed: run this command on the machine of a running node, with that node's flags", err)
+	// The cause is not wrapped: it is about the question for the id, not about the command.
+	return "", fmt.Errorf("cannot tell which cluster is meant: %v; nothing was changed: %s", withAdvice(err), whereToRun)
 }
 
-// explainFailure adds advice to the error of a command that got no response.
-func (ch *changeCommand) explainFailure(err error) error {
-	if netErr, ok := errors.AsType[*net.OpError](err); ok && netErr.Op == "dial" {
-		return fmt.Errorf("%w; run this command on a node's machine, and pass the flags that the node was started with", err)
+const whereToRun = "run this command on a node's machine, with the flags that the node was started with, or give -url"
+
+// selectsNode reports whether the user gave a setting that tells one node from another.
+func selectsNode(c config.Config) bool {
+	return slices.ContainsFunc(append([]string{config.FileFlag, "name", "dataPath"}, addressSettings...),
+		func(name string) bool { return !c.Setting(name).IsDefault() })
+}
+
+// explainFailure adds advice to the error of a command that no node has judged.
+func (r changeRequest) explainFailure(err error, byURL bool) error {
+	lost, isLost := errors.AsType[*client.ConnectionError](err)
+	status := client.StatusOf(err)
+	switch {
+	case isLost && lost.NotSent() && !byURL:
+		return fmt.Errorf("%w; %s", err, whereToRun)
+	case isLost && lost.NotSent():
+	case (isLost || status == http.StatusBadGateway || status == http.StatusGatewayTimeout) && r.path[0] != "plan": // a plan changes nothing
+		return fmt.Errorf("%w; the command may have taken effect: check with 'estorajed status'", err)
+	case byURL && (status == http.StatusBadRequest || status == http.StatusNotFound || status == http.StatusMethodNotAllowed):
+		return fmt.Errorf("this server takes no commands; it may be a balancer or an older release, so ask another node (%w)", err)
 	}
-	if strings.HasPrefix(ch.path, "/_cluster/plan/") {
-		return err // a plan changes nothing
-	}
-	return fmt.Errorf("%w; the command may have taken effect: check with 'estorajed status'", err)
+	return err
 }

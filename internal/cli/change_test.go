@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/admin"
-	"github.com/estorajed/estorajed/internal/config"
 )
 
 func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
@@ -37,17 +35,17 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		{"drain -admin-port " + port + " node_1", "POST /_cluster/drain/node_1?cluster=c", "so be it", exitSuccess},
 		{"drain a/b?c -admin-port=" + port, "POST /_cluster/drain/a%2Fb%3Fc?cluster=c", "so be it", exitSuccess},
 		{"undrain node_1 -host 10.0.0.1 -bind 127.0.0.1 -admin-port " + port, "POST /_cluster/undrain/node_1?cluster=c", "so be it", exitSuccess},
-		{"weight node_1 1.5 -admin-port " + port, "POST /_cluster/weight/node_1?weight=1.5&cluster=c", "so be it", exitSuccess},
-		{"weight node_1 -1 -admin-port " + port, "POST /_cluster/weight/node_1?weight=-1&cluster=c", "so be it", exitSuccess},
-		{"forget -yes node_1 -admin-port " + port, "POST /_cluster/forget/node_1?yes=true&cluster=c", "so be it", exitSuccess},
+		{"weight node_1 1.5 -admin-port " + port, "POST /_cluster/weight/node_1?cluster=c&weight=1.5", "so be it", exitSuccess},
+		{"weight node_1 -1 -admin-port " + port, "POST /_cluster/weight/node_1?cluster=c&weight=-1", "so be it", exitSuccess},
+		{"forget -yes node_1 -admin-port " + port, "POST /_cluster/forget/node_1?cluster=c&yes=true", "so be it", exitSuccess},
 		{"forget node_1 -admin-port " + port, "POST /_cluster/forget/node_1?cluster=c", "so be it", exitSuccess},
-		{"forget node_1 -admin-port " + port + " node_2 -yes", "POST /_cluster/forget/node_1%2Cnode_2?yes=true&cluster=c", "so be it", exitSuccess},
+		{"forget node_1 -admin-port " + port + " node_2 -yes", "POST /_cluster/forget/node_1%2Cnode_2?cluster=c&yes=true", "so be it", exitSuccess},
 		{"plan stop node_1 -admin-port " + port, "POST /_cluster/plan/stop/node_1?cluster=c", "so be it", exitSuccess},
 		{"plan stop -wait nobody -admin-port " + port, "POST /_cluster/plan/stop/nobody?cluster=c", "there is no such node", exitFailure},
-		{"plan stop -admin-port " + port, "", "stop needs more arguments: estorajed plan stop NODE", exitUsage},
+		{"plan stop -admin-port " + port, "", "plan needs more arguments: estorajed plan CHANGE NODE", exitUsage},
 		{"plan drain node_1 -admin-port " + port, "POST /_cluster/plan/drain/node_1?cluster=c", "so be it", exitSuccess},
-		{"plan weight node_1 2 -admin-port " + port, "POST /_cluster/plan/weight/node_1?weight=2&cluster=c", "so be it", exitSuccess},
-		{"plan pause -admin-port " + port, "", "plan needs a command: estorajed plan stop|drain|undrain|remove|weight", exitUsage},
+		{"plan weight node_1 2 -admin-port " + port, "POST /_cluster/plan/weight/node_1?cluster=c&weight=2", "so be it", exitSuccess},
+		{"plan pause -admin-port " + port, "", "pause cannot follow plan: write estorajed plan stop|drain|undrain|remove|weight", exitUsage},
 		{"pause -admin-port " + port, "POST /_cluster/pause?cluster=c", "so be it", exitSuccess},
 		{"drain nobody -admin-port " + port, "POST /_cluster/drain/nobody?cluster=c", "estorajed: there is no such node", exitFailure},
 		{"drain -admin-port " + port, "", "drain needs more arguments: estorajed drain NODE", exitUsage},
@@ -125,15 +123,33 @@ func TestChangeNeverReachesAnotherCluster(t *testing.T) {
 
 func TestChangeNeedsTheAPIOnlyIfANodeIsSelected(t *testing.T) {
 	for flags, want := range map[string]bool{"": true, "-log-level debug": true, "-name a": false, "-host 127.0.0.1": false, "-dataPath a": false} {
-		c, err := config.Parse(strings.Fields("health "+flags), nil, func(string) ([]byte, error) { return nil, fs.ErrNotExist })
-		if err != nil {
-			t.Fatal(err)
-		}
-		cluster := &pausableCluster{}
-		c.Port, c.AdminPort = startServer(t, http.HandlerFunc(hangUp)), startServer(t, admin.Handler(cluster)) // in place of the defaults
-		_, err = (&changeCommand{path: "/_cluster/pause"}).post(t.Context(), c)
+		cluster, found := &pausableCluster{}, targetOf(t, "pause "+flags)
+		// These stand in for the default ports.
+		found.node = targetOf(t, fmt.Sprint("pause -port ", startServer(t, http.HandlerFunc(hangUp)))).node
+		found.config.AdminPort = startServer(t, admin.Handler(cluster))
+		_, err := newChangeRequest([]string{"pause"}, nil).send(t.Context(), found)
 		if cluster.paused.Load() != want {
 			t.Errorf("flags %q: paused = %v, error %v; want paused = %v", flags, cluster.paused.Load(), err, want)
+		}
+	}
+}
+
+func TestChangeWithAURLGoesToThatNodeAlone(t *testing.T) {
+	for _, tc := range []struct {
+		node http.HandlerFunc
+		want string
+	}{
+		{func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintf(w, `{"status":"%s %s %s"}`, r.Method, r.URL, r.Header.Get("Authorization"))
+		}, "POST /_cluster/weight/n?weight=2 Bearer secret\n"},
+		{respond(http.StatusForbidden, `{"error":"the token x lacks the scope admin"}`), "put another token into ESTORAJED_TOKEN"},
+		{respond(http.StatusBadRequest, `{"error":"this name is reserved"}`), "a balancer or an older release"},
+		{respond(http.StatusBadGateway, ""), "may have taken effect"},
+	} {
+		environ := []string{"ESTORAJED_TOKEN=secret", fmt.Sprint("ESTORAJED_URL=http://127.0.0.1:", startServer(t, tc.node))}
+		var out strings.Builder
+		if Run(t.Context(), Build{}, strings.Fields("weight n 2"), environ, &out, &out); !strings.Contains(out.String(), tc.want) {
+			t.Errorf("output %q, want %q", out.String(), tc.want)
 		}
 	}
 }
@@ -150,19 +166,3 @@ func (c *pausableCluster) Pause(context.Context) (string, error) {
 	c.paused.Store(true)
 	return "paused", nil
 }
-
-// startServer serves h until the test ends, and returns the port.
-func startServer(t *testing.T, h http.Handler) int {
-	s := httptest.NewServer(h)
-	t.Cleanup(s.Close)
-	return s.Listener.Addr().(*net.TCPAddr).Port
-}
-
-func respond(status int, body string) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(status)
-		fmt.Fprint(w, body)
-	}
-}
-
-func hangUp(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }

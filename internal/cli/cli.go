@@ -1,15 +1,19 @@
 // Package cli is the command line of estorajed: it runs a node, or one of the commands.
+//
+// commands.go has the table of commands. Run finds the row, parses the flags and the settings, and calls the row's
+// function. target.go finds the node that a command asks, and serve.go runs a node.
 package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
-
-	"golang.org/x/sys/unix"
+	"os"
+	"slices"
 
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // Exit codes.
@@ -20,99 +24,129 @@ const (
 	exitRemoved = 3 // the node is no longer a member of its cluster, so restarting it will not help
 )
 
+// The type of a command's error selects the exit code. Errors of all other types lead to exitFailure.
+type (
+	usageError   struct{ error }
+	removedError struct{ error }
+)
+
+// errReported leads to exitFailure without a message. The command has said why.
+var errReported = errors.New("failure was reported")
+
+func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
+// An invocation is one run of the program: all that a command may use.
+type invocation struct {
+	command command
+	words   []string // the arguments after the command's name, without the flags
+	args    config.Args
+	config  config.Config
+
+	build          Build
+	environ        []string
+	getenv         func(name string) string
+	readFile       func(path string) ([]byte, error)
+	stdout, stderr io.Writer
+}
+
 // Run is the whole program. It returns the exit code.
 func Run(ctx context.Context, build Build, args, environ []string, stdout, stderr io.Writer) int {
 	if len(args) == 2 && args[0] == readDatabaseCommand {
 		return runReadDatabase(args[1], stderr)
 	}
-	args, viewCmd, err := parseView(args)
-	if err != nil {
-		return failUsage(stderr, err)
+	in := &invocation{build: build, environ: environ, getenv: config.EnvLookup(environ), readFile: config.ReadFile, stdout: stdout, stderr: stderr}
+	if err := in.parse(args); err != nil {
+		return report(stderr, usageError{err})
 	}
-	args, changeCmd, err := parseChange(args)
-	if err != nil {
-		return failUsage(stderr, err)
-	}
-	args, tokenCmd, err := parseToken(args)
-	if err != nil {
-		return failUsage(stderr, err)
-	}
-	args, rescueCmd, err := parseRescue(args)
-	if err != nil {
-		return failUsage(stderr, err)
-	}
-	args, certsCmd, err := parseCerts(args)
-	if err != nil {
-		return failUsage(stderr, err)
-	}
-	c, err := config.Parse(args, environ, config.ReadFile)
-	if err != nil {
-		return failUsage(stderr, err)
-	}
-	switch c.Command {
-	case config.Help:
-		writeHelp(stdout)
-		return exitSuccess
-	case config.Version:
-		fmt.Fprintln(stdout, build)
-		return exitSuccess
-	}
-	if c, err = c.WithPaths(config.EnvLookup(environ)); err != nil {
-		return failUsage(stderr, err)
-	}
-	if certsCmd != nil {
-		return certsCmd.run(c, stdout, stderr)
-	}
-	if rescueCmd != nil {
-		return rescueCmd.run(ctx, build, c, stdout, stderr)
-	}
-	switch c.Command {
-	case config.CheckConfig:
-		if err := checkSecrets(c, stdout); err != nil {
-			return failUsage(stderr, err)
-		}
-		config.Write(stdout, c)
-		for _, n := range c.Notes(config.EnvLookup(environ)) {
-			fmt.Fprintf(stdout, "# %s: %s\n", n.Setting, n.Why)
-		}
-		return exitSuccess
-	case config.Health:
-		if viewCmd != nil {
-			return viewCmd.run(ctx, c, stdout, stderr)
-		}
-		if tokenCmd != nil {
-			return tokenCmd.run(c, stdout, stderr)
-		}
-		if changeCmd != nil {
-			return changeCmd.run(ctx, c, stdout, stderr)
-		}
-		return health(ctx, c, stdout, stderr)
-	case config.Load:
-		return load(ctx, c, stdout, stderr)
-	}
-	readConfig := func() (config.Config, error) {
-		reloaded, err := config.Parse(args, environ, config.ReadFile)
-		if err != nil {
-			return config.Config{}, err
-		}
-		return reloaded.WithPaths(config.EnvLookup(environ))
-	}
-	return serve(ctx, build, c, readConfig, environ, stdout, stderr)
+	return report(stderr, in.command.run(ctx, in))
 }
 
-// checkSecrets reads the tokens and the certificates as the node would. If the user running the command has no
-// permission to read a file, checkSecrets prints a note and skips that file.
-func checkSecrets(c config.Config, stdout io.Writer) error {
-	_, tokensErr := openTokens(c)
-	_, certsErr := openCertificates(c)
-	for path, err := range map[string]error{c.TokenFile: tokensErr, filepath.Join(c.Certificates, "tls.key"): certsErr} {
-		switch {
-		case err == nil:
-		case unix.Access(path, unix.R_OK) == unix.EACCES:
-			fmt.Fprintf(stdout, "# not checked, because you have no permission to read the file: %s\n", printable(path))
-		default:
-			return err
-		}
+// parse fills in the command, its arguments and the settings. It turns -help and -version into their commands.
+func (in *invocation) parse(args []string) (err error) {
+	if in.command, err = findCommand(args); err != nil {
+		return err
 	}
-	return nil
+	in.args, err = config.SplitArgs(args, in.command.allFlags())
+	if in.command.name != "" && len(in.args.Words) > 0 {
+		in.words = in.args.Words[1:]
+	}
+	if last := len(args) - 1; in.command.args == "KEY" && len(in.words) == 0 && slices.Contains(in.args.Unknown, args[last]) {
+		in.words = args[last:] // a key may begin with a dash
+		in.args, err = config.SplitArgs(args[:last], in.command.allFlags())
+	}
+	switch {
+	case in.args.Help:
+		in.words = []string{in.command.name}
+		in.command, err = lookupCommand("help")
+	case in.args.Version:
+		in.command, err = lookupCommand("version")
+	case err == nil && in.command.name != "help": // help ignores further words, as in 'help plan stop'
+		err = in.command.checkWords(in.words)
+	}
+	if err == nil && !in.command.noSettings {
+		in.config, err = in.readConfig()
+	}
+	return err
+}
+
+// findCommand returns the command that the first word names. Flags may stand before it, so the flags of all commands
+// are known here. Without a word, the command is to run a node.
+func findCommand(args []string) (command, error) {
+	var flags []config.Flag
+	for _, c := range commands() {
+		flags = append(flags, c.allFlags()...)
+	}
+	a, flagErr := config.SplitArgs(args, flags)
+	if len(a.Words) == 0 {
+		return command{run: serve}, nil
+	}
+	c, err := lookupCommand(a.Words[0])
+	if err != nil && flagErr != nil {
+		return c, flagErr // the word may be the value of a mistyped flag
+	}
+	return c, err
+}
+
+// readConfig reads the settings from all their sources.
+func (in *invocation) readConfig() (config.Config, error) {
+	from := config.Sources{Args: in.args, Environ: in.environ, ReadFile: in.readFile}
+	if in.givenURL() == "" {
+		from.Installed = in.command.installed
+	}
+	c, err := config.Parse(from)
+	if err != nil {
+		return c, err
+	}
+	return c.WithPaths(in.getenv)
+}
+
+// report prints a command's error, and returns the exit code.
+func report(stderr io.Writer, err error) int {
+	code := exitUsage
+	switch err.(type) {
+	case nil:
+		return exitSuccess
+	case usageError:
+	case removedError:
+		code = exitRemoved
+	default:
+		if !errors.Is(err, errReported) {
+			fmt.Fprintf(stderr, "estorajed: %s\n", printable(withAdvice(err).Error()))
+		}
+		return exitFailure
+	}
+	priority := ""
+	if telemetry.IsJournal(stderr, os.Getenv("JOURNAL_STREAM")) {
+		priority = "<3>" // marks the line as an error for journald; see sd-daemon(3)
+	}
+	fmt.Fprintf(stderr, "%sestorajed: %v\n", priority, err)
+	return code
+}
+
+// unlessInterrupted returns err, or nil if the user has ended the command with Ctrl-C.
+func unlessInterrupted(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
 }

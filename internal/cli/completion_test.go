@@ -14,6 +14,9 @@ import (
 // choices returns the allowed values of a flag that accepts only a fixed set, and nil for any other flag. It sets an
 // invalid value and extracts the list from the error message.
 func choices(f config.Flag) []string {
+	if f.Set == nil {
+		return nil
+	}
 	err := f.Set(&config.Config{}, "?")
 	if err == nil {
 		return nil
@@ -25,53 +28,64 @@ func choices(f config.Flag) []string {
 	return append(strings.Split(match[1], ", "), match[2])
 }
 
-// switches returns the command's own flags, as listed in its usage line. Completion treats them as taking no value.
-func (c command) switches() []string {
-	return regexp.MustCompile(`-[a-z]+`).FindAllString(c.usage, -1)
+// ownFlags returns the flags of a command that are not settings.
+func (c command) ownFlags() []config.Flag {
+	return slices.DeleteFunc(c.allFlags(), func(f config.Flag) bool { _, isSetting := config.LookupFlag(f.Name); return isSetting })
 }
 
-// distinctCommands returns each command once. For a command with several usage lines, the first one stands.
-func distinctCommands() []command {
-	return slices.CompactFunc(commands(), func(a, b command) bool { return a.name == b.name })
+// firstWords returns the values that the command's first argument may have, or nil if it is free.
+func (c command) firstWords() []string {
+	if c.args == "[COMMAND]" {
+		return commandNames()
+	}
+	return c.choices
 }
 
 // bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
 // calls none of that package's functions.
 func bashCompletion(groups []config.FlagGroup) string {
-	var names, freeForm []string
+	var freeForm []string
+	var all []config.Flag
 	flags := []string{"-help", "-version"}
-	var commandCases, valueCases strings.Builder
-	for _, c := range distinctCommands() {
-		names = append(names, c.name)
-		if s := c.switches(); len(s) > 0 {
-			fmt.Fprintf(&commandCases, "\t%s) flags+=' %s' ;;\n", c.name, strings.Join(s, " "))
-		}
-	}
 	for _, g := range groups {
 		for _, f := range g.Flags {
-			flags = append(flags, "-"+f.Name)
-			action := ""
-			switch choices := strings.Join(choices(f), " "); {
-			case f.Placeholder == "":
-				action = "[[ $joined ]] && words='" + choices + "'"
-			case f.Placeholder == "FILE":
-				action = "compopt -o default; return"
-			case f.Placeholder == "FOLDER":
-				action = "compopt -o dirnames; return"
-			case choices != "":
-				action = "words='" + choices + "'"
-			default: // the value is free-form, so there is nothing to suggest
-				freeForm = append(freeForm, "-"+f.Name)
-				continue
-			}
-			fmt.Fprintf(&valueCases, "\t-%s) %s ;;\n", f.Name, action)
+			all, flags = append(all, f), append(flags, "-"+f.Name)
 		}
+	}
+	var commandCases, valueCases strings.Builder
+	for _, c := range commands() {
+		own := ""
+		for _, f := range c.ownFlags() {
+			own += " -" + f.Name
+			if f.Placeholder != "" && !slices.ContainsFunc(all, func(other config.Flag) bool { return other.Name == f.Name }) {
+				all = append(all, f)
+			}
+		}
+		fmt.Fprintf(&commandCases, "\t\t%s) flags+='%s' next='%s' ;;\n", c.name, own, strings.Join(c.firstWords(), " "))
+	}
+	for _, f := range all {
+		action := ""
+		switch choices := strings.Join(choices(f), " "); {
+		case f.Placeholder == "":
+			action = "[[ $joined ]] && words='" + choices + "'"
+		case f.Placeholder == "FILE":
+			action = "compopt -o default; return"
+		case f.Placeholder == "FOLDER":
+			action = "compopt -o dirnames; return"
+		case choices != "":
+			action = "words='" + choices + "'"
+		default: // the value is free-form, so there is nothing to suggest
+			freeForm = append(freeForm, "-"+f.Name)
+			continue
+		}
+		fmt.Fprintf(&valueCases, "\t-%s) %s ;;\n", f.Name, action)
 	}
 	return fmt.Sprintf(`# Completion of estorajed for bash. Written by 'make rewrite'.
 
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='%s'
+	local i next='%s'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -82,12 +96,18 @@ _estorajed() {
 	case ${before/#--/-} in
 %s	%s) return ;;
 	esac
-	case ${COMP_WORDS[1]} in
-%s	esac
+	# Flags may stand before the command.
+	for ((i = 1; i < COMP_CWORD; i++)); do
+		case ${COMP_WORDS[i]} in
+%s		*) continue ;;
+		esac
+		((i + 1 == COMP_CWORD)) || next=
+		break
+	done
 	if [[ ! $words ]]; then
 		words=$flags
-		if ((COMP_CWORD == 1)) && [[ $word != -* ]]; then
-			words='%s'
+		if [[ $next && $word != -* ]]; then
+			words=$next
 		elif [[ $word == --* ]]; then
 			dash=-
 		fi
@@ -95,20 +115,23 @@ _estorajed() {
 	mapfile -t COMPREPLY < <(compgen -P "$dash" -W "$words" -- "${word#"$dash"}")
 } &&
 	complete -F _estorajed estorajed
-`, strings.Join(flags, " "), valueCases.String(), strings.Join(freeForm, " | "), commandCases.String(), strings.Join(names, " "))
+`, strings.Join(flags, " "), strings.Join(commandNames(), " "), valueCases.String(), strings.Join(freeForm, " | "), commandCases.String())
 }
 
 // zshCompletion returns the completion script for zsh, which zsh loads as the body of the function _estorajed.
 func zshCompletion(groups []config.FlagGroup) string {
 	var names, commandCases, flags strings.Builder
-	for _, c := range distinctCommands() {
-		fmt.Fprintf(&names, "\t%s\n", shellQuote(c.name+":"+c.description))
+	for _, c := range commands() {
+		fmt.Fprintf(&names, "\t%s\n", shellQuote(c.name+":"+c.summary))
 		var specs []string
-		for _, s := range c.switches() {
-			specs = append(specs, "{-,}"+s)
+		for _, f := range c.ownFlags() {
+			specs = append(specs, zshSpec(f))
 		}
-		if strings.HasPrefix(c.usage, "KEY") {
-			specs = append(specs, "'1:KEY: '")
+		if words := c.firstWords(); words != nil {
+			specs = append(specs, "'1: :("+strings.Join(words, " ")+")'")
+		}
+		if c.args != "" {
+			specs = append(specs, "'*: : '")
 		}
 		if len(specs) > 0 {
 			fmt.Fprintf(&commandCases, "%s) flags+=(%s) ;;\n", c.name, strings.Join(specs, " "))
@@ -146,6 +169,8 @@ _arguments $flags
 func zshSpec(f config.Flag) string {
 	separator, placeholder, action := "=", ":"+f.Placeholder, " " // the value follows after a space or '='
 	switch choices := strings.Join(choices(f), " "); {
+	case f.Placeholder == "" && f.Set == nil:
+		separator, placeholder = "", ""
 	case f.Placeholder == "":
 		separator, placeholder, action = "=-", "::VALUE", "("+choices+")" // the value is optional and must follow '='
 	case f.Placeholder == "FILE":
@@ -155,7 +180,10 @@ func zshSpec(f config.Flag) string {
 	case choices != "":
 		action = "(" + choices + ")"
 	}
-	spec := separator + "[" + strings.NewReplacer(`\`, `\\`, `]`, `\]`, `:`, `\:`).Replace(helpLine(f)) + "]" + placeholder + ":" + action
+	spec := separator + "[" + strings.NewReplacer(`\`, `\\`, `]`, `\]`, `:`, `\:`).Replace(helpLine(f)) + "]"
+	if placeholder != "" {
+		spec += placeholder + ":" + action
+	}
 	return fmt.Sprintf("'(-%[1]s --%[1]s)'{-,--}%[1]s%[2]s", f.Name, shellQuote(spec))
 }
 
@@ -167,9 +195,9 @@ func TestFlagsListTheirChoices(t *testing.T) {
 		"log-level": "trace debug info warn error off", "log-format": "text json", "add": "true false",
 		"port": "", "partitions": "", "weight": "", "name": "", "config": "",
 	} {
-		f, err := config.LookupFlag(name)
-		if err != nil {
-			t.Fatal(err)
+		f, known := config.LookupFlag(name)
+		if !known {
+			t.Fatalf("there is no flag -%s", name)
 		}
 		if got := strings.Join(choices(f), " "); got != want {
 			t.Errorf("-%s takes %q, want %q", name, got, want)
@@ -179,8 +207,14 @@ func TestFlagsListTheirChoices(t *testing.T) {
 
 func TestCompletionInBash(t *testing.T) {
 	for _, tc := range []struct{ line, want string }{ // line is the text before the cursor, with a space wherever readline splits words
-		{"", "check-config health status explain drain undrain remove plan forget certs rescue weight pause cancel resume token load"},
-		{"he", "health"},
+		{"", "check-config health status explain drain undrain remove plan forget certs rescue weight pause cancel resume token load help version"},
+		{"he", "health help"},
+		{"-port 9 sta", "status"},
+		{"-port 9 status -js", "-json"},
+		{"help dr", "drain"},
+		{"plan ", "stop drain undrain remove weight"},
+		{"health -u", "-url"},
+		{"health -cacert /e", "compopt -o default"},
 		{"-log", "-log-level -log-format"},
 		{"--log", "--log-level --log-format"},
 		{"health -dr", "-drain-delay -drain-on-stop"},

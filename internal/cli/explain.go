@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
-	"net/url"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -14,15 +12,20 @@ import (
 )
 
 // explain prints the nodes that are replicas of a key, and the state of each node's copy.
-func (v *viewCommand) explain(ctx context.Context, c client, address string, stdout io.Writer) error {
-	var placement apitypes.Placement
-	if err := c.get(ctx, address, "/_nodes/"+url.PathEscape(v.key)+"?copies=true", &placement); err != nil {
+func explain(ctx context.Context, in *invocation) error {
+	key, stdout := in.words[0], in.stdout
+	t, err := findTarget(in)
+	if err != nil {
 		return err
 	}
-	if v.json {
+	placement, err := t.node.Locate(ctx, key, true)
+	if err != nil {
+		return unlessInterrupted(ctx, err)
+	}
+	if in.args.On("json") {
 		return writeJSON(stdout, placement)
 	}
-	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring at epoch %d.\n\n", printable(v.key), placement.Partition, placement.Epoch)
+	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring at epoch %d.\n\n", printable(key), placement.Partition, placement.Epoch)
 	table := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tCOPY\tBYTES\tTYPE\tWRITTEN\tETAG")
 	for _, c := range placement.Copies {
@@ -36,21 +39,21 @@ func (v *viewCommand) explain(ctx context.Context, c client, address string, std
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "\n%s%s\n", summarizeCopies(placement.Copies), v.keyHint(placement.Copies))
+	fmt.Fprintf(stdout, "\n%s%s\n", summarizeCopies(placement.Copies), keyHint(key, placement.Copies))
 	return nil
 }
 
 // keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It does so only
 // if every replica reports the key as absent. Otherwise it returns "".
-func (v *viewCommand) keyHint(copies []apitypes.Copy) string {
+func keyHint(key string, copies []apitypes.Copy) string {
 	if slices.ContainsFunc(copies, func(c apitypes.Copy) bool { return c.State != "none" }) {
 		return ""
 	}
-	k := v.key
+	k := key
 	if _, rest, found := strings.Cut(k, "://"); found {
 		_, k, _ = strings.Cut(rest, "/")
 	}
-	if k = strings.TrimPrefix(k, "/"); k == v.key || k == "" {
+	if k = strings.TrimPrefix(k, "/"); k == key || k == "" {
 		return ""
 	}
 	return fmt.Sprintf(" Give the key without the server address or a leading slash: try estorajed explain %s", printable(k))

@@ -6,15 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/http"
-	"strconv"
+	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/client"
 )
 
 // 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It generates
@@ -31,30 +29,24 @@ const (
 	loadTimeout         = 30 * time.Second
 )
 
-// A loadGenerator sends traffic to one address.
+// A loadGenerator sends traffic to one server.
 type loadGenerator struct {
-	baseURL        string // scheme, host and port
-	client         http.Client
+	client         client.Client
 	sent, failures atomic.Int64
 	denied         chan error // receives an error when the server responds with 401 or 403
 }
 
-// load sends traffic to -host and -port until ctx ends, and periodically prints request and failure counts.
-func load(ctx context.Context, c config.Config, stdout, stderr io.Writer) int {
-	apiClient, err := newClient(c)
+// load sends traffic until ctx ends, and periodically prints request and failure counts.
+func load(ctx context.Context, in *invocation) error {
+	t, err := findTarget(in)
 	if err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
-	// -host may name a load balancer or a remote node, so require the server's certificate to list that host.
-	apiClient = apiClient.forNode(apitypes.Node{Scheme: "https"})
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	g := &loadGenerator{
-		denied:  make(chan error, loadClients),
-		baseURL: apiClient.scheme() + net.JoinHostPort(c.Host, strconv.Itoa(c.Port)),
-		client:  http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: loadClients, TLSClientConfig: apiClient.tls}, Timeout: loadTimeout},
-	}
-	fmt.Fprintf(stdout, "%d clients read, write and delete keys with the prefix load/ at %s, until Ctrl-C\n", loadClients, g.baseURL)
+	g := &loadGenerator{client: t.node, denied: make(chan error, loadClients)}
+	g.client.Timeout = loadTimeout
+	fmt.Fprintf(in.stdout, "%d clients read, write and delete keys with the prefix load/ at %s, until Ctrl-C\n", loadClients, g.client.URL())
 	var clients sync.WaitGroup
 	for range loadClients {
 		clients.Go(func() { g.run(ctx) })
@@ -67,14 +59,13 @@ func load(ctx context.Context, c config.Config, stdout, stderr io.Writer) int {
 		case err := <-g.denied:
 			stop()
 			clients.Wait()
-			fmt.Fprintf(stderr, "estorajed: %s\n", printable(err.Error()))
-			return exitFailure
+			return err
 		case <-report.C:
-			fmt.Fprintf(stdout, "%d requests in %v, %d failed\n", g.sent.Swap(0), loadReportInterval, g.failures.Swap(0))
+			fmt.Fprintf(in.stdout, "%d requests in %v, %d failed\n", g.sent.Swap(0), loadReportInterval, g.failures.Swap(0))
 		}
 	}
 	clients.Wait()
-	return exitSuccess
+	return nil
 }
 
 func (g *loadGenerator) run(ctx context.Context) {
@@ -97,14 +88,11 @@ func (g *loadGenerator) run(ctx context.Context) {
 // send makes one request and reports whether it was served. A 404 (no such key) or a 412 (key already exists) counts
 // as served.
 func (g *loadGenerator) send(ctx context.Context) bool {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/load/%d", g.baseURL, rand.IntN(loadKeys)), http.NoBody)
-	if err != nil {
-		return false
-	}
+	request := client.Request{Path: fmt.Sprint("/load/", rand.IntN(loadKeys)), Header: http.Header{}}
 	switch roll := rand.IntN(100); {
 	case roll < 65:
 	case roll < 70:
-		request.URL.RawQuery = "consistency=eventual"
+		request.Query = url.Values{"consistency": {"eventual"}}
 	case roll < 75:
 		request.Method = http.MethodDelete
 	default:
@@ -112,8 +100,7 @@ func (g *loadGenerator) send(ctx context.Context) bool {
 		if rand.IntN(loadLargeOneIn) == 0 {
 			size = 1 + rand.IntN(loadLargeSize)
 		}
-		request.Method = http.MethodPut
-		request.Body, request.ContentLength = io.NopCloser(bytes.NewReader(make([]byte, size))), int64(size)
+		request.Method, request.Body = http.MethodPut, bytes.NewReader(make([]byte, size))
 		if roll < 80 {
 			request.Header.Set("If-None-Match", "*")
 		}
@@ -121,20 +108,18 @@ func (g *loadGenerator) send(ctx context.Context) bool {
 	if rand.IntN(loadTracedOneIn) != 0 { // the final 00 of this header tells the node not to trace the request
 		request.Header.Set("Traceparent", fmt.Sprintf("00-%016x%016x-%016x-00", rand.Uint64(), rand.Uint64(), rand.Uint64()|1))
 	}
-	authorize(request)
-	response, err := g.client.Do(request)
-	if err != nil {
-		return false
-	}
-	defer response.Body.Close()
-	if response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden {
-		body, _ := io.ReadAll(io.LimitReader(response.Body, maxResponseSize))
+	response, err := g.client.Call(ctx, request)
+	switch status := client.StatusOf(err); {
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
 		select {
-		case g.denied <- responseError(g.baseURL, response.StatusCode, body):
+		case g.denied <- err:
 		default:
 		}
 		return false
+	case err != nil:
+		return status == http.StatusNotFound || status == http.StatusPreconditionFailed
 	}
+	defer response.Body.Close()
 	_, err = io.Copy(io.Discard, response.Body)
-	return err == nil && response.StatusCode < http.StatusInternalServerError && response.StatusCode != http.StatusTooManyRequests
+	return err == nil
 }

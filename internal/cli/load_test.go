@@ -45,7 +45,7 @@ func TestLoadUsesAllMethodsBelowItsPrefix(t *testing.T) {
 func TestLoadCountsFailedRequests(t *testing.T) {
 	for status, want := range map[int]bool{200: true, 404: true, 412: true, 429: false, 503: false} {
 		store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
-		g := &loadGenerator{baseURL: store.URL}
+		g := &loadGenerator{client: targetOf(t, "load -url "+store.URL).node}
 		if got := g.send(t.Context()); got != want {
 			t.Errorf("with status %d, send() = %v, want %v", status, got, want)
 		}

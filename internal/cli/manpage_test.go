@@ -12,25 +12,35 @@ import (
 func manPage(groups []config.FlagGroup) string {
 	var synopsis, descriptions, options strings.Builder
 	for _, c := range commands() {
-		fmt.Fprintf(&synopsis, ".br\n.B estorajed %s\n%s\n", roffText(c.name), roffText(c.usage))
-		fmt.Fprintf(&descriptions, ".TP\n.B %s\n%s\n", roffText(c.name), roffText(c.description))
+		fmt.Fprintf(&synopsis, ".br\n.B estorajed\n%s\n", roffText(c.synopsis()))
+		fmt.Fprintf(&descriptions, ".TP\n.B %s\n%s\n.RS\n%s.PP\n.EX\nestorajed %s\n.EE\n.RE\n",
+			roffText(c.name), roffText(c.description()), roffFlags(c.flags), roffEscape(c.example))
 	}
+	fmt.Fprintf(&options, ".SS Commands that ask a node\n%s", roffFlags(nodeFlags()))
 	for _, g := range groups {
-		fmt.Fprintf(&options, ".SS %s\n", roffText(g.Title))
-		for _, f := range g.Flags {
-			value := ""
-			if f.Placeholder != "" {
-				value = ` \fI` + roffText(f.Placeholder) + `\fP`
-			}
-			fmt.Fprintf(&options, ".TP\n\\fB%s\\fP%s\n%s\n", roffText("-"+f.Name), value, roffText(helpLine(f)))
-		}
+		fmt.Fprintf(&options, ".SS %s\n%s", roffText(g.Title), roffFlags(g.Flags))
 	}
 	return fmt.Sprintf(manPageFormat, synopsis.String(), descriptions.String(), options.String())
 }
 
+func roffFlags(flags []config.Flag) string {
+	var b strings.Builder
+	for _, f := range flags {
+		value := ""
+		if f.Placeholder != "" {
+			value = ` \fI` + roffText(f.Placeholder) + `\fP`
+		}
+		fmt.Fprintf(&b, ".TP\n\\fB%s\\fP%s\n%s\n", roffText("-"+f.Name), value, roffText(helpLine(f)))
+	}
+	return b.String()
+}
+
 // helpLine returns the flag's help text and default, on one line.
 func helpLine(f config.Flag) string {
-	return fmt.Sprintf("%s (default: %s)", f.Description, cmp.Or(f.DefaultHelp, f.Default))
+	if value := cmp.Or(f.DefaultHelp, f.Default); value != "" {
+		return fmt.Sprintf("%s (default: %s)", f.Description, value)
+	}
+	return f.Description
 }
 
 // roffText escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc
@@ -75,17 +85,13 @@ func roffEscape(word string) string {
 // manPageFormat is the format string of the manual page. Its three verbs take the synopsis of the commands, their
 // descriptions, and the options. The date in the .TH line is the date of the page's last change.
 const manPageFormat = `.\" Written by 'make rewrite'.
-.TH ESTORAJED 8 2026-12-18 estorajed "System Manager's Manual"
+.TH ESTORAJED 8 2026-12-26 estorajed "System Manager's Manual"
 .SH NAME
 estorajed \- key\-value store over HTTP, on one machine or several
 .SH SYNOPSIS
 .B estorajed
 [flags]
-%s.br
-.B estorajed \-version
-.br
-.B estorajed \-help
-.SH DESCRIPTION
+%s.SH DESCRIPTION
 .B estorajed
 runs one node of a key\-value store.
 Clients write, read and delete keys over HTTP.
@@ -108,11 +114,10 @@ and the API behind a proxy.
 Without a command,
 .B estorajed
 runs a node in the foreground.
-The other commands take the same flags.
-.BR health ", " status " and " explain
-use these flags to find the node.
+The other commands take the same flags, before or after the command\(aqs name.
+Commands that ask a node use them to find it.
 Without
-.BR \-config ", " \-host ", " \-port ", " \-bind " and " \-initialCluster ,
+.BR \-url ", " \-config ", " \-host ", " \-port ", " \-bind " and " \-initialCluster ,
 they read
 .IR /etc/estorajed/estorajed.yaml ,
 if that exists.
@@ -136,6 +141,12 @@ which wins over the configuration file.
 .TP
 .B ESTORAJED_TOKEN
 The token that the commands send to a node.
+.TP
+.BR ESTORAJED_URL ", " ESTORAJED_CACERT
+The defaults of
+.B \-url
+and
+.BR \-cacert .
 .TP
 .B OTEL_*
 The standard variables of OpenTelemetry say where traces go
@@ -195,7 +206,7 @@ curl \-T cat.png \-H \(aqIf\-None\-Match: *\(aq http://127.0.0.1:8000/cat
 Check the configuration of the service, and look at its cluster:
 .PP
 .EX
-estorajed check\-config \-config /etc/estorajed/estorajed.yaml
+estorajed check\-config
 estorajed status
 .EE
 .SH SEE ALSO

@@ -16,10 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/config"
 )
 
-const (
-	packagedPath = "../../packaging/deb/"
-	settingsPage = "../../packaging/docs/settings.md"
-)
+const packagedPath = "../../packaging/deb/"
 
 var rewrite = flag.Bool("rewrite", false, "update the generated files instead of comparing against them")
 
@@ -40,23 +37,6 @@ func TestPackagedFilesMatchTheCode(t *testing.T) {
 			t.Errorf("packaging/deb/%s is out of date (read error: %v); run 'make rewrite'", name, err)
 		}
 	}
-}
-
-// A command is a subcommand of estorajed, such as status.
-type command struct {
-	name        string
-	usage       string // synopsis of the command's arguments
-	description string
-}
-
-// commands extracts the subcommands from the help text, the only place that lists them all.
-func commands() (list []command) {
-	var help strings.Builder
-	writeHelp(&help)
-	for _, m := range regexp.MustCompile(`(?m)^ +estorajed ([a-z][a-z-]*) (.*\])\s+(.*)$`).FindAllStringSubmatch(help.String(), -1) {
-		list = append(list, command{m[1], m[2], m[3]})
-	}
-	return list
 }
 
 // exampleConfig returns the file that the Debian package installs as /etc/estorajed/estorajed.yaml. Explanations start
@@ -99,21 +79,21 @@ func uncommentAll(example string) string {
 }
 
 func TestTheExampleConfigurationShowsTheDefaults(t *testing.T) {
-	want, err := config.Parse(strings.Fields("-dataPath /var/lib/estorajed"), nil, config.ReadFile)
+	want, err := parsed("-dataPath /var/lib/estorajed", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	example := exampleConfig(config.FlagGroups())
 	for name, text := range map[string]string{"unchanged": example, "all settings uncommented": uncommentAll(example)} {
-		got, err := config.Parse(strings.Fields("-config c.yml"), nil, func(string) ([]byte, error) { return []byte(text), nil })
+		got, err := parsed("-config c.yml", map[string]string{"c.yml": text})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(config.Config{}, "Settings"), cmpopts.IgnoreUnexported(config.Config{})); diff != "" {
+		if diff := cmp.Diff(want.config, got.config, cmpopts.IgnoreFields(config.Config{}, "Settings", "File"), cmpopts.IgnoreUnexported(config.Config{})); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
-		if notes := got.Notes(config.EnvLookup(nil)); len(notes) > 0 {
+		if notes := got.config.Notes(config.EnvLookup(nil)); len(notes) > 0 {
 			t.Errorf("%s: got warnings %v, want none", name, notes)
 		}
 	}
@@ -157,43 +137,5 @@ func TestExampleConfigEscapesYAML(t *testing.T) {
 		if !strings.Contains(example, "\n# "+helpLine(f)+"\n") {
 			t.Errorf("help text %q is missing from the example", f.Description)
 		}
-	}
-}
-
-// flagsMarkdown returns the table of all flags for the manual.
-func flagsMarkdown() string {
-	var b strings.Builder
-	b.WriteString("| flag | environment | default | meaning |\n| --- | --- | --- | --- |\n")
-	for _, g := range config.FlagGroups() {
-		for _, f := range g.Flags {
-			fallback := f.DefaultHelp
-			if fallback == "" {
-				fallback = "`" + f.Default + "`"
-			}
-			fmt.Fprintf(&b, "| `-%s` | `%s` | %s | %s |\n", f.Name, f.EnvName(), fallback, f.Description)
-		}
-	}
-	return b.String()
-}
-
-func TestFlagTableMatchesTheCode(t *testing.T) {
-	const begin, end = "<!-- flags: written by 'make rewrite' -->\n", "<!-- end of flags -->\n"
-	page, err := os.ReadFile(settingsPage)
-	if err != nil {
-		t.Fatal(err)
-	}
-	before, rest, found := strings.Cut(string(page), begin)
-	got, after, closed := strings.Cut(rest, end)
-	if !found || !closed {
-		t.Fatalf("%s lacks the markers %s%s", settingsPage, begin, end)
-	}
-	if got == flagsMarkdown() {
-		return
-	}
-	if !*rewrite {
-		t.Fatalf("the table of flags in %s is out of date; run 'make rewrite'", settingsPage)
-	}
-	if err := os.WriteFile(settingsPage, []byte(before+begin+flagsMarkdown()+end+after), 0o644); err != nil {
-		t.Fatal(err)
 	}
 }

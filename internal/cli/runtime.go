@@ -11,7 +11,6 @@ func tuneRuntime(getenv func(string) string) {
 	if runtime.GOMAXPROCS(0) == 1 && getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(2) // with GOMAXPROCS=1, a request that waits for the disk would block all others
 	}
-	runtime.MemProfileRate = 0 // nothing reads a heap profile, so do not sample allocations for one
 	if getenv("GOGC") == "" {
 		startGCTuner()
 	}

@@ -22,31 +22,30 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// serve runs the node until ctx ends, and returns the exit code. On SIGHUP it calls readConfig to reload the
-// configuration.
-func serve(ctx context.Context, build Build, c config.Config, readConfig func() (config.Config, error), environ []string, stdout, stderr io.Writer) int {
+// serve runs the node until ctx ends. On SIGHUP it reloads the configuration.
+func serve(ctx context.Context, in *invocation) error {
+	c, build, getenv := in.config, in.build, in.getenv
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	reloads := newReloader(c, readConfig)
+	reloads := newReloader(c, in.readConfig)
 	daemon.SdNotify(false, "STATUS=starting: reading "+printable(c.DataPath))
-	getenv := config.EnvLookup(environ)
 	tuneRuntime(getenv)
 	metrics := observe.NewMetrics(observe.Build{Version: build.Version, Revision: build.Revision})
-	logger, err := telemetry.NewLogger(telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: stderr, Getenv: getenv, Journal: journal.Send}, metrics.Metrics)
+	logger, err := telemetry.NewLogger(telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: in.stderr, Getenv: getenv, Journal: journal.Send}, metrics.Metrics)
 	if err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	certificates, err := openCertificates(c)
 	if err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	tokens, err := openTokens(c)
 	if err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	directory, err := datadir.Open(c.DataPath)
 	if err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	storedName := ""
 	if directory.Identity != nil {
@@ -55,7 +54,7 @@ func serve(ctx context.Context, build Build, c config.Config, readConfig func() 
 	host, _ := os.Hostname() // "" on error, which matters only if no node name is configured or stored
 	if c, err = c.WithName(storedName, host); err != nil {
 		directory.Close()
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	var n *node.Node
 	nc := nodeConfig(c, build)
@@ -64,7 +63,7 @@ func serve(ctx context.Context, build Build, c config.Config, readConfig func() 
 	if c.UsesPeerTLS() {
 		if err := certificates.CheckNode(c.Host, c.Self().Host); err != nil {
 			directory.Close()
-			return failUsage(stderr, c.Setting("certs").WrapError(err))
+			return usageError{c.Setting("certs").WrapError(err)}
 		}
 		nc.Network = security.NewNetwork(certificates, nc.PlainText, func(address string, err error) {
 			logger.Warn("a connection to a node-to-node port was refused", "address", address, "error", err)
@@ -72,10 +71,10 @@ func serve(ctx context.Context, build Build, c config.Config, readConfig func() 
 	}
 	nc.Serving = func() {
 		daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS="+printable(n.Condition()))
-		printGreeting(stdout, n.Address(), c)
+		printGreeting(in.stdout, n.Address(), c)
 	}
 	if n, err = node.Open(ctx, nc); err != nil {
-		return failUsage(stderr, err)
+		return usageError{err}
 	}
 	logWarnings(c, logger, getenv)
 	if certificates != nil && !c.UsesPeerTLS() {
@@ -104,19 +103,19 @@ func serve(ctx context.Context, build Build, c config.Config, readConfig func() 
 	defer context.AfterFunc(ctx, func() { daemon.SdNotify(false, stoppingMessage(c.DrainDelay)) })()
 	if err := n.Run(ctx); err != nil {
 		if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok {
-			if code := failUsage(stderr, refusal); !refusal.Removed {
-				return code
+			if refusal.Removed {
+				return removedError{refusal}
 			}
-			return exitRemoved
+			return usageError{refusal}
 		}
 		if refusal, ok := errors.AsType[*datadir.Error](err); ok {
-			return failUsage(stderr, refusal)
+			return usageError{refusal}
 		}
 		logger.Error("stopped with an error", "error", err)
-		return exitFailure
+		return errReported
 	}
 	logger.Info("stopped")
-	return exitSuccess
+	return nil
 }
 
 // nodeConfig converts the settings to a node.Config. The caller adds the directory, the logger and other resources.
@@ -166,16 +165,6 @@ func logWarnings(c config.Config, logger hclog.Logger, getenv func(string) strin
 	logger.Warn("other machines may reach this node", "api", apiAccess, "between_nodes", peerAccess)
 }
 
-// failUsage prints the error that keeps a command from starting, and returns the exit code.
-func failUsage(stderr io.Writer, err error) int {
-	priority := ""
-	if telemetry.IsJournal(stderr, os.Getenv("JOURNAL_STREAM")) {
-		priority = "<3>" // marks the line as an error for journald; see sd-daemon(3)
-	}
-	fmt.Fprintf(stderr, "%sestorajed: %v\n", priority, err)
-	return exitUsage
-}
-
 // printGreeting prints the node's address and a few curl commands to try.
 func printGreeting(stdout io.Writer, address string, c config.Config) {
 	curl, url := "curl", "http://"+address
@@ -195,4 +184,27 @@ func printGreeting(stdout io.Writer, address string, c config.Config) {
   %[2]s -X DELETE %[3]s/greeting
 
 `, address, curl, url)
+}
+
+// openCertificates reads this node's certificates. It returns nil if -certs is not set.
+func openCertificates(c config.Config) (*security.Certificates, error) {
+	if c.Certificates == "" && c.UsesPeerTLS() {
+		return nil, c.Setting("initialCluster").WrapError(errors.New("https:// needs certificates: create them by running 'estorajed certs' with the same -initialCluster, then set -certs to this node's folder"))
+	}
+	if c.Certificates == "" {
+		return nil, nil
+	}
+	loaded, err := security.OpenCertificates(c.Certificates)
+	if err != nil {
+		return nil, c.Setting("certs").WrapError(err)
+	}
+	return loaded, nil
+}
+
+// openTokens opens the token file. It returns nil if -token-file is not set.
+func openTokens(c config.Config) (*security.Tokens, error) {
+	if c.TokenFile == "" {
+		return nil, nil
+	}
+	return security.OpenTokens(c.TokenFile)
 }

@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -30,35 +29,42 @@ type nodeRow struct {
 	fetchedAt time.Time // when Requests was sampled
 }
 
+const watchInterval = 2 * time.Second
+
 // status prints an overview. With -watch, it prints a new one periodically.
-func (v *viewCommand) status(ctx context.Context, c client, address string, stdout io.Writer) error {
-	prev, err := fetchOverview(ctx, c, address, nil)
+func status(ctx context.Context, in *invocation) error {
+	stdout, watch, asJSON := in.stdout, in.args.On("watch"), in.args.On("json")
+	t, err := findTarget(in)
 	if err != nil {
 		return err
 	}
-	clearScreen := v.watch && isTerminal(stdout)
+	prev, err := fetchOverview(ctx, t, nil)
+	if err != nil {
+		return unlessInterrupted(ctx, err)
+	}
+	clearScreen := watch && isTerminal(stdout)
 	for pause := time.Second; ; pause = watchInterval {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(pause): // wait, because request rates are computed from two samples
 		}
-		current, err := fetchOverview(ctx, c, address, prev)
+		current, err := fetchOverview(ctx, t, prev)
 		if err != nil {
-			return err
+			return unlessInterrupted(ctx, err)
 		}
 		if clearScreen {
 			fmt.Fprint(stdout, "\x1b[H\x1b[2J")
 		}
-		if v.json {
+		if asJSON {
 			err = writeJSON(stdout, current)
 		} else {
 			err = current.write(stdout)
 		}
-		if err != nil || !v.watch {
+		if err != nil || !watch {
 			return err
 		}
-		if !clearScreen && !v.json {
+		if !clearScreen && !asJSON {
 			fmt.Fprintln(stdout)
 		}
 		prev = current
@@ -67,11 +73,12 @@ func (v *viewCommand) status(ctx context.Context, c client, address string, stdo
 
 // fetchOverview asks a node for the cluster's status. It then asks the remaining members for their own status, skipping
 // those that are down. Request rates are computed since prev, the previous overview, which may be nil.
-func fetchOverview(ctx context.Context, c client, address string, prev *overview) (*overview, error) {
-	o := &overview{}
-	if err := c.get(ctx, address, "/_cluster_status", &o.Status); err != nil {
+func fetchOverview(ctx context.Context, t *target, prev *overview) (*overview, error) {
+	own, err := t.node.Status(ctx)
+	if err != nil {
 		return nil, err
 	}
+	o := &overview{Status: own}
 	statuses := make([]apitypes.Status, len(o.Status.Members))
 	var wg sync.WaitGroup
 	for i, m := range o.Status.Members {
@@ -80,7 +87,8 @@ func fetchOverview(ctx context.Context, c client, address string, prev *overview
 		case m.Name == o.Node:
 			statuses[i] = o.Status
 		case m.State != "down":
-			wg.Go(func() { _ = c.forNode(m.Node).get(ctx, m.Address, "/_cluster_status", &statuses[i]) }) // on an error, that node's details are left out
+			member := t.member(m.Node)
+			wg.Go(func() { statuses[i], _ = member.Status(ctx) }) // on an error, that node's details are left out
 		}
 	}
 	wg.Wait()

@@ -12,39 +12,25 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
-	for _, tc := range []struct {
-		args string
-		rest string
-		want security.Token
-	}{
-		{"token shop -read= -write=orders/ -write carts/", "health", security.Token{Name: "shop", Read: security.Prefixes{""}, Write: security.Prefixes{"orders/", "carts/"}}},
-		{"token -token-file f --admin shop --metrics", "health -token-file f", security.Token{Name: "shop", Metrics: true, Admin: true}},
-		{"token --read x -token-file=f read", "health -token-file=f", security.Token{Name: "read", Read: security.Prefixes{"x"}}},
+func TestTokenGetsTheGrantsOfItsFlags(t *testing.T) {
+	for args, want := range map[string]security.Token{
+		"token shop -read= -write=orders/ -write carts/": {Name: "shop", Read: security.Prefixes{""}, Write: security.Prefixes{"orders/", "carts/"}},
+		"--admin token shop --metrics":                   {Name: "shop", Metrics: true, Admin: true},
+		"token --read x read -admin=false":               {Name: "read", Read: security.Prefixes{"x"}},
 	} {
-		rest, cmd, err := parseToken(strings.Fields(tc.args))
-		if err != nil || !slices.Equal(rest, strings.Fields(tc.rest)) {
-			t.Errorf("%q: remaining arguments %q, error %v; want %q", tc.args, rest, err, tc.rest)
-		} else if diff := cmp.Diff(tc.want, cmd.token); diff != "" {
-			t.Errorf("%q: %s", tc.args, diff)
+		path := filepath.Join(t.TempDir(), "tokens.yaml")
+		var out strings.Builder
+		Run(t.Context(), Build{}, strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null", "ESTORAJED_TOKEN_FILE=" + path}, &out, io.Discard)
+		tokens, err := security.OpenTokens(path)
+		if err != nil {
+			t.Fatalf("%s: %v", args, err)
 		}
-	}
-	for args, want := range map[string]string{
-		"token":                    "token needs a name",
-		"token -read=":             "token needs a name",
-		"token shop":               "the token shop has no permissions",
-		"token shop -read":         "-read needs a key prefix",
-		"token -read -write= shop": "for all keys write -read=",
-		"token shop -read=/orders": "write -read=orders",
-		"token a/b -admin":         `the name "a/b"`,
-	} {
-		if _, _, err := parseToken(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %s", args, err, want)
+		got := tokens.Find(strings.TrimSpace(out.String()))
+		if got == nil || got.Name != want.Name || !slices.Equal(got.Read, want.Read) || !slices.Equal(got.Write, want.Write) || got.Metrics != want.Metrics || got.Admin != want.Admin {
+			t.Errorf("%s: %+v, want %+v", args, got, want)
 		}
 	}
 }
@@ -113,8 +99,9 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		{"", "load", exitFailure, "set ESTORAJED_TOKEN"},
 		{"weak", "load", exitFailure, "put another token into ESTORAJED_TOKEN"},
 	} {
-		t.Setenv("ESTORAJED_TOKEN", tc.token)
-		code, _, stderr := runCommand(t, port, strings.Fields(tc.command)...)
+		var out strings.Builder
+		code := Run(t.Context(), Build{}, strings.Fields(fmt.Sprint(tc.command, " -port ", port)), []string{"ESTORAJED_TOKEN=" + tc.token}, io.Discard, &out)
+		stderr := out.String()
 		if code != tc.code || !strings.HasSuffix(stderr, tc.want) && tc.command == "explain k" || !strings.Contains(stderr, tc.want) || strings.Count(stderr, "\n") > 1 {
 			t.Errorf("%s with token %q: exit code %d, stderr %q; want %d, %q", tc.command, tc.token, code, stderr, tc.code, tc.want)
 		}

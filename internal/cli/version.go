@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"regexp"
 	"runtime"
@@ -47,4 +48,9 @@ func revisionOf(version string) string {
 // String is what -version prints.
 func (b Build) String() string {
 	return fmt.Sprintf("estorajed %s (revision %s, %s %s/%s)", b.Version, b.Revision, b.Go, runtime.GOOS, runtime.GOARCH)
+}
+
+func version(_ context.Context, in *invocation) error {
+	_, err := fmt.Fprintln(in.stdout, in.build)
+	return err
 }

@@ -7,18 +7,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"time"
 )
 
 // A Config holds the parsed and validated settings from the command line, the environment and the configuration file.
 // Its fields correspond to the rows of the table in flags.go.
 type Config struct {
-	Command  Command
 	Settings []Setting // every flag as text, with its origin, in the order of the table
+
+	File string // the configuration file that was read; empty if there is none
 
 	Name         string // if no name is configured, Name is empty until Config.WithName sets it
 	DataPath     string
@@ -58,19 +57,6 @@ type Config struct {
 	literalDataPath bool // ~ or $NAME in DataPath was left unexpanded; withDataPath explains why
 }
 
-// A Command is what the daemon is asked to do.
-type Command int
-
-// Serve is the default command.
-const (
-	Serve Command = iota
-	CheckConfig
-	Health
-	Load
-	Help
-	Version
-)
-
 // A Setting is one flag's value as text, with its origin.
 type Setting struct {
 	Name string
@@ -81,28 +67,32 @@ type Setting struct {
 	overridden string // if the flag was given twice, the earlier value that was overridden
 }
 
-// InstalledFile is the configuration file that the Debian package installs. Subcommands that contact a node read this
-// file by default. They skip it if a flag or environment variable names another file or gives the node's address.
+// InstalledFile is the configuration file that the Debian package installs.
 const InstalledFile = "/etc/estorajed/estorajed.yaml"
 
-// Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and an
-// optional configuration file. The command line takes precedence over the environment, the environment over the file,
-// and the file over the defaults.
+// Sources are the places that settings come from.
+type Sources struct {
+	Args     Args
+	Environ  []string // NAME=value pairs
+	ReadFile func(path string) ([]byte, error)
+	// Installed, if not nil, lists the settings that select another node than the package's. If neither they nor -config
+	// are given, InstalledFile is read, provided that it exists.
+	Installed []string
+}
+
+// Parse builds a Config from the command line, the environment and an optional configuration file. The command line
+// takes precedence over the environment, the environment over the file, and the file over the defaults.
 //
-// With -help or -version the result holds only the Command. Errors are one-line messages for the user, and lead to exit
-// code 2.
-func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (Config, error) {
-	command, flagSettings, err := fromArgs(args)
-	if err != nil || command == Help || command == Version {
-		return Config{Command: command}, err
-	}
+// Errors are one-line messages for the user, and lead to exit code 2.
+func Parse(from Sources) (Config, error) {
+	flagSettings, environ, readFile := from.Args.settings, from.Environ, from.ReadFile
 	envSettings, err := fromEnvironment(environ)
 	if err != nil {
 		return Config{}, err
 	}
 	var fileSettings settings
 	path := resolveSetting(FileFlag, "", flagSettings, envSettings)
-	if path.Text == "" && command == Health && !anySet([]string{"host", "port", "bind", "initialCluster"}, flagSettings, envSettings) {
+	if path.Text == "" && from.Installed != nil && !anySet(from.Installed, flagSettings, envSettings) {
 		if _, err := readFile(InstalledFile); !errors.Is(err, fs.ErrNotExist) {
 			path.Text = InstalledFile
 		}
@@ -113,11 +103,11 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 		}
 	}
 
-	c := Config{Command: command}
+	c := Config{File: path.Text}
 	for _, f := range AllFlags() {
 		s := resolveSetting(f.Name, f.Default, flagSettings, envSettings, fileSettings)
 		if f.Name != "dataPath" { // a folder name may start or end with spaces or quotes; see withDataPath
-			s.Text = trimValue(s.Text)
+			s.Text = TrimValue(s.Text)
 		}
 		if err := f.Set(&c, s.Text); err != nil {
 			return Config{}, s.WrapError(err)
@@ -223,22 +213,4 @@ func (s Setting) WrapError(err error) error {
 		return fmt.Errorf("-%s %s: %w%s", s.Name, Quote(s.Text), err, hint)
 	}
 	return fmt.Errorf("-%s %s (from %s): %w%s", s.Name, Quote(s.Text), s.From, err, hint)
-}
-
-// LocalAddress returns the address at which a process on the same machine reaches the API of this node.
-func (c Config) LocalAddress() string {
-	host := cmp.Or(c.Bind, "127.0.0.1")
-	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
-		host = "127.0.0.1"
-		if a.Is6() {
-			host = "::1"
-		}
-	}
-	return net.JoinHostPort(host, strconv.Itoa(c.Port))
-}
-
-// SelectsNode reports whether the user gave a setting that tells one node from another.
-func (c Config) SelectsNode() bool {
-	return slices.ContainsFunc([]string{FileFlag, "name", "dataPath", "host", "port", "bind", "initialCluster"},
-		func(name string) bool { return c.Setting(name).rank != rankDefault })
 }

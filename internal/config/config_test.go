@@ -26,11 +26,20 @@ func (f fakeFiles) read(path string) ([]byte, error) {
 	return []byte(text), nil
 }
 
+// parse reads the settings of a node, as the program does.
+func parse(args, environ []string, readFile func(string) ([]byte, error)) (Config, error) {
+	a, err := SplitArgs(args, nil)
+	if err != nil {
+		return Config{}, err
+	}
+	return Parse(Sources{Args: a, Environ: environ, ReadFile: readFile})
+}
+
 // splitArgs splits a command line at its spaces.
 func splitArgs(line string) []string { return strings.Fields(line) }
 
 func TestDefaultsAreAValidConfiguration(t *testing.T) {
-	got, err := Parse(nil, nil, fakeFiles{}.read)
+	got, err := parse(nil, nil, fakeFiles{}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +58,7 @@ func TestDefaultsAreAValidConfiguration(t *testing.T) {
 func TestFlagsOverrideEnvironmentAndFile(t *testing.T) {
 	const file = "port: 1001\nhost: f\nzone: file\n"
 	environ := []string{"ESTORAJED_PORT=1002", "ESTORAJED_HOST=e", "ESTORAJED_CONFIG=c.yml", "ESTORAJED_LOG_FORMAT=", "HOME=/root"}
-	c, err := Parse(splitArgs("-port 1003"), environ, fakeFiles{"c.yml": file}.read)
+	c, err := parse(splitArgs("-port 1003"), environ, fakeFiles{"c.yml": file}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,18 +97,14 @@ func TestFlagSyntaxVariants(t *testing.T) {
 		{"-debug=true", func(c Config) bool { return c.LogLevel == "debug" }},
 		{"-debug true -log-level warn", func(c Config) bool { return c.LogLevel == "debug" }},
 		{"-debug false -log-level warn", func(c Config) bool { return c.LogLevel == "warn" }},
-		{"check-config -port 9", func(c Config) bool { return c.Command == CheckConfig && c.Port == 9 }},
-		{"-port 9 -help -nonsense", func(c Config) bool { return c.Command == Help }},
-		{"-h", func(c Config) bool { return c.Command == Help }},
 		{"–port 9", func(c Config) bool { return c.Port == 9 }},
 		{"—port=9", func(c Config) bool { return c.Port == 9 }},
 		{"-name “n1”", func(c Config) bool { return c.Name == "n1" }},
 		{"-log-level WARNING", func(c Config) bool { return c.LogLevel == "warn" }},
 		{"-log-level INFO", func(c Config) bool { return c.LogLevel == "info" }},
 		{"-log-format JSON", func(c Config) bool { return c.LogFormat == "json" }},
-		{"--version", func(c Config) bool { return c.Command == Version }},
 	} {
-		c, err := Parse(splitArgs(tc.line), nil, fakeFiles{}.read)
+		c, err := parse(splitArgs(tc.line), nil, fakeFiles{}.read)
 		if err != nil || !tc.want(c) {
 			t.Errorf("Parse(%s) = %+v, %v", tc.line, c, err)
 		}
@@ -107,7 +112,7 @@ func TestFlagSyntaxVariants(t *testing.T) {
 }
 
 func TestDebugYieldsToLogLevelOfHigherPrecedence(t *testing.T) {
-	c, err := Parse(splitArgs("-log-level warn"), []string{"ESTORAJED_DEBUG=true"}, fakeFiles{}.read)
+	c, err := parse(splitArgs("-log-level warn"), []string{"ESTORAJED_DEBUG=true"}, fakeFiles{}.read)
 	if err != nil || c.LogLevel != "warn" {
 		t.Errorf("log level %s, %v; want warn", c.LogLevel, err)
 	}
@@ -129,7 +134,7 @@ func TestBindFollowsHost(t *testing.T) {
 		"-name a -initialCluster a=http://node1:2380 -bind ::1": "::1",
 		"-name a -initialCluster a=http://node1:2380 -host ::1": "::1",
 	} {
-		c, err := Parse(splitArgs(line), nil, fakeFiles{}.read)
+		c, err := parse(splitArgs(line), nil, fakeFiles{}.read)
 		if err != nil || c.Bind != want {
 			t.Errorf("Parse(%s): listens on %q, %v; want %q", line, c.Bind, err, want)
 		}
@@ -138,9 +143,6 @@ func TestBindFollowsHost(t *testing.T) {
 
 func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 	for _, tc := range []struct{ line, variable, file, want string }{
-		{"serve", "", "", "unexpected serve: all arguments are flags, written -name value (-help lists them)"},
-		{"-port 9 check-config", "", "", "unexpected check-config: all arguments are flags, written -name value (-help lists them)"},
-		{"--", "", "", "unexpected --: all arguments are flags, written -name value (-help lists them)"},
 		{"-prot 9", "", "", "-prot is not a flag; did you mean -port? (-help lists them)"},
 		{"--data-path d", "", "", "-data-path is not a flag; did you mean -dataPath? (-help lists them)"},
 		{"-wherever d", "", "", "-wherever is not a flag (-help lists them)"},
@@ -186,7 +188,7 @@ func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 		if tc.file != "" {
 			args = append(args, "-config", "c.yml")
 		}
-		_, err := Parse(args, environ, fakeFiles{"c.yml": tc.file}.read)
+		_, err := parse(args, environ, fakeFiles{"c.yml": tc.file}.read)
 		if err == nil || err.Error() != tc.want {
 			t.Errorf("Parse(%s; %s; %q)\n got   %v\n want  %s", tc.line, tc.variable, tc.file, err, tc.want)
 		}
@@ -195,7 +197,7 @@ func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 
 func TestEmptyConfigFileIsValid(t *testing.T) {
 	for _, text := range []string{"", "\n", "# port: 1\n", "---\n# nothing\n", "{}"} {
-		if _, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": text}.read); err != nil {
+		if _, err := parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": text}.read); err != nil {
 			t.Errorf("file %q: %v", text, err)
 		}
 	}
@@ -207,7 +209,7 @@ func TestKubernetesServiceLinksAreIgnored(t *testing.T) {
 		"ESTORAJED_SERVICE_PORT_API=8000", "ESTORAJED_PORT_8000_TCP=tcp://10.0.0.7:8000", "ESTORAJED_PORT_8000_TCP_PROTO=tcp",
 		"ESTORAJED_PORT_8000_TCP_PORT=8000", "ESTORAJED_PORT_8000_TCP_ADDR=10.0.0.7", "ESTORAJED_PEER_PORT=udp://10.0.0.8:9000",
 	}
-	if c, err := Parse(nil, environ, fakeFiles{}.read); err != nil || c.Port != 8000 || c.PeerPort != 9000 {
+	if c, err := parse(nil, environ, fakeFiles{}.read); err != nil || c.Port != 8000 || c.PeerPort != 9000 {
 		t.Errorf("port %d, peer port %d, %v; want the defaults", c.Port, c.PeerPort, err)
 	}
 }
@@ -224,7 +226,7 @@ func TestNodeNamePrecedence(t *testing.T) {
 		{"-initialCluster n1=http://h:2380", "", "n1", "n1", ""},
 		{"-initialCluster n1=http://h:2380", "", "box", "", `-initialCluster n1=http://h:2380: does not name this node, "box": add it to the list, or set -name to this node's name in the list`},
 	} {
-		c, err := Parse(splitArgs(tc.line), nil, fakeFiles{}.read)
+		c, err := parse(splitArgs(tc.line), nil, fakeFiles{}.read)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -237,13 +239,13 @@ func TestNodeNamePrecedence(t *testing.T) {
 
 func TestCheckConfigOutputIsAnEquivalentConfigFile(t *testing.T) {
 	line := "-name n1 -host db.example -port 9 -debug -max-value-size 1M -scrub-period 1d12h -initialCluster n1=http://h:2380 -dataPath /a#b:\tc"
-	want, err := Parse(strings.Split(line, " "), nil, fakeFiles{}.read)
+	want, err := parse(strings.Split(line, " "), nil, fakeFiles{}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var printed bytes.Buffer
 	Write(&printed, want)
-	got, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": printed.String()}.read)
+	got, err := parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": printed.String()}.read)
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, printed.String())
 	}
@@ -273,63 +275,16 @@ func TestConfigFileSizeIsLimited(t *testing.T) {
 
 // ignoreSettings makes a comparison ignore where the settings come from.
 func ignoreSettings() []cmp.Option {
-	return []cmp.Option{cmpopts.IgnoreFields(Config{}, "Settings"), cmpopts.IgnoreUnexported(Config{})}
+	return []cmp.Option{cmpopts.IgnoreFields(Config{}, "Settings", "File"), cmpopts.IgnoreUnexported(Config{})}
 }
 
 func FuzzParse(f *testing.F) {
 	f.Add("-port 9 --debug true", "ESTORAJED_ZONE=z", "port: 9\nname: 'x'")
 	f.Add("check-config -h=", "ESTORAJED_=", "a: &a [*a]")
 	f.Fuzz(func(t *testing.T, line, variable, file string) {
-		_, err := Parse(append(splitArgs(line), "-config", "c.yml"), []string{variable}, fakeFiles{"c.yml": file}.read)
+		_, err := parse(append(splitArgs(line), "-config", "c.yml"), []string{variable}, fakeFiles{"c.yml": file}.read)
 		if err != nil && strings.ContainsAny(err.Error(), "\n\r") {
 			t.Errorf("error %q has several lines, want one", err)
 		}
 	})
-}
-
-func TestHealthUsesTheAddressOfTheNode(t *testing.T) {
-	for _, tc := range []struct{ line, want string }{
-		{"", "127.0.0.1:8000"},
-		{"-port 9", "127.0.0.1:9"},
-		{"-host 10.0.0.1", "10.0.0.1:8000"},
-		{"-host node1", "127.0.0.1:8000"}, // a node whose -host is a name listens on all interfaces
-		{"-host 10.0.0.1 -bind *", "127.0.0.1:8000"},
-		{"-bind 0.0.0.0", "127.0.0.1:8000"},
-		{"-bind ::", "[::1]:8000"},
-		{"-name a -initialCluster a=http://10.0.0.1:2380", "10.0.0.1:8000"},
-	} {
-		c, err := Parse(append([]string{"health"}, splitArgs(tc.line)...), nil, fakeFiles{}.read)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := c.LocalAddress(); got != tc.want {
-			t.Errorf("%q: address %s, want %s", tc.line, got, tc.want)
-		}
-	}
-}
-
-func TestClientCommandsReadTheInstalledConfiguration(t *testing.T) {
-	installed := fakeFiles{InstalledFile: "host: 10.0.0.7\nport: 8001\n", "other": "host: 10.0.0.8\n"}
-	for _, tc := range []struct{ line, want string }{
-		{"health", "10.0.0.7:8001"},
-		{"health -port 9", "127.0.0.1:9"}, // -port selects another node, so the installed file is ignored
-		{"health -config other", "10.0.0.8:8000"},
-		{"check-config", "127.0.0.1:8000"},
-		{"", "127.0.0.1:8000"}, // a node that is started by hand does not use the package's file
-	} {
-		c, err := Parse(splitArgs(tc.line), nil, installed.read)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := c.LocalAddress(); got != tc.want {
-			t.Errorf("%q: %s, want %s", tc.line, got, tc.want)
-		}
-	}
-}
-
-func TestUnreadableInstalledConfigurationIsAnError(t *testing.T) {
-	_, err := Parse(splitArgs("health"), nil, func(string) ([]byte, error) { return nil, fs.ErrPermission })
-	if err == nil || err.Error() != "-config "+InstalledFile+": permission denied" {
-		t.Error(err)
-	}
 }

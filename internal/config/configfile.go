@@ -34,7 +34,7 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 	if err != nil {
 		return nil, path.WrapError(err)
 	}
-	text := decodeText(b)
+	text := DecodeText(b)
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	var document, extra yaml.Node
 	syntaxError := func(err error) error { // replaces err with findMistake's clearer message, if there is one
@@ -67,9 +67,9 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, line := pair[0].Value, pair[0].Line
 		location := fmt.Sprintf("%s, line %d", file, line)
-		switch _, err := LookupFlag(name); {
-		case err != nil:
-			return nil, fmt.Errorf("%s: %s is not a setting%s%s", location, Quote(name), suggestion(name, func(f Flag) string { return f.Name }), confusableHint(name))
+		switch _, known := LookupFlag(name); {
+		case !known:
+			return nil, fmt.Errorf("%s: %s is not a setting%s%s", location, Quote(name), suggestFlag(name, AllFlags(), func(f Flag) string { return f.Name }), confusableHint(name))
 		case name == FileFlag:
 			return nil, fmt.Errorf("%s: a configuration file cannot include another file", location)
 		case firstLine[name] != 0:
@@ -85,9 +85,9 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 	return found, nil
 }
 
-// decodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and
+// DecodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and
 // any line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
-func decodeText(b []byte) string {
+func DecodeText(b []byte) string {
 	littleEndian, bigEndian := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
 	// Detect UTF-16 without a byte-order mark. Settings are ASCII text, so in UTF-16 every second byte is zero.
 	if len(b) >= 2 && !littleEndian && !bigEndian {

@@ -8,7 +8,7 @@ import (
 
 // A Flag describes one command-line flag. It is one row of the table in FlagGroups. The table drives the parsing of the
 // command line, the environment and the configuration file, and the output of -help and check-config. The table also
-// generates the flag list in packaging/README.md, and the sample configuration, manual page and shell completions in
+// generates the flag list in the manual, and the sample configuration, manual page and shell completions in
 // packaging/deb.
 type Flag struct {
 	Name        string
@@ -16,7 +16,7 @@ type Flag struct {
 	Default     string // the default value, as text
 	DefaultHelp string // describes the default in -help if Default is empty
 	Description string
-	Set         func(c *Config, text string) error
+	Set         func(c *Config, text string) error // nil for a flag that belongs to a command
 }
 
 // A FlagGroup is a set of flags that -help shows together.
@@ -241,6 +241,20 @@ func AllFlags() []Flag {
 	}
 	return all
 }
+
+// LookupFlag returns the row of the table that has the given name.
+func LookupFlag(name string) (Flag, bool) { return findFlag(AllFlags(), name) }
+
+func findFlag(flags []Flag, name string) (Flag, bool) {
+	for _, f := range flags {
+		if f.Name == name {
+			return f, true
+		}
+	}
+	return Flag{}, false
+}
+
+func (f Flag) isSetting() bool { return f.Set != nil }
 
 // fieldSetter returns a flag's setter. The setter calls parseValue on the text and stores the result in a field of
 // the Config.

@@ -51,7 +51,7 @@ func TestBindFollowsInitialCluster(t *testing.T) {
 		"-name n1 -initialCluster n1=http://10.1.2.3:2380 -bind=127.0.0.1":   "127.0.0.1",
 		"-name n1 -initialCluster n1=http://10.1.2.3:2380 -bind= -port 8001": "10.1.2.3",
 	} {
-		c, err := Parse(splitArgs(line), nil, fakeFiles{}.read)
+		c, err := parse(splitArgs(line), nil, fakeFiles{}.read)
 		if err != nil || c.Bind != want {
 			t.Errorf("Parse(%s): listens on %q, %v; want %q", line, c.Bind, err, want)
 		}
@@ -69,7 +69,7 @@ func TestHostAndPeerPortFollowInitialCluster(t *testing.T) {
 		"-name n4 -initialCluster n1=http://a:1":                 `-initialCluster n1=http://a:1: does not name this node, "n4": add it to the list, or set -name to this node's name in the list`,
 		"-add -initialCluster n1=http://a:1":                     "-add true: -initialCluster must list this node and at least one node of the cluster to join",
 	} {
-		c, err := Parse(splitArgs(line), nil, fakeFiles{}.read)
+		c, err := parse(splitArgs(line), nil, fakeFiles{}.read)
 		got := fmt.Sprint(c.Host, " ", c.EtcdPeerPort)
 		if err != nil {
 			got = err.Error()

@@ -49,7 +49,7 @@ func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 
 // expandPath returns path with ~, ~user and $NAME expanded, as in a shell.
 func expandPath(path string, getenv func(string) string) (string, error) {
-	path = trimValue(path)
+	path = TrimValue(path)
 	if path == "" {
 		return "", fmt.Errorf("not a path")
 	}

@@ -14,7 +14,7 @@ func Write(w io.Writer, c Config) {
 			continue // -config is not allowed inside a configuration file
 		}
 		from := s.From
-		if f, err := LookupFlag(s.Name); err == nil && s.Text == "" && f.DefaultHelp != "" {
+		if f, _ := LookupFlag(s.Name); s.Text == "" && f.DefaultHelp != "" {
 			from += ": " + f.DefaultHelp
 		}
 		fmt.Fprintf(w, "%-40s # %s\n", s.Name+": "+YAMLScalar(s.Text), from)

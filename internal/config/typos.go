@@ -1,20 +1,18 @@
 package config
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"unicode"
 )
 
 // This file handles typos, and the stray characters that editors, web pages and env-files add.
 
-// trimValue strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
+// TrimValue strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
 // from pasting. Quotes come from env-files, whose values Docker passes on unchanged. Stripping is safe, because valid
 // values do not start or end with such characters. The one exception is -dataPath, which withDataPath handles
 // separately.
-func trimValue(text string) string {
+func TrimValue(text string) string {
 	isBlank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
 	text = strings.TrimFunc(text, isBlank)
 	for _, pair := range []string{`""`, "''", "``", "“”", "‘’", "„“", "„”", "””", "’’", "«»"} {
@@ -72,9 +70,24 @@ func confusableHint(text string) string {
 	return ""
 }
 
-// suggestion returns a "did you mean" hint with the flag that is closest to an unknown name, or "" if no flag is close.
-// formatName formats the flag's name for the hint.
-func suggestion(name string, formatName func(Flag) string) string {
+// suggestFlag returns a "did you mean" hint with the flag that is closest to an unknown name, or "" if no flag is
+// close. formatName formats the flag's name for the hint.
+func suggestFlag(name string, flags []Flag, formatName func(Flag) string) string {
+	var names []string
+	for _, f := range flags {
+		names = append(names, f.Name)
+	}
+	f, found := findFlag(flags, Nearest(name, names))
+	if !found {
+		return ""
+	}
+	return "; did you mean " + formatName(f) + "?"
+}
+
+// Nearest returns the name that the user most likely meant by typed, or "" if none is close. A name is close if typed
+// is its beginning, or if at most a third of it is wrong. Of two equally close names, the first wins.
+func Nearest(typed string, names []string) (nearest string) {
+	const minPrefix, maxLength = 3, 64 // bytes
 	normalize := func(s string) string {
 		return strings.ToLower(strings.Map(func(r rune) rune {
 			if r == '-' || r == '_' || describeConfusable(r) != "" {
@@ -83,34 +96,36 @@ func suggestion(name string, formatName func(Flag) string) string {
 			return r
 		}, s))
 	}
-	if len(name) > 2*len("etcd-client-port") { // more than twice as long as the longest flag
-		return ""
-	}
-	distanceTo := func(f Flag) int { return editDistance(normalize(name), normalize(f.Name)) }
-	nearest := slices.MinFunc(AllFlags(), func(a, b Flag) int { return cmp.Compare(distanceTo(a), distanceTo(b)) })
-	if distanceTo(nearest) > len(normalize(nearest.Name))/2 {
-		return "" // less than half of the name is right
-	}
-	return "; did you mean " + formatName(nearest) + "?"
-}
-
-// editDistance returns the Levenshtein distance between a and b.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			substitution := diagonal
-			if a[i] != b[j] {
-				substitution++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(substitution, row[j]+1, row[j+1]+1)
+	typed = normalize(typed[:min(len(typed), maxLength)])
+	best := maxLength
+	for _, name := range names {
+		plain := normalize(name)
+		distance := editDistance(typed, plain)
+		if distance < best && (distance <= len(plain)/3 || len(typed) >= minPrefix && strings.HasPrefix(plain, typed)) {
+			nearest, best = name, distance
 		}
 	}
-	return row[len(b)]
+	return nearest
+}
+
+// editDistance counts the insertions, deletions, substitutions and swaps of neighbours that turn a into b. It is known
+// as the optimal string alignment distance.
+func editDistance(a, b string) int {
+	d := make([][]int, len(a)+1)
+	for i := range d {
+		d[i] = make([]int, len(b)+1)
+		for j := range d[i] {
+			switch {
+			case i == 0 || j == 0:
+				d[i][j] = i + j
+			case a[i-1] == b[j-1]:
+				d[i][j] = d[i-1][j-1]
+			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
+				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-2][j-2])
+			default:
+				d[i][j] = 1 + min(d[i-1][j], d[i][j-1], d[i-1][j-1])
+			}
+		}
+	}
+	return d[len(a)][len(b)]
 }

@@ -18,8 +18,8 @@ func TestQuotesAndSpacesAroundValuesAreTrimmed(t *testing.T) {
 		"n1": "n1", " n1\u00a0": "n1", "\ufeffn1\u200b": "n1", `"n1"`: "n1", "'n1'": "n1", "“n1”": "n1", "„n1“": "n1", "« n1 »": "n1", "`n1`": "n1",
 		`"`: `"`, `"n1`: `"n1`, "“n1\"": "“n1\"", "": "", `""`: "", "a b": "a b",
 	} {
-		if got := trimValue(text); got != want {
-			t.Errorf("trimValue(%q) = %q, want %q", text, got, want)
+		if got := TrimValue(text); got != want {
+			t.Errorf("TrimValue(%q) = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -50,12 +50,12 @@ func TestConfigFileEncodingDoesNotMatter(t *testing.T) {
 		lines := []string{"name: n1", "port: 8001", "zone: 'z'", "dataPath: \"/srv/é ü\"", "# für später", "", "max-value-size: 1M", "debug: yes"}
 		rng.Shuffle(len(lines), func(i, j int) { lines[i], lines[j] = lines[j], lines[i] })
 		text := strings.Join(lines[:1+rng.IntN(len(lines))], "\n") + "\n"
-		want, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": text}.read)
+		want, err := parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": text}.read)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		for name, encode := range encodings() {
-			got, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": string(encode(text))}.read)
+			got, err := parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": string(encode(text))}.read)
 			if diff := cmp.Diff(want, got, cmp.AllowUnexported(Config{}, Setting{})); err != nil || diff != "" {
 				t.Errorf("seed %d, %s: %v\n%s", seed, name, err, diff)
 			}
@@ -64,7 +64,7 @@ func TestConfigFileEncodingDoesNotMatter(t *testing.T) {
 }
 
 func TestConfigCommentsMayHaveAnyEncoding(t *testing.T) {
-	c, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": "port: 9 # f\xfcr\n"}.read)
+	c, err := parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": "port: 9 # f\xfcr\n"}.read)
 	if err != nil || c.Port != 9 {
 		t.Errorf("port %d, error %v; want port 9", c.Port, err)
 	}
@@ -91,7 +91,7 @@ func TestDataPathExpandsHomeLikeAShell(t *testing.T) {
 
 func TestExistingLiteralDataPathIsNotExpanded(t *testing.T) {
 	t.Chdir(t.TempDir())
-	c, err := Parse([]string{"-dataPath=~/data"}, nil, fakeFiles{}.read)
+	c, err := parse([]string{"-dataPath=~/data"}, nil, fakeFiles{}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestSettingsWithoutEffectAreReported(t *testing.T) {
 		{"-name a -initialCluster a=http://127.0.0.1:1,b=http://127.0.0.2:1", "", nil},
 	} {
 		environ := []string{tc.variable}
-		c, err := Parse(splitArgs(tc.line), environ, fakeFiles{}.read)
+		c, err := parse(splitArgs(tc.line), environ, fakeFiles{}.read)
 		if err != nil {
 			t.Fatal(err)
 		}

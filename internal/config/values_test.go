@@ -115,9 +115,9 @@ func TestValues(t *testing.T) {
 // the error.
 func parseFlagValue(t *testing.T, name, text string) string {
 	t.Helper()
-	f, err := LookupFlag(name)
-	if err != nil {
-		t.Fatal(err)
+	f, known := LookupFlag(name)
+	if !known {
+		t.Fatalf("there is no flag -%s", name)
 	}
 	var c Config
 	if err := f.Set(&c, text); err != nil {

@@ -311,6 +311,24 @@ func (c *Certificates) ClientConfig(host string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: creds.cas, Certificates: []tls.Certificate{creds.cert}}
 }
 
+// CommandConfig is like ClientConfig, but also accepts a server that has this certificate's own name. A command on a
+// node's machine may dial an address, such as 127.0.0.1, that the node's certificate does not list.
+func (c *Certificates) CommandConfig(host string) *tls.Config {
+	config := c.ClientConfig(host)
+	config.InsecureSkipVerify = true // VerifyConnection checks both the chain and the name
+	config.VerifyConnection = func(s tls.ConnectionState) error {
+		err := c.verifyPeer(s, x509.ExtKeyUsageServerAuth)
+		if leaf := s.PeerCertificates[0]; err == nil && (c.Name() == "" || leaf.VerifyHostname(c.Name()) != nil) {
+			err = leaf.VerifyHostname(host)
+		}
+		if err != nil {
+			return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
+		}
+		return nil
+	}
+	return config
+}
+
 // Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps the
 // copies up to date. The certificate and the key share one file.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {

@@ -3,6 +3,7 @@
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -max-value-size -partitions -scrub-period -repair-rate -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
+	local i next='health status explain plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -22,21 +23,40 @@ _estorajed() {
 	-debug) [[ $joined ]] && words='true false' ;;
 	-add) [[ $joined ]] && words='true false' ;;
 	-drain-on-stop) [[ $joined ]] && words='true false' ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -max-value-size | -partitions | -scrub-period | -repair-rate | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after) return ;;
+	-cacert) compopt -o default; return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -max-value-size | -partitions | -scrub-period | -repair-rate | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -read | -write) return ;;
 	esac
-	case ${COMP_WORDS[1]} in
-	status) flags+=' -watch -json' ;;
-	explain) flags+=' -json' ;;
-	plan) flags+=' -wait' ;;
-	forget) flags+=' -yes' ;;
-	certs) flags+=' -client' ;;
-	rescue) flags+=' -yes' ;;
-	token) flags+=' -read -write -metrics -admin' ;;
-	esac
+	# Flags may stand before the command.
+	for ((i = 1; i < COMP_CWORD; i++)); do
+		case ${COMP_WORDS[i]} in
+		health) flags+=' -url -cacert' next='' ;;
+		status) flags+=' -watch -json -url -cacert' next='' ;;
+		explain) flags+=' -json -url -cacert' next='' ;;
+		plan) flags+=' -wait -url -cacert' next='stop drain undrain remove weight' ;;
+		drain) flags+=' -url -cacert' next='' ;;
+		undrain) flags+=' -url -cacert' next='' ;;
+		remove) flags+=' -url -cacert' next='' ;;
+		weight) flags+=' -url -cacert' next='' ;;
+		pause) flags+=' -url -cacert' next='' ;;
+		cancel) flags+=' -url -cacert' next='' ;;
+		resume) flags+=' -url -cacert' next='' ;;
+		forget) flags+=' -yes -url -cacert' next='' ;;
+		check-config) flags+='' next='' ;;
+		certs) flags+=' -client' next='' ;;
+		token) flags+=' -read -write -metrics -admin' next='' ;;
+		rescue) flags+=' -yes' next='' ;;
+		load) flags+=' -url -cacert' next='' ;;
+		help) flags+='' next='health status explain plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version' ;;
+		version) flags+='' next='' ;;
+		*) continue ;;
+		esac
+		((i + 1 == COMP_CWORD)) || next=
+		break
+	done
 	if [[ ! $words ]]; then
 		words=$flags
-		if ((COMP_CWORD == 1)) && [[ $word != -* ]]; then
-			words='check-config health status explain drain undrain remove plan forget certs rescue weight pause cancel resume token load'
+		if [[ $next && $word != -* ]]; then
+			words=$next
 		elif [[ $word == --* ]]; then
 			dash=-
 		fi

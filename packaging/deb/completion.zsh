@@ -3,23 +3,25 @@
 
 local -a commands flags
 commands=(
-	'check-config:print the effective settings and the source of each value'
-	'health:check whether the node running with these flags is ready; exit code 0 or 1'
-	'status:show nodes, load, disks, balance, repairs and etcd, as seen by the node with these flags'
+	'health:check whether a node is ready; exit code 0 or 1'
+	'status:show the verdict, nodes, load, disks, repairs and etcd'
 	'explain:show the replicas of a key and the state of each copy'
-	'drain:move a node'\''s partitions to other nodes so that it can be stopped; no requests fail'
+	'plan:say whether a node may be stopped now, or what a change would move'
+	'drain:move a node'\''s partitions to other nodes; no requests fail'
 	'undrain:give a drained node its share of the partitions back'
-	'remove:drain a node, then remove it from the cluster; a dead node can be removed, too'
-	'plan:say whether a node may be stopped now, and why; exit code 0 or 1; -wait waits for a yes'
-	'forget:go on without nodes whose disks are lost, and say which keys are lost with them'
-	'certs:make a CA and a certificate for each node, for TLS; run it again to renew certificates or add a node'
-	'rescue:like forget, but for when etcd has permanently lost its majority; run it on a stopped surviving node'
+	'remove:drain a node, then remove it from the cluster; it may be dead'
 	'weight:change a node'\''s share of the partitions; 0 returns to its -weight flag'
 	'pause:start no new partition moves'
 	'cancel:pause, and also roll back the moves in progress'
 	'resume:continue moving partitions after pause or cancel'
+	'forget:go on without nodes whose disks are lost, and say which keys are lost'
+	'check-config:check the settings, and print each with its source'
+	'certs:make a CA and a certificate for each node, for TLS'
 	'token:make a token for a client, print it, and add its hash to -token-file'
-	'load:read, write and delete keys with the prefix load/ at -host and -port, until Ctrl-C'
+	'rescue:like forget, but for when etcd has permanently lost its majority'
+	'load:read, write and delete keys with the prefix load/, until Ctrl-C'
+	'help:show this help, or a command'\''s flags and an example'
+	'version:print the version'
 )
 flags=(
 	'(- *)'{-,--}{help,version}
@@ -66,12 +68,22 @@ if [[ $words[2] != -* ]]; then
 	((CURRENT--))
 fi
 case $words[1] in
-status) flags+=({-,}-watch {-,}-json) ;;
-explain) flags+=({-,}-json '1:KEY: ') ;;
-plan) flags+=({-,}-wait) ;;
-forget) flags+=({-,}-yes) ;;
-certs) flags+=({-,}-client) ;;
-rescue) flags+=({-,}-yes) ;;
-token) flags+=({-,}-read {-,}-write {-,}-metrics {-,}-admin) ;;
+health) flags+=('(-url --url)'{-,--}url'=[the node to ask, such as https\://h1\:8000 (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files') ;;
+status) flags+=('(-watch --watch)'{-,--}watch'[repeat every two seconds, until Ctrl-C]' '(-json --json)'{-,--}json'[print JSON]' '(-url --url)'{-,--}url'=[the node to ask, such as https\://h1\:8000 (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files') ;;
+explain) flags+=('(-json --json)'{-,--}json'[print JSON]' '(-url --url)'{-,--}url'=[the node to ask, such as https\://h1\:8000 (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '*: : ') ;;
+plan) flags+=('(-wait --wait)'{-,--}wait'[with stop\: wait until the answer is yes]' '(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '1: :(stop drain undrain remove weight)' '*: : ') ;;
+drain) flags+=('(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '*: : ') ;;
+undrain) flags+=('(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '*: : ') ;;
+remove) flags+=('(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '*: : ') ;;
+weight) flags+=('(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '*: : ') ;;
+pause) flags+=('(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files') ;;
+cancel) flags+=('(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files') ;;
+resume) flags+=('(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files') ;;
+forget) flags+=('(-yes --yes)'{-,--}yes'[do it; without this flag the command only says what would be lost]' '(-url --url)'{-,--}url'=[the node to ask; from another machine, this takes a token made with -admin (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '*: : ') ;;
+certs) flags+=('(-client --client)'{-,--}client'[make certificates for clients; the arguments are their names]' '*: : ') ;;
+token) flags+=('(-read --read)'{-,--}read'=[may read the keys with this prefix; -read= is all keys; may be repeated]:PREFIX: ' '(-write --write)'{-,--}write'=[may write and delete the keys with this prefix; -write= is all keys; may be repeated]:PREFIX: ' '(-metrics --metrics)'{-,--}metrics'[may read /metrics]' '(-admin --admin)'{-,--}admin'[may change the cluster, and read /metrics]' '*: : ') ;;
+rescue) flags+=('(-yes --yes)'{-,--}yes'[do it; without this flag the command only says what would be lost]' '*: : ') ;;
+load) flags+=('(-url --url)'{-,--}url'=[the node to ask, such as https\://h1\:8000 (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files') ;;
+help) flags+=('1: :(health status explain plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version)' '*: : ') ;;
 esac
 _arguments $flags

@@ -3,65 +3,11 @@ package cli
 import (
 	"encoding/json"
 	"fmt"
-	"net"
-	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 )
-
-func TestViewCommandsAreSplitFromNodeFlags(t *testing.T) {
-	for _, tc := range []struct {
-		args string
-		rest string
-		view *viewCommand
-	}{
-		{"-port 8100", "-port 8100", nil},
-		{"status", "health", &viewCommand{}},
-		{"status -watch -port 8100 --json", "health -port 8100", &viewCommand{watch: true, json: true}},
-		{"explain some/key -port 8100", "health -port 8100", &viewCommand{key: "some/key"}},
-		{"explain -port 8100 some/key", "health -port 8100", &viewCommand{key: "some/key"}},
-		{"explain -port 8100 some/key -json", "health -port 8100", &viewCommand{key: "some/key", json: true}},
-		{"explain -port=8100 -debug k --json", "health -port=8100 -debug", &viewCommand{key: "k", json: true}},
-		{"explain -odd", "health", &viewCommand{key: "-odd"}},
-		{"explain -json k", "health", &viewCommand{key: "k", json: true}},
-		{"explain -help", "-help", nil},
-	} {
-		rest, v, err := parseView(strings.Fields(tc.args))
-		if err != nil || !slices.Equal(rest, strings.Fields(tc.rest)) || (v == nil) != (tc.view == nil) || v != nil && *v != *tc.view {
-			t.Errorf("parseView(%q) = %q, %+v, %v; want %q, %+v", tc.args, rest, v, err, tc.rest, tc.view)
-		}
-	}
-	if _, _, err := parseView([]string{"explain"}); err == nil {
-		t.Error("'explain' without a key was accepted; want an error")
-	}
-}
-
-// startFakeNode starts a fake node and returns its port. The map gives the response body for each request URI. The word
-// ADDRESS in a body is replaced with the fake node's address.
-func startFakeNode(t *testing.T, responses map[string]string) (port int) {
-	t.Helper()
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, known := responses[r.URL.RequestURI()]
-		if !known {
-			w.WriteHeader(http.StatusNotFound)
-			body = `{"error":"there is no ` + r.URL.Path + `"}`
-		}
-		fmt.Fprint(w, strings.ReplaceAll(body, "ADDRESS", r.Host))
-	}))
-	t.Cleanup(s.Close)
-	return s.Listener.Addr().(*net.TCPAddr).Port
-}
-
-// runCommand runs a subcommand against the node on the given port, and returns its exit code and output.
-func runCommand(t *testing.T, port int, args ...string) (code int, stdout, stderr string) {
-	t.Helper()
-	var out, errs strings.Builder
-	code = Run(t.Context(), Build{}, append(args, "-port", fmt.Sprint(port)), nil, &out, &errs)
-	return code, out.String(), errs.String()
-}
 
 const threeNodes = `{"cluster":"c","node":"node_1","epoch":4,"partitions":1024,"replicas":3,"degraded_partitions":1024,
 	"verdict":"All keys can be served; 1024 of 1024 partitions are missing a copy","members":[
@@ -133,7 +79,7 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 		{"all is well", `{"verdict":"All keys can be served","failures_survived":2}`, "0 of 0 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\n"},
 		{"an older release is not taken at its word", `{"node":"n1"}`, "0 of 0 nodes serve. n1 reports no trouble, but its release does not count lost copies"},
 	} {
-		o, err := fetchOverview(t.Context(), client{}, fmt.Sprint("127.0.0.1:", startFakeNode(t, map[string]string{"/_cluster_status": tc.status})), nil)
+		o, err := fetchOverview(t.Context(), targetOf(t, fmt.Sprint("status -port ", startFakeNode(t, map[string]string{"/_cluster_status": tc.status}))), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -168,7 +114,7 @@ func TestStatusShowsMovesOfConnectedDecider(t *testing.T) {
 				members = append(members, fmt.Sprintf(`{"name":"n%d","address":"127.0.0.1:%d"}`, i+1, port))
 			}
 			port := startFakeNode(t, map[string]string{"/_cluster_status": `{"node":"n3","members":[` + strings.Join(members, ",") + `]}`})
-			o, err := fetchOverview(t.Context(), client{}, fmt.Sprint("127.0.0.1:", port), nil)
+			o, err := fetchOverview(t.Context(), targetOf(t, fmt.Sprint("status -port ", port)), nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -198,40 +144,6 @@ func TestWatchShowsRatesBetweenSamples(t *testing.T) {
 		now.computeRates(&overview{Members: []nodeRow{tc.before}})
 		if got := now.Members[0].Rate; got != tc.want {
 			t.Errorf("%s: rate %v, want %v", tc.name, got, tc.want)
-		}
-	}
-}
-
-func TestExplainInterpretsTheCopies(t *testing.T) {
-	copyJSON := func(state, etag string) string {
-		return fmt.Sprintf(`{"node":"n","state":%q,"etag":%q,"bytes":5}`, state, etag)
-	}
-	for _, tc := range []struct{ copies, want string }{
-		{copyJSON("value", "1") + "," + copyJSON("value", "1") + "," + copyJSON("value", "1"), "All copies are the same."},
-		{copyJSON("none", "") + "," + copyJSON("none", "") + "," + copyJSON("none", ""), "No node has this key."},
-		{copyJSON("none", "") + "," + copyJSON("unknown", "") + "," + copyJSON("none", ""), "No node that answers has this key."},
-		{copyJSON("value", "2") + "," + copyJSON("value", "1") + "," + copyJSON("value", "2"), "The copies differ"},
-		{copyJSON("value", "1") + "," + copyJSON("value", "1") + "," + copyJSON("unknown", ""), "2 of 3 copies are available"},
-		{copyJSON("value", "1") + "," + copyJSON("damaged", "") + "," + copyJSON("unknown", ""), "cannot be served"},
-	} {
-		port := startFakeNode(t, map[string]string{"/_nodes/a%2F%3F%20b?copies=true": `{"partition":311,"epoch":4,"copies":[` + tc.copies + `]}`})
-		code, stdout, errs := runCommand(t, port, "explain", "a/? b")
-		if code != exitSuccess || !strings.Contains(stdout, "a/? b belongs to partition 311") || !strings.Contains(stdout, tc.want) {
-			t.Errorf("exit code %d, want %q:\n%s%s", code, tc.want, stdout, errs)
-		}
-	}
-	if code, _, errs := runCommand(t, startFakeNode(t, nil), "explain", "k"); code != exitFailure || !strings.Contains(errs, "there is no /_nodes/k") {
-		t.Errorf("after a 404: exit code %d, stderr %q; want a failure with the node's error text", code, errs)
-	}
-}
-
-func TestExplainSuggestsTheKeyForAPath(t *testing.T) {
-	none := `{"partition":1,"epoch":4,"copies":[{"node":"n","state":"none"}]}`
-	port := startFakeNode(t, map[string]string{"/_nodes/%2Fa%2Fb?copies=true": none, "/_nodes/http:%2F%2Fh:8000%2Fa%2Fb?copies=true": none, "/_nodes/a%2Fb?copies=true": none})
-	for arg, wantHint := range map[string]bool{"/a/b": true, "http://h:8000/a/b": true, "a/b": false} {
-		code, stdout, errs := runCommand(t, port, "explain", arg)
-		if code != exitSuccess || strings.HasSuffix(stdout, ": try estorajed explain a/b\n") != wantHint {
-			t.Errorf("%s: exit code %d, want a hint: %v\n%s%s", arg, code, wantHint, stdout, errs)
 		}
 	}
 }

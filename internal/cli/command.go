@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/config"
+)
+
+// A command is one row of the table in commands.go. The rows drive the parsing of the command line, the help, the
+// manual page, the shell completions and the list of commands in the manual.
+type command struct {
+	name    string
+	args    string   // such as "NODE NUMBER"; [X] is optional, and X... stands for one or more
+	choices []string // the values that the first argument may have; nil if it is free
+	summary string   // one line
+	details string   // further sentences, for the command's own help
+	example string   // without the program's name
+	flags   []config.Flag
+	// target lists the flags that say what the command works on. Many commands share them, so synopses leave them out.
+	target []config.Flag
+
+	installed  []string // see config.Sources.Installed
+	noSettings bool     // the command works even if the settings are wrong
+	run        func(context.Context, *invocation) error
+}
+
+// A commandGroup is a set of commands that the help shows together.
+type commandGroup struct {
+	title    string
+	commands []command
+}
+
+// commands returns the table without its groups.
+func commands() (all []command) {
+	for _, g := range commandGroups() {
+		all = append(all, g.commands...)
+	}
+	return all
+}
+
+func commandNames() (names []string) {
+	for _, c := range commands() {
+		names = append(names, c.name)
+	}
+	return names
+}
+
+func lookupCommand(name string) (command, error) {
+	if i := slices.Index(commandNames(), name); i >= 0 {
+		return commands()[i], nil
+	}
+	if nearest := config.Nearest(name, commandNames()); nearest != "" {
+		return command{}, fmt.Errorf("%s is not a command; did you mean %s?", config.Quote(name), nearest) //lint:ignore ST1005 it is a question to the user
+	}
+	return command{}, fmt.Errorf("%s is not a command ('estorajed help' lists them); to run a node, give only flags, written -name value", config.Quote(name))
+}
+
+func (c command) allFlags() []config.Flag { return slices.Concat(c.flags, c.target) }
+
+// synopsis returns the command's name, arguments and own flags, such as "explain KEY [-json]".
+func (c command) synopsis() string {
+	text := strings.TrimSpace(c.name + " " + c.args)
+	for _, f := range c.flags {
+		text += " [" + flagSynopsis(f) + "]"
+	}
+	return text
+}
+
+// checkWords returns an error unless words fit the command's arguments.
+func (c command) checkWords(words []string) error {
+	if c.choices != nil && len(words) > 0 && !slices.Contains(c.choices, words[0]) {
+		return fmt.Errorf("%s cannot follow %s: write estorajed %[2]s %s", config.Quote(words[0]), c.name, strings.Join(c.choices, "|"))
+	}
+	names := strings.Fields(c.args)
+	for i, name := range names {
+		if !strings.HasPrefix(name, "[") && (i >= len(words) || words[i] == "") {
+			return fmt.Errorf("%s needs more arguments: estorajed %[1]s %s; for example: estorajed %s", c.name, c.args, c.example)
+		}
+	}
+	if len(words) > len(names) && !strings.Contains(c.args, "...") {
+		return fmt.Errorf("unexpected %s: write estorajed %s", config.Quote(words[len(names)]), c.synopsis())
+	}
+	return nil
+}

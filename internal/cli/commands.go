@@ -1,0 +1,129 @@
+package cli
+
+import (
+	"slices"
+
+	"github.com/estorajed/estorajed/internal/config"
+)
+
+// commandGroups returns all commands, in groups.
+func commandGroups() []commandGroup {
+	asJSON := config.Flag{Name: "json", Description: "print JSON"}
+	yes := config.Flag{Name: "yes", Description: "do it; without this flag the command only says what would be lost"}
+	return []commandGroup{
+		{"Look at the cluster", withTarget(nodeFlags(), []command{
+			{
+				name: "health", run: health, example: "health -host h2",
+				summary: "check whether a node is ready; exit code 0 or 1",
+			},
+			{
+				name: "status", run: status, example: "status -watch",
+				summary: "show the verdict, nodes, load, disks, repairs and etcd",
+				flags:   []config.Flag{{Name: "watch", Description: "repeat every two seconds, until Ctrl-C"}, asJSON},
+			},
+			{
+				name: "explain", args: "KEY", run: explain, example: "explain photos/cat.png",
+				summary: "show the replicas of a key and the state of each copy",
+				flags:   []config.Flag{asJSON},
+			},
+		})},
+		{"Change the cluster", withTarget(adminFlags(), []command{
+			{
+				name: "plan", args: "CHANGE NODE [NUMBER]", choices: []string{"stop", "drain", "undrain", "remove", "weight"},
+				run: plan, example: "plan stop node_2 -wait",
+				summary: "say whether a node may be stopped now, or what a change would move",
+				details: "CHANGE is stop, drain, undrain, remove or weight. 'plan stop' answers with exit code 0 or 1, and says why. " +
+					"The others show what would move and how long it would take. Nothing is changed.",
+				flags: []config.Flag{{Name: "wait", Description: "with stop: wait until the answer is yes"}},
+			},
+			{
+				name: "drain", args: "NODE", run: change, example: "drain node_3",
+				summary: "move a node's partitions to other nodes; no requests fail",
+				details: "The command returns at once; 'estorajed status' shows the progress.",
+			},
+			{
+				name: "undrain", args: "NODE", run: change, example: "undrain node_3",
+				summary: "give a drained node its share of the partitions back",
+			},
+			{
+				name: "remove", args: "NODE", run: change, example: "remove node_3",
+				summary: "drain a node, then remove it from the cluster; it may be dead",
+			},
+			{
+				name: "weight", args: "NODE NUMBER", run: change, example: "weight node_3 2",
+				summary: "change a node's share of the partitions; 0 returns to its -weight flag",
+			},
+			{name: "pause", run: change, example: "pause", summary: "start no new partition moves"},
+			{name: "cancel", run: change, example: "cancel", summary: "pause, and also roll back the moves in progress"},
+			{name: "resume", run: change, example: "resume", summary: "continue moving partitions after pause or cancel"},
+			{
+				name: "forget", args: "NODE...", run: forget, example: "forget node_2 node_3",
+				summary: "go on without nodes whose disks are lost, and say which keys are lost",
+				flags:   []config.Flag{yes},
+			},
+		})},
+		{"Work on this machine's files", []command{
+			{
+				name: "check-config", run: checkConfig, example: "check-config -config node.yaml",
+				summary: "check the settings, and print each with its source",
+				details: "It takes all flags of a node. If no setting is given at all, it checks " + config.InstalledFile + ", if that exists.",
+				target:  settingFlags(config.FileFlag), installed: settingNames(),
+			},
+			{
+				name: "certs", args: "[NAME=HOST...]", run: certs, example: "certs node_1=h1 node_2=h2 node_3=h3",
+				summary: "make a CA and a certificate for each node, for TLS",
+				details: "Run it again to renew certificates, or to add a node. Without arguments, it takes the nodes of -initialCluster.",
+				flags:   []config.Flag{{Name: "client", Description: "make certificates for clients; the arguments are their names"}},
+				target: append(settingFlags("initialCluster"),
+					config.Flag{Name: "certs", Placeholder: "FOLDER", Default: defaultCertsFolder, Description: "where the CA and the certificates are written"}),
+			},
+			{
+				name: "token", args: "NAME", run: token, example: tokenExample + " -token-file tokens.yaml",
+				summary: "make a token for a client, print it, and add its hash to -token-file",
+				flags: []config.Flag{
+					{Name: "read", Placeholder: "PREFIX", Description: "may read the keys with this prefix; -read= is all keys; may be repeated"},
+					{Name: "write", Placeholder: "PREFIX", Description: "may write and delete the keys with this prefix; -write= is all keys; may be repeated"},
+					{Name: "metrics", Description: "may read /metrics"},
+					{Name: "admin", Description: "may change the cluster, and read /metrics"},
+				},
+				target: settingFlags("token-file", config.FileFlag), installed: addressSettings,
+			},
+			{
+				name: "rescue", args: "NODE...", run: rescue, example: "rescue node_2 node_3 -config " + config.InstalledFile,
+				summary: "like forget, but for when etcd has permanently lost its majority",
+				details: "Name the nodes whose disks are lost. Run it on a surviving node, which must be stopped, with that node's settings.",
+				flags:   []config.Flag{yes}, target: settingFlags(config.FileFlag, "dataPath"),
+			},
+		}},
+		{"Other commands", []command{
+			{
+				name: "load", run: load, example: "load -url http://127.0.0.1:8080",
+				summary: "read, write and delete keys with the prefix load/, until Ctrl-C",
+				details: "It makes traffic for watching dashboards and traces, at a node or a balancer. It is not a benchmark.",
+				target:  nodeFlags(),
+			},
+			{name: "help", args: "[COMMAND]", run: help, example: "help drain", summary: "show this help, or a command's flags and an example", noSettings: true},
+			{name: "version", run: version, example: "version", summary: "print the version", noSettings: true},
+		}},
+	}
+}
+
+// withTarget completes the rows of commands that ask a node. By default they ask the node that the package installed.
+func withTarget(flags []config.Flag, rows []command) []command {
+	for i := range rows {
+		rows[i].target, rows[i].installed = flags, addressSettings
+	}
+	return rows
+}
+
+// settingFlags returns the named rows of the table of settings.
+func settingFlags(names ...string) []config.Flag {
+	return slices.DeleteFunc(config.AllFlags(), func(f config.Flag) bool { return !slices.Contains(names, f.Name) })
+}
+
+func settingNames() (names []string) {
+	for _, f := range config.AllFlags() {
+		names = append(names, f.Name)
+	}
+	return names
+}

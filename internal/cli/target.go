@@ -1,0 +1,214 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/security"
+)
+
+// addressSettings are the settings that say where a node listens.
+var addressSettings = []string{"host", "port", "bind", "initialCluster"}
+
+const (
+	requestTimeout = 5 * time.Second
+
+	targetHelp = "If the node needs a token, put one into " + config.TokenVariable + ". " +
+		"On a node's own machine, the flags that the node was started with find it, too."
+)
+
+// nodeFlags returns the flags that say which node a command asks.
+func nodeFlags() []config.Flag {
+	return targetFlags("the node to ask, such as https://h1:8000", "the machine to ask")
+}
+
+// adminFlags returns the flags that say which node receives a change.
+func adminFlags() []config.Flag {
+	return append(targetFlags("the node to ask, on any machine; this takes a token made with -admin", "the address of a node on this machine"),
+		config.Flag{Name: "admin-port", Placeholder: "PORT", Default: "8999", Description: "instead of -url: the admin port of a node on this machine"})
+}
+
+// targetFlags returns the flags that both have. Most are settings, described for this purpose.
+func targetFlags(urlHelp, hostHelp string) []config.Flag {
+	return []config.Flag{
+		{Name: "url", Placeholder: "URL", DefaultHelp: "$" + config.URLVariable, Description: urlHelp},
+		{Name: "cacert", Placeholder: "FILE", DefaultHelp: "$" + config.CACertVariable + ", else the system's CAs", Description: "the CA that signed the node's certificate"},
+		{Name: "certs", Placeholder: "FOLDER", Description: "a node's or a client's folder from 'estorajed certs', if the node asks for a certificate"},
+		{Name: "host", Placeholder: "HOST", DefaultHelp: "this machine", Description: "instead of -url: " + hostHelp},
+		{Name: "port", Placeholder: "PORT", Default: "8000", Description: "instead of -url: the node's API port"},
+		{Name: config.FileFlag, Placeholder: "FILE", Description: "instead of -url: the configuration of a node on this machine"},
+	}
+}
+
+func (c command) asksNode() bool {
+	return slices.ContainsFunc(c.target, func(f config.Flag) bool { return f.Name == "url" })
+}
+
+// A target is the node that a command asks, with what it takes to ask the other members, too.
+type target struct {
+	node   client.Client
+	config config.Config
+	byURL  bool // the user gave a URL, so the node may be on another machine
+
+	token        string
+	certificates *security.Certificates // nil without -certs
+	cas          *x509.CertPool         // nil without -cacert
+	members      map[apitypes.Node]client.Client
+}
+
+// findTarget returns the node that the flags, the environment or the configuration file select.
+func findTarget(in *invocation) (t *target, err error) {
+	t = &target{config: in.config, byURL: in.givenURL() != "", members: map[apitypes.Node]client.Client{}}
+	t.token = strings.Join(strings.Fields(in.getenv(config.TokenVariable)), "") // a copy from a terminal may have line breaks
+	if t.certificates, err = openCertificates(in.config); err != nil {
+		return nil, err
+	}
+	if t.cas, err = readCAs(cmp.Or(in.args.Last("cacert"), in.getenv(config.CACertVariable))); err != nil {
+		return nil, err
+	}
+	u := url.URL{Scheme: "http"}
+	if t.certificates != nil || t.cas != nil {
+		u.Scheme = "https"
+	}
+	switch c := in.config; {
+	case t.byURL && in.args.Sets("host", "port"):
+		return nil, usagef("-url names the node, so leave out -host and -port")
+	case t.byURL:
+		u, err = parseURL(in.givenURL())
+	case in.command.name == "load": // it is meant for a balancer, too, so -host counts wherever it was set
+		u.Host = net.JoinHostPort(c.Host, strconv.Itoa(c.Port))
+	default:
+		if c.Name == "" && len(c.InitialCluster) > 0 { // the node's address may come from its entry in -initialCluster
+			hostname, _ := os.Hostname()
+			t.config, err = c.WithName("", hostname)
+		}
+		if err == nil {
+			u.Host = apiAddress(t.config)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	t.node = t.connect(u, t.token)
+	return t, nil
+}
+
+// givenURL returns the URL that the user gave, or "". Flags that select a node override the environment's URL.
+func (in *invocation) givenURL() string {
+	if !in.command.asksNode() {
+		return ""
+	}
+	if u := in.args.Last("url"); u != "" || in.args.Sets(addressSettings...) || in.args.Sets(config.FileFlag, "admin-port") {
+		return u
+	}
+	return in.getenv(config.URLVariable)
+}
+
+// apiAddress returns the address of the API of the node with these settings.
+//
+// -host on the command line names the machine to ask. In a file or in the environment, it describes the node on this
+// machine, which is then asked where it listens. A container's health check relies on that: the name by which peers know
+// the node may not resolve before it is ready.
+func apiAddress(c config.Config) string {
+	host := cmp.Or(c.Bind, "127.0.0.1")
+	if c.Setting("host").OnCommandLine() && !c.Setting("bind").OnCommandLine() {
+		host = c.Host
+	}
+	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
+		host = "127.0.0.1"
+		if a.Is6() {
+			host = "::1"
+		}
+	}
+	return net.JoinHostPort(host, strconv.Itoa(c.Port))
+}
+
+// parseURL parses the value of -url. Its errors do not repeat a URL that may hold a password.
+func parseURL(text string) (url.URL, error) {
+	u, err := url.Parse(config.TrimValue(text))
+	switch {
+	case strings.Contains(text, "@"):
+		return url.URL{}, usagef("the URL must not have a user or password: put the token into %s", config.TokenVariable)
+	case err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || strings.ContainsAny(text, "?#"):
+		return url.URL{}, usagef("%s is not the URL of a node: write it like http://h1:8000 or https://h1:8000", config.Quote(text))
+	}
+	return *u, nil
+}
+
+// readCAs reads the file of -cacert. It returns nil if path is empty.
+func readCAs(path string) (*x509.CertPool, error) {
+	if path == "" {
+		return nil, nil
+	}
+	cas := x509.NewCertPool()
+	text, err := config.ReadFile(path)
+	if err == nil && !cas.AppendCertsFromPEM([]byte(config.DecodeText(text))) {
+		err = errors.New("it has no certificate in PEM format; give the cluster's ca.crt")
+	}
+	if err != nil {
+		return nil, usagef("-cacert %s: %w", config.Quote(path), err)
+	}
+	return cas, nil
+}
+
+// member returns the client for another member of the cluster.
+func (t *target) member(n apitypes.Node) client.Client {
+	c, known := t.members[n]
+	if !known {
+		u, token := url.URL{Scheme: cmp.Or(n.Scheme, "http"), Host: n.Address}, t.token
+		if t.byURL && u.Scheme == "http" && strings.HasPrefix(t.node.URL(), "https:") {
+			token = "" // the user chose TLS, so the token must not travel in plain text
+		}
+		c = t.connect(u, token)
+		t.members[n] = c
+	}
+	return c
+}
+
+func (t *target) connect(u url.URL, token string) client.Client {
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: t.cas}
+	switch {
+	case t.certificates != nil && t.cas != nil:
+		tlsConfig.Certificates = t.certificates.ClientConfig("").Certificates
+	case t.certificates != nil:
+		tlsConfig = t.certificates.CommandConfig(u.Hostname())
+	}
+	c := client.New(client.Config{URL: u, TLS: tlsConfig, Token: token, Conns: loadClients})
+	c.Timeout = requestTimeout
+	return c
+}
+
+// withAdvice says which flag or variable would get a refused request through.
+func withAdvice(err error) error {
+	refusal, _ := errors.AsType[*client.StatusError](err)
+	_, unknownCA := errors.AsType[x509.UnknownAuthorityError](err)
+	switch {
+	case unknownCA:
+		return fmt.Errorf("%w; give the cluster's ca.crt with -cacert", err)
+	case strings.Contains(err.Error(), "tls: certificate required"):
+		return fmt.Errorf("%w; give a client's certificate with -certs", err)
+	case refusal == nil:
+	case strings.Contains(refusal.Message, "this port speaks TLS"):
+		return fmt.Errorf("%s speaks TLS: run this command with the node's -certs or -config flag, or with -cacert and an https URL", refusal.Address)
+	case refusal.Status == http.StatusUnauthorized:
+		return fmt.Errorf("%s requires a valid token: set %s; 'estorajed token' creates tokens", refusal.Address, config.TokenVariable)
+	case refusal.Status == http.StatusForbidden && strings.HasPrefix(refusal.Message, "the token "):
+		return fmt.Errorf("%w; put another token into %s", err, config.TokenVariable)
+	}
+	return err
+}
