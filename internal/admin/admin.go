@@ -1,7 +1,7 @@
-// Package admin serves the commands that change the cluster. The API port is open to all clients, so these commands use
-// a separate listener that is reachable only from this machine. The same listener serves Go's profiles.
+// Package admin serves the commands that change the cluster, on a listener that is reachable only from this machine.
+// The API offers the same routes to clients that have a token with the admin scope.
 //
-// Handler defines the routes. node/commands.go carries the commands out, and cli/change.go sends them.
+// Routes defines the routes. node/commands.go carries the commands out, and cli/change.go sends them.
 package admin
 
 import (
@@ -64,9 +64,16 @@ func Serve(ctx context.Context, l net.Listener, c Commands) error {
 	return nil
 }
 
-// Handler returns the HTTP handler for all admin routes. A request may name the intended cluster with ?cluster=ID. The
-// handler refuses the request if this node's cluster has another id.
+// Handler returns the handler of the admin port: the commands and Go's profiles, for local programs only.
 func Handler(c Commands) http.Handler {
+	routes := Routes(c)
+	addProfiles(routes)
+	return localOnly(routes)
+}
+
+// Routes returns the routes of the commands, without any guard. A request may name the intended cluster with
+// ?cluster=ID. It is refused if this node's cluster has another id.
+func Routes(c Commands) *http.ServeMux {
 	routes := http.NewServeMux()
 	add := func(pattern string, fn func(r *http.Request) (string, error)) {
 		routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
@@ -113,8 +120,10 @@ func Handler(c Commands) http.Handler {
 	add("POST /_cluster/pause", clusterCommand(c.Pause))
 	add("POST /_cluster/resume", clusterCommand(c.Resume))
 	add("POST /_cluster/cancel", clusterCommand(c.Cancel))
-	addProfiles(routes)
-	return localOnly(routes)
+	routes.HandleFunc("POST /_cluster/", func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, http.StatusNotFound, "error", "there is no such command; nothing was changed")
+	})
+	return routes
 }
 
 // addProfiles serves Go's profiles under /debug/pprof/. A profile that takes longer than the port's WriteTimeout extends

@@ -99,6 +99,8 @@ type Config struct {
 	// Remove implements DELETE /_nodes/delete/{node}. The named node hands its partitions to other nodes and leaves the
 	// cluster. Remove returns a status message, or the reason for a refusal.
 	Remove func(ctx context.Context, node string) (string, error)
+	// Commands handles POST /_cluster/..., the commands that change the cluster.
+	Commands http.Handler
 }
 
 // Limits bound the time and memory that clients can use. A field that is zero takes its default value.

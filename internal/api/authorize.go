@@ -59,7 +59,7 @@ func readMetrics(x *exchange) error {
 // admin allows tokens with the scope admin. If the server has no tokens, it allows only clients on the same machine.
 func admin(x *exchange) error {
 	if x.server.config.Tokens == nil && !x.isLocal() {
-		return refuse(http.StatusForbidden, ReasonBadRequest, "only a client on the node's own machine may request a removal, and it must connect without a proxy; nothing was done")
+		return refuse(http.StatusForbidden, ReasonBadRequest, "without tokens, only a client on the node's own machine may change the cluster, and it must connect without a proxy; nothing was done")
 	}
 	return x.checkToken(func(t *security.Token) error {
 		if !t.Admin {

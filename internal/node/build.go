@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
@@ -70,7 +71,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
 		Nodes:  n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
-		Remove: commands{n}.Remove,
+		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics,
 	})
 }

@@ -6,9 +6,14 @@ import (
 	"net/netip"
 )
 
-// Commands that change the cluster use the admin port (package admin). As an exception, the public API also offers
-// the removal of a node. Removal requires a token with the admin scope. If the server is configured without tokens, the
-// client must instead be on the server's machine.
+// These endpoints change the cluster. They require a token with the admin scope. If the server is configured without
+// tokens, the client must instead be on the server's machine.
+
+// command answers POST /_cluster/..., as the admin port does (package admin).
+func (x *exchange) command() error {
+	x.server.config.Commands.ServeHTTP(x, x.request.WithContext(x.ctx))
+	return nil
+}
 
 // remove answers DELETE /_nodes/delete/{node}: the named node hands its partitions to the other nodes and leaves the
 // cluster.
