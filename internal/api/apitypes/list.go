@@ -1,0 +1,18 @@
+package apitypes
+
+// A ListEntry is one element of "keys" in the JSON form of /_keys. A folder has only Key, Path and Folder. A damaged key
+// has only Key, Path and Damaged.
+type ListEntry struct {
+	Key     string `json:"key"`  // for people; bytes that are not UTF-8 appear as U+FFFD
+	Path    string `json:"path"` // the exact key, percent-encoded as in the plain list
+	Folder  bool   `json:"folder,omitempty"`
+	Size    *int64 `json:"size,omitempty"`
+	Type    string `json:"content_type,omitempty"` // as stored; empty if the writer gave none
+	ETag    string `json:"etag,omitempty"`
+	Time    string `json:"written,omitempty"` // RFC 3339, by the nodes' clocks
+	Damaged bool   `json:"damaged,omitempty"` // no intact copy is known
+}
+
+// ListWarningHeader is set on a list if every replica of some keys has lost files, so that keys may be missing. If that
+// is found only after the headers were sent, it is a trailer.
+const ListWarningHeader = "Estorajed-Warning"

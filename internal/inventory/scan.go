@@ -1,0 +1,64 @@
+package inventory
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// Limits of one Scan.
+const (
+	ScanEntriesMax = 4096
+	ScanBytesMax   = 512 << 10 // of keys and types together; the last entry may exceed it
+)
+
+// A ScanRequest asks a node's index for its entries in key order.
+type ScanRequest struct {
+	Prefix string // only keys that begin with it
+	From   string // only keys that are not below it
+	// With a Delimiter, the scan shows a folder's entries up to and including its first value, and then skips the rest
+	// of that folder. See Folder.
+	Delimiter string
+	Limit     int // 1 to ScanEntriesMax
+}
+
+// A Scan answers a ScanRequest. It has an entry for every record that the node had accepted before the scan began, from
+// the request's From up to End. Tombstones are entries, too.
+type Scan struct {
+	Entries []Summary // ascending by key
+	End     string    // exclusive, and above From; "" if the scan reached the end of the prefix
+	Suspect []LeafID  // in these leaves, records may be missing or outdated
+}
+
+// A Summary is what the index keeps of a record. If the node cannot vouch for its copy, Ballot is zero.
+type Summary struct {
+	Key             key.Key
+	Kind            register.Kind
+	Ballot, Version register.Stamp
+	Length          int64
+	Type            string // the stored content type, or ""
+}
+
+// ErrIndexBuilding is the answer to a ScanRequest while the node builds its index.
+var ErrIndexBuilding = errors.New("its index of keys is being built")
+
+// Folder returns k up to and including the first delimiter after the prefix. It returns "" if there is none.
+func Folder(k, prefix, delimiter string) string {
+	rest, found := strings.CutPrefix(k, prefix)
+	if i := strings.Index(rest, delimiter); found && delimiter != "" && i >= 0 {
+		return k[:len(prefix)+i+len(delimiter)]
+	}
+	return ""
+}
+
+// PrefixEnd returns the least string that is above all strings with the prefix. It returns "" if there is none.
+func PrefixEnd(prefix string) string {
+	for i := len(prefix) - 1; i >= 0; i-- {
+		if prefix[i] != 0xff {
+			return prefix[:i] + string([]byte{prefix[i] + 1})
+		}
+	}
+	return ""
+}
