@@ -15,7 +15,8 @@ description: |
   when it is on stable storage at a majority of the key's replicas.
   .
   Installing starts nothing: a node is configured in
-  /etc/estorajed/estorajed.yaml first.
+  /etc/estorajed/estorajed.yaml first. The manual begins at
+  /usr/share/doc/estorajed/packaging/README.md.
 umask: 0o022
 depends: [systemd]
 contents:
@@ -33,6 +34,11 @@ contents:
   - {src: dashboards/prometheus/rules.yml, dst: /usr/share/estorajed/prometheus/rules.yml, file_info: {mode: 0644}}
   - {src: packaging/deb/prometheus.yml, dst: /usr/share/estorajed/prometheus/prometheus.yml, file_info: {mode: 0644}}
   - {src: bin/deb/estorajed.8.gz, dst: /usr/share/man/man8/estorajed.8.gz, file_info: {mode: 0644}}
+  # The manual keeps the layout of the repository, so that its links resolve. Compressed pages would break them.
+  - {src: packaging/README.md, dst: /usr/share/doc/estorajed/packaging/README.md, file_info: {mode: 0644}}
+  - {src: packaging/docs/*.md, dst: /usr/share/doc/estorajed/packaging/docs/, file_info: {mode: 0644}}
+  - {src: dashboards/*.md, dst: /usr/share/doc/estorajed/dashboards/, file_info: {mode: 0644}}
+  - {src: ../../../estorajed/Caddyfile, dst: /usr/share/doc/estorajed/packaging/Caddyfile, type: symlink}
   - {src: packaging/deb/copyright, dst: /usr/share/doc/estorajed/copyright, file_info: {mode: 0644}}
   - {src: bin/deb/modules.gz, dst: /usr/share/doc/estorajed/modules.gz, file_info: {mode: 0644}}
   - {src: bin/deb/changelog.Debian.gz, dst: /usr/share/doc/estorajed/changelog.Debian.gz, file_info: {mode: 0644}}

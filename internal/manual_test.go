@@ -1,0 +1,133 @@
+package internal_test
+
+import (
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Paths in this file are relative to the root of the repository.
+const (
+	manualContents = "packaging/README.md"
+	manualPages    = "packaging/docs/*"
+	maxPageBytes   = 20_000
+	installedDocs  = "/usr/share/doc/estorajed"
+)
+
+func TestManualPagesAreShort(t *testing.T) {
+	for _, page := range append(repoFiles(t, manualPages), manualContents) {
+		if size := len(repoText(t, page)); size > maxPageBytes {
+			t.Errorf("%s has %d bytes, want at most %d: give one of its topics a page of its own", page, size, maxPageBytes)
+		}
+	}
+}
+
+func TestContentsListEveryPage(t *testing.T) {
+	listed := linkedFiles(manualContents, repoText(t, manualContents))
+	for _, page := range repoFiles(t, manualPages) {
+		if !slices.Contains(listed, page) {
+			t.Errorf("%s does not list %s", manualContents, page)
+		}
+	}
+}
+
+func TestPackageShipsEveryPage(t *testing.T) {
+	installed := packageContents(t)
+	for _, page := range append(repoFiles(t, manualPages), manualContents) {
+		if target := path.Join(installedDocs, page); installed[target] != page {
+			t.Errorf("the package does not install %s as %s", page, target)
+		}
+	}
+}
+
+func TestLinksResolveInThePackage(t *testing.T) {
+	installed := packageContents(t)
+	for target, source := range installed {
+		if path.Ext(target) != ".md" {
+			continue
+		}
+		for _, linked := range linkedFiles(target, repoText(t, source)) {
+			if installed[linked] == "" {
+				t.Errorf("%s links to %s, which the package lacks: ship that file, or name it without a link", source, linked)
+			}
+		}
+	}
+}
+
+// Without -f, curl exits with 0 on any status, so a script takes a refused write for a stored one.
+func TestCurlRecipesFailOnErrors(t *testing.T) {
+	recipe := regexp.MustCompile(`(?m)^    (?:.*[ (])?curl .*`)
+	fails := regexp.MustCompile(`curl (-f|--fail)|%\{http_code\}`)
+	for _, page := range append(repoFiles(t, manualPages), "README.md") {
+		for _, line := range recipe.FindAllString(repoText(t, page), -1) {
+			if !fails.MatchString(line) {
+				t.Errorf("%s: begin with 'curl -f' or 'curl --fail-with-body', or check %%{http_code}:\n%s", page, line)
+			}
+		}
+	}
+}
+
+// packageContents maps each path that the Debian package installs to its source in the repository. A symbolic link has
+// the source of the file that it points to.
+func packageContents(t *testing.T) map[string]string {
+	t.Helper()
+	var config struct {
+		Contents []struct{ Src, Dst, Type string }
+	}
+	if err := yaml.Unmarshal([]byte(repoText(t, "packaging/deb/nfpm.yaml")), &config); err != nil {
+		t.Fatal(err)
+	}
+	installed, symlinks := map[string]string{}, map[string]string{}
+	for _, entry := range config.Contents {
+		switch {
+		case entry.Type == "symlink":
+			symlinks[entry.Dst] = path.Join(path.Dir(entry.Dst), entry.Src)
+		case strings.HasSuffix(entry.Dst, "/"):
+			for _, file := range repoFiles(t, entry.Src) {
+				installed[entry.Dst+path.Base(file)] = file
+			}
+		default:
+			installed[entry.Dst] = entry.Src
+		}
+	}
+	for link, target := range symlinks {
+		installed[link] = installed[target]
+	}
+	return installed
+}
+
+// linkedFiles returns the files that the relative links in text point to, if text is stored at page.
+func linkedFiles(page, text string) (files []string) {
+	for _, link := range regexp.MustCompile(`\]\(([^)#:\s]+)[)#]`).FindAllStringSubmatch(text, -1) {
+		files = append(files, path.Join(path.Dir(page), link[1]))
+	}
+	return files
+}
+
+// repoFiles returns the files that match a pattern. There must be at least one.
+func repoFiles(t *testing.T, pattern string) []string {
+	t.Helper()
+	files, err := filepath.Glob("../" + pattern)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no file matches %s: %v", pattern, err)
+	}
+	for i, file := range files {
+		files[i] = strings.TrimPrefix(filepath.ToSlash(file), "../")
+	}
+	return files
+}
+
+func repoText(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile("../" + file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
