@@ -1,7 +1,6 @@
 package internal_test
 
 import (
-	"os"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -10,6 +9,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/estorajed/estorajed/internal/config"
 )
 
 // Paths in this file are relative to the root of the repository.
@@ -60,6 +61,21 @@ func TestLinksResolveInThePackage(t *testing.T) {
 	}
 }
 
+func TestFirstDayConfigurationIsValid(t *testing.T) {
+	_, rest, _ := strings.Cut(repoText(t, "packaging/docs/first-day.md"), "```yaml\n")
+	file, _, _ := strings.Cut(rest, "```")
+	c, err := config.Parse(config.Sources{
+		Environ:  []string{"ESTORAJED_CONFIG=first-day.yaml"},
+		ReadFile: func(string) ([]byte, error) { return []byte(file), nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if len(c.InitialCluster) != 3 || c.Certificates == "" || c.TokenFile == "" {
+		t.Errorf("want three nodes, certificates and a token file in:\n%s", file)
+	}
+}
+
 // Without -f, curl exits with 0 on any status, so a script takes a refused write for a stored one.
 func TestCurlRecipesFailOnErrors(t *testing.T) {
 	recipe := regexp.MustCompile(`(?m)^    (?:.*[ (])?curl .*`)
@@ -77,14 +93,14 @@ func TestCurlRecipesFailOnErrors(t *testing.T) {
 // the source of the file that it points to.
 func packageContents(t *testing.T) map[string]string {
 	t.Helper()
-	var config struct {
+	var nfpm struct {
 		Contents []struct{ Src, Dst, Type string }
 	}
-	if err := yaml.Unmarshal([]byte(repoText(t, "packaging/deb/nfpm.yaml")), &config); err != nil {
+	if err := yaml.Unmarshal([]byte(repoText(t, "packaging/deb/nfpm.yaml")), &nfpm); err != nil {
 		t.Fatal(err)
 	}
 	installed, symlinks := map[string]string{}, map[string]string{}
-	for _, entry := range config.Contents {
+	for _, entry := range nfpm.Contents {
 		switch {
 		case entry.Type == "symlink":
 			symlinks[entry.Dst] = path.Join(path.Dir(entry.Dst), entry.Src)
@@ -104,8 +120,10 @@ func packageContents(t *testing.T) map[string]string {
 
 // linkedFiles returns the files that the relative links in text point to, if text is stored at page.
 func linkedFiles(page, text string) (files []string) {
-	for _, link := range regexp.MustCompile(`\]\(([^)#:\s]+)[)#]`).FindAllStringSubmatch(text, -1) {
-		files = append(files, path.Join(path.Dir(page), link[1]))
+	for _, link := range linksOf(text) {
+		if file, _, _ := strings.Cut(link, "#"); file != "" {
+			files = append(files, path.Join(path.Dir(page), file))
+		}
 	}
 	return files
 }
@@ -125,9 +143,5 @@ func repoFiles(t *testing.T, pattern string) []string {
 
 func repoText(t *testing.T, file string) string {
 	t.Helper()
-	text, err := os.ReadFile("../" + file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
+	return readPage(t, "../"+file)
 }
