@@ -37,7 +37,7 @@ func (r Result) String() string { return [...]string{"ok", "refused", "failed", 
 
 // A Request is what a client has sent, with the outcome.
 type Request struct {
-	Kind         string // get, put, delete, if-match, if-absent
+	Kind         string // get, put, delete, if-match, if-absent, or ListKind
 	Key          string
 	Server       string // host:port
 	Description  string // a description of the request and its answer; set only by a HistoryClient
@@ -58,11 +58,13 @@ type Recorder struct {
 	timeout       time.Duration
 	unknownCounts []atomic.Int64
 	Clients       int
+	Lists         bool          // the clients list the keys, too; set it before they run
 	lastValueID   atomic.Uint64 // each put increments this counter and writes the result as its value
 
-	mu     sync.Mutex // guards the fields below
-	ops    []porcupine.Operation
-	Causes map[string]int // failed requests by cause
+	mu        sync.Mutex // guards the fields below
+	ops       []porcupine.Operation
+	malformed error          // the first list that was wrong in itself
+	Causes    map[string]int // failed requests by cause
 }
 
 // NewRecorder starts an era with the given number of keys. The timeout applies to each request.
@@ -74,7 +76,7 @@ func NewRecorder(era string, keys int, timeout time.Duration) *Recorder {
 // writes a visualization to dir. All clients must have stopped.
 func (rec *Recorder) CheckLinearizable(dir string) error {
 	ops, _ := rec.Operations()
-	return CheckLinearizable(ops, dir)
+	return errors.Join(rec.malformed, CheckLinearizable(ops, dir))
 }
 
 // Operations returns the history. An operation with an unknown outcome may still take effect, so it gets an end time
@@ -115,13 +117,17 @@ type version struct {
 	etag  string
 }
 
+const listOneIn = 20 // of a HistoryClient's requests
+
 // Run sends requests until ctx ends. Between requests it waits for a random time of up to maxPause, or up to
 // maxBackoff after a failure. These waits keep the history short enough for porcupine to check.
 func (c *HistoryClient) Run(ctx context.Context, maxPause, maxBackoff time.Duration) {
 	for ctx.Err() == nil {
 		wait := maxPause
 		n := c.rng.IntN(len(c.recorder.unknownCounts))
-		if !c.do(context.WithoutCancel(ctx), operationKinds[c.rng.IntN(len(operationKinds))], n, c.recorder.generation(n)) {
+		if c.recorder.Lists && c.rng.IntN(listOneIn) == 0 {
+			c.list(context.WithoutCancel(ctx), c.rng.IntN(3) == 0)
+		} else if !c.do(context.WithoutCancel(ctx), operationKinds[c.rng.IntN(len(operationKinds))], n, c.recorder.generation(n)) {
 			wait = maxBackoff
 		}
 		select {
@@ -149,7 +155,12 @@ func (c *HistoryClient) ReadAll(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return Await(ctx, func() error {
+		if rec.Lists && !c.list(ctx, false) {
+			return fmt.Errorf("cannot list the keys at server %s", c.client.Host)
+		}
+		return nil
+	})
 }
 
 // RandomDuration returns a random duration below d.
@@ -199,6 +210,7 @@ func (c *HistoryClient) do(ctx context.Context, kind history.Kind, n, generation
 		resp, err = c.client.Delete(ctx, op.Key)
 	default:
 		op.Value = rec.lastValueID.Add(1)
+		header = append(header, "Content-Type", fmt.Sprint(numberedType, op.Value))
 		resp, err = c.client.Put(ctx, op.Key, strconv.FormatUint(op.Value, 10), header...)
 	}
 	ended := time.Now()

@@ -132,6 +132,11 @@ func (l *KeyLedger) MayBeAbsent() bool {
 	return !l.Acked.Present || slices.ContainsFunc(l.openWrites, func(s state) bool { return !s.Present })
 }
 
+// MayBePresent reports whether a read may show a value: the key has one, or an open write is a put.
+func (l *KeyLedger) MayBePresent() bool {
+	return l.Acked.Present || slices.ContainsFunc(l.openWrites, func(s state) bool { return s.Present })
+}
+
 // BeginWrite records the start of a put, or of a delete if present is false. The write is open until AckWrite or
 // RejectWrite is called.
 func (l *KeyLedger) BeginWrite(present bool) state {

@@ -17,6 +17,8 @@ import (
 // ledger of the client's own writes (one KeyLedger per key). The client's methods are not safe for concurrent use,
 // except Keys.
 type LedgerClient struct {
+	Lists bool // it lists its keys, too, now and then and in Audit
+
 	clients       []Client // used round-robin
 	ledgers       []*KeyLedger
 	prefix        string
@@ -49,6 +51,8 @@ const (
 	ledgerDeletePercent    = 10
 )
 
+const ledgerListOneIn = 50
+
 // Run sends requests until ctx ends or an answer violates a guarantee of the product. Between requests it waits for a
 // random time of up to maxPause, or up to maxBackoff after a failure.
 func (lc *LedgerClient) Run(ctx context.Context, maxPause, maxBackoff time.Duration) error {
@@ -69,6 +73,9 @@ func (lc *LedgerClient) Run(ctx context.Context, maxPause, maxBackoff time.Durat
 }
 
 func (lc *LedgerClient) step(ctx context.Context, c Client) error {
+	if lc.Lists && lc.rng.IntN(ledgerListOneIn) == 0 {
+		return lc.checkList(ctx, c)
+	}
 	roll := lc.rng.IntN(100)
 	if roll >= ledgerReadPercent+ledgerOverwritePercent+ledgerDeletePercent && len(lc.ledgers) < lc.keyLimit || len(lc.ledgers) == 0 {
 		ledger := &KeyLedger{Key: fmt.Sprintf("%s%d", lc.prefix, len(lc.ledgers))}
@@ -145,6 +152,18 @@ func (lc *LedgerClient) Audit(ctx context.Context, s Server) error {
 	c := NewClient(s, 1)
 	defer c.API.CloseIdleConnections()
 	var errs []error
+	if lc.Lists {
+		var v Violation
+		errs = append(errs, Await(ctx, func() error {
+			if err := lc.checkList(ctx, c); !errors.As(err, &v) {
+				return err
+			}
+			return nil
+		}))
+		if v != "" {
+			errs = append(errs, v)
+		}
+	}
 	for _, ledger := range lc.ledgers {
 		var v Violation
 		err := Await(ctx, func() error {

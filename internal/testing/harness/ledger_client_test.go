@@ -2,15 +2,20 @@ package harness
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
 
 // A faultyStore is an in-memory store in which a test can drop or corrupt values.
@@ -21,6 +26,7 @@ type faultyStore struct {
 	values    map[string]string
 	failOneIn int // if set to n > 0, every n-th write gets status 500, whether or not it was applied
 	writes    int
+	editList  func(keys []string) []string // if not nil, it falsifies lists
 }
 
 func newFaultyStore(t *testing.T) *faultyStore {
@@ -37,6 +43,10 @@ func (s *faultyStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := r.URL.Path
+	if key == "/_keys" {
+		s.list(w)
+		return
+	}
 	old, found := s.values[key]
 	if r.Method == http.MethodGet {
 		if !found {
@@ -61,6 +71,46 @@ func (s *faultyStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
 	case !found:
 		w.WriteHeader(http.StatusCreated)
+	}
+}
+
+func (s *faultyStore) list(w io.Writer) {
+	keys := slices.Sorted(maps.Keys(s.values))
+	if s.editList != nil {
+		keys = s.editList(keys)
+	}
+	var page struct{ Keys []apitypes.ListEntry }
+	for _, key := range keys {
+		page.Keys = append(page.Keys, apitypes.ListEntry{Key: key[1:]})
+	}
+	_ = json.NewEncoder(w).Encode(page)
+}
+
+func TestLedgerClientDetectsWrongLists(t *testing.T) {
+	for want, edit := range map[string]func([]string) []string{
+		"":                   nil,
+		": false":            func(keys []string) []string { return keys[1:] },
+		"out of order":       func(keys []string) []string { return append(keys, keys[0]) },
+		"no client wrote it": func(keys []string) []string { return append(keys, "/cold/x") },
+	} {
+		s := newFaultyStore(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		requests := 0
+		lc := NewLedgerClient([]Server{s}, "cold/", 50, RequestTimeout, rand.New(rand.NewPCG(1, 0)), func(Request) {
+			if requests++; requests == 200 {
+				cancel()
+			}
+		})
+		lc.Lists = true
+		if err := lc.Run(ctx, time.Microsecond, time.Microsecond); err != nil {
+			t.Fatal(err)
+		}
+		s.mu.Lock()
+		s.editList = edit
+		s.mu.Unlock()
+		if err := lc.Audit(t.Context(), s); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("Audit returned %v, want %q", err, want)
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ package history
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"time"
 
@@ -26,10 +27,14 @@ const (
 	PutIfAbsent
 	Delete
 	DeleteIfMatch
+	List // what a list showed of one key; it counts as a read that lasted as long as the list
 )
 
+// SomeValue is the Got of a list that shows that a key has a value, but not which.
+const SomeValue = math.MaxUint64
+
 func (k Kind) String() string {
-	return [...]string{"GET", "PUT", "PUT If-Match", "PUT If-None-Match: *", "DELETE", "DELETE If-Match"}[k]
+	return [...]string{"GET", "PUT", "PUT If-Match", "PUT If-None-Match: *", "DELETE", "DELETE If-Match", "LIST"}[k]
 }
 
 // IsPut reports whether operations of this kind write a value.
@@ -56,7 +61,7 @@ type Operation struct {
 	Value    uint64 // for a put: the number of the value to write
 	Expected uint64 // for If-Match: the number of the value that the key must have; 0 never matches
 	Result   Result
-	Got      uint64 // for a successful read: the number of the value returned
+	Got      uint64 // for a successful read or a list: the number of the value returned
 	Created  bool   // the write succeeded, and the key is known to have had no value before
 	Replaced bool   // the write succeeded, and is known to have replaced a value
 }
@@ -70,7 +75,9 @@ func (o *Operation) String() string {
 		s += fmt.Sprintf(" (expects %d)", o.Expected)
 	}
 	switch {
-	case o.Kind == Get && o.Result == Done:
+	case o.Got == SomeValue:
+		return s + " -> some value"
+	case (o.Kind == Get || o.Kind == List) && o.Result == Done:
 		return fmt.Sprintf("%s -> %d", s, o.Got)
 	case o.Created:
 		return s + ": created"
@@ -83,8 +90,8 @@ func (o *Operation) String() string {
 func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	holds := true // whether the operation's condition holds
 	switch o.Kind {
-	case Get:
-		return o.Got == current, current
+	case Get, List:
+		return o.Got == current || o.Got == SomeValue && current != 0, current
 	case PutIfMatch, DeleteIfMatch:
 		holds = current != 0 && current == o.Expected
 	case PutIfAbsent:

@@ -23,6 +23,9 @@ func TestCheck(t *testing.T) {
 	get := func(call, ret int64, value uint64) porcupine.Operation {
 		return op(call, ret, Operation{Kind: Get, Got: value, Result: Done})
 	}
+	list := func(call, ret int64, value uint64) porcupine.Operation {
+		return op(call, ret, Operation{Kind: List, Got: value, Result: Done})
+	}
 	del := func(call, ret int64, result Result) porcupine.Operation {
 		return op(call, ret, Operation{Kind: Delete, Result: result})
 	}
@@ -33,6 +36,9 @@ func TestCheck(t *testing.T) {
 		linearizable bool
 	}{
 		{"sequential operations", []porcupine.Operation{put(1, 2, 7, true), get(3, 4, 7), put(5, 6, 8, false), get(7, 8, 8)}, true},
+		{"lists show what reads would", []porcupine.Operation{list(1, 2, 0), put(3, 4, 7, true), list(5, 6, 7), list(7, 8, SomeValue)}, true},
+		{"a list lacks a key", []porcupine.Operation{put(1, 2, 7, true), list(3, 4, 0)}, false},
+		{"a list shows a deleted key", []porcupine.Operation{put(1, 2, 7, true), del(3, 4, Done), list(5, 6, SomeValue)}, false},
 		{"an old value", []porcupine.Operation{put(1, 2, 7, true), put(3, 4, 8, false), get(5, 6, 7)}, false},
 		{"a lost value", []porcupine.Operation{put(1, 2, 7, true), get(3, 4, 0)}, false},
 		{"a value that was read and then disappeared", []porcupine.Operation{put(1, 9, 7, true), get(2, 3, 7), get(4, 5, 0)}, false},

@@ -185,6 +185,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.printf("step %d: %v", n, s)
 	c.requests = nil
 	history := harness.NewRecorder(strconv.Itoa(n), hotKeysPerStep, clientTimeout)
+	history.Lists = true
 	clientCtx, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	addClients := func(server harness.Server, count int, unaffected bool) {

@@ -164,6 +164,7 @@ func (o options) runChild(ctx context.Context, out io.Writer) error {
 	for i := range ledgerClients {
 		endpoints := append([]harness.Server{balancer}, servers...)
 		c.ledgers = append(c.ledgers, harness.NewLedgerClient(endpoints, fmt.Sprintf("cold/%d/", i), ledgerKeys, clientTimeout, c.newRNG(i, 3), c.requestRecorder(false, true)))
+		c.ledgers[i].Lists = true
 	}
 	err = c.run(ctx, steps, time.Duration(o.seconds)*time.Second)
 	if ctx.Err() != nil {

@@ -36,6 +36,9 @@ func longestOutage(requests []clientRequest, from, to time.Time) time.Duration {
 	}
 	sorted := slices.SortedFunc(slices.Values(requests), func(a, b clientRequest) int { return a.Ended.Compare(b.Ended) })
 	for _, req := range sorted {
+		if req.Kind == harness.ListKind {
+			continue
+		}
 		// When too many writes to a key have an unknown outcome, the clients replace it with a new key. The two keys
 		// differ only after the last slash, and count as one key here.
 		keyDir := path.Dir(req.Key)
