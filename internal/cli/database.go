@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -45,15 +44,4 @@ func runReadDatabase(name string, stderr io.Writer) int {
 		return exitFailure
 	}
 	return exitSuccess
-}
-
-// selfExecutable returns the path of the running program. Where /proc exists, the path stays valid even after an upgrade
-// has replaced the file on disk.
-func selfExecutable() string {
-	const inProc = "/proc/self/exe"
-	if _, err := os.Stat(inProc); err == nil {
-		return inProc
-	}
-	path, _ := os.Executable() // without a path, the child does not start, and findDamage reports nothing
-	return path
 }

@@ -214,5 +214,6 @@ estorajed status
 .BR journalctl (1),
 .BR systemctl (1)
 .PP
-https://github.com/estorajed/estorajed
+The manual begins at
+.IR /usr/share/doc/estorajed/packaging/README.md .
 `
