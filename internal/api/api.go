@@ -2,8 +2,8 @@
 // operation's outcome into a status, headers and a message.
 //
 // The key is the request's path without its first slash, percent-decoded once and otherwise unchanged: `a`, `a/`,
-// `a//b`, `..` and `a/../b` are five different keys. The router handles only the reserved paths: `/metrics`, and all
-// paths that begin with `/_`. It neither cleans paths nor redirects. Values stream in both directions through one
+// `a//b`, `..` and `a/../b` are five different keys. The reserved paths are not keys: `/metrics`, and all paths that
+// begin with `/_`. The router neither cleans paths nor redirects. Values stream in both directions through one
 // buffer of size chunkBytes, so memory per request does not grow with a value's size.
 //
 // Every check that does not need the body runs before the server starts reading the body. A client that sends
