@@ -41,7 +41,8 @@ func layers() map[string][]string {
 		"security":      {"socket"},
 		"socket":        {},
 		// services: the logic; each service reaches the mechanisms only through interfaces of its own
-		"replica":     {"key", "ring", "register"},
+		"replica":     {"key", "ring", "register", "inventory"},
+		"listing":     {"key", "ring", "register", "inventory"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory"},
 		"rebalance":   {"ring", "inventory"},

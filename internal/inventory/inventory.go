@@ -29,6 +29,9 @@ type LeafID struct {
 	Partition, Leaf int
 }
 
+// LeafCount is the number of leaves in a partition's digest.
+const LeafCount = 256
+
 // LeafOf returns the leaf of a key, given the number of leaves. It uses the low bits of the hash, because the high bits
 // choose the partition.
 func LeafOf(hash uint64, leaves int) int { return int(hash % uint64(leaves)) }

@@ -62,3 +62,14 @@ func PrefixEnd(prefix string) string {
 	}
 	return ""
 }
+
+// A ScanAnswer is a Scan as a replica gives it to a list. It says where the replica has a vote.
+type ScanAnswer struct {
+	// Epoch is the epoch of the replica's ring table. If it differs from the list's epoch, the other fields are empty.
+	Epoch    uint64
+	Abstains []int // partitions that the replica holds, but in which it has no vote now
+	Scan
+}
+
+// ErrScanUnsupported says that a node runs a release that has no index of keys.
+var ErrScanUnsupported = errors.New("its release cannot list keys")

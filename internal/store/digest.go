@@ -7,7 +7,7 @@ import (
 )
 
 // leafCount is the number of leaves of one partition's digest; a power of two.
-const leafCount = 256
+const leafCount = inventory.LeafCount
 
 // partition is the in-memory summary of one partition's records. It covers all synced journal entries and no pending
 // ones.
