@@ -6,6 +6,8 @@ import (
 	"net/http"
 )
 
+const baselineRounds = 12 // rounds in each repetition
+
 // measureAgainstBaseline compares the CPU time per write of two builds: the current one and the one given by -baseline.
 // Even two clusters of the same build can differ in speed. To average that out, each repetition starts new clusters.
 func (b *bench) measureAgainstBaseline(ctx context.Context) error {
@@ -53,5 +55,5 @@ func (b *bench) compareWithBaseline(ctx context.Context, conns, repetition int, 
 	if err != nil {
 		return cpuComparison{}, err
 	}
-	return b.compareCPU(ctx, operation{method: http.MethodPost}, conns, sides, idle, writeRounds, b.duration/2)
+	return b.compareCPU(ctx, operation{method: http.MethodPost}, conns, sides, idle, baselineRounds, b.duration/2)
 }

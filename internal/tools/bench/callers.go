@@ -40,7 +40,11 @@ func (l load) runCallers(ctx context.Context, newSender func(i int) func(ctx con
 	for _, c := range callers {
 		latencies = append(latencies, c.latencies...)
 	}
-	return summarize(latencies, elapsed, cpuUsed), nil
+	r := summarize(latencies, elapsed, cpuUsed)
+	if l.AllLatencies {
+		r.All = latencies
+	}
+	return r, nil
 }
 
 // sendLoop sends one request after the other until the load is over.
@@ -52,7 +56,7 @@ func (c *caller) sendLoop(ctx context.Context, start time.Time) error {
 		}
 		n := c.First + sent - 1
 		if c.Keys > 0 {
-			n = c.rng.IntN(c.Keys)
+			n = c.First + c.rng.IntN(c.Keys)
 		}
 		if err := c.send(ctx, keyName(n)); err != nil {
 			return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"net/http"
@@ -60,7 +61,8 @@ func (b *bench) compareWithBare(ctx context.Context, l load, bare *bareServer, d
 	}
 	var bareRounds, daemonRounds rounds
 	for range b.rounds {
-		if err := bareRounds.add(b.runLoad(ctx, bareLoad)); err != nil {
+		// An idle daemon uses processor time, so it leaves the core to the bare server. An idle bare server uses none.
+		if err := errors.Join(moveToCore(d.PID(), generatorCore), bareRounds.add(b.runLoad(ctx, bareLoad)), moveToCore(d.PID(), serverCore)); err != nil {
 			return "", err
 		}
 		before, err := scrapeMetric(d.URL("metrics"), "estorajed_journal_syncs_total", `result="ok"`)

@@ -27,10 +27,13 @@ type cpuComparison struct {
 // so it would pull all ratios towards 1. For each pause between loads, compareCPU therefore subtracts the idle use.
 // The parameter idle gives the idle use in milliseconds per second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
-	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 2}
+	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 4}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
 	requests := 0
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round
+		if err := isolate(s, sides); err != nil {
+			return c, err
+		}
 		r, err := b.runLoad(ctx, s.withTarget(l))
 		if err != nil {
 			return c, fmt.Errorf("%s: %w", s.name, err)
@@ -51,6 +54,9 @@ func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides [
 				cost := used - usedBefore[i] - idle*time.Since(loadEnded[i]).Seconds()
 				c.costs[i] = append(c.costs[i], cost/float64(requests))
 			}
+			if err := isolate(sides[i], sides); err != nil {
+				return c, err
+			}
 			if _, err := b.runLoad(ctx, sides[i].withTarget(l)); err != nil {
 				return c, fmt.Errorf("%s: %w", sides[i].name, err)
 			}
@@ -68,22 +74,28 @@ const idleSeconds = 9
 func idleCost(ctx context.Context, s *side) (float64, error) {
 	var costs []float64
 	for range idleSeconds {
-		before, err := s.cpuMillis()
+		used, err := s.cpuMillisDuring(ctx, time.Second)
 		if err != nil {
 			return 0, err
 		}
-		select {
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		case <-time.After(time.Second):
-		}
-		after, err := s.cpuMillis()
-		if err != nil {
-			return 0, err
-		}
-		costs = append(costs, after-before)
+		costs = append(costs, used)
 	}
 	return median(costs), nil
+}
+
+// cpuMillisDuring waits for the given time, and returns the CPU time that the side's servers used meanwhile.
+func (s *side) cpuMillisDuring(ctx context.Context, d time.Duration) (float64, error) {
+	before, err := s.cpuMillis()
+	if err != nil {
+		return 0, err
+	}
+	select {
+	case <-ctx.Done():
+		return 0, ctx.Err()
+	case <-time.After(d):
+	}
+	after, err := s.cpuMillis()
+	return after - before, err
 }
 
 // formatRatio formats a side's cost relative to the baseline, over one or more repetitions of a comparison. It shows:

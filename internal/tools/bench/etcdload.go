@@ -19,13 +19,12 @@ func (l load) runEtcd() (result, error) {
 		ctx, cancel = context.WithTimeout(ctx, l.Duration+responseTimeout)
 		defer cancel()
 	}
-	members := max(l.Hosts, 1)
-	clients := make([]*clientv3.Client, members)
+	clients := make([]*clientv3.Client, max(l.Hosts, 1))
 	if l.SeparateConns {
 		clients = make([]*clientv3.Client, l.Conns)
 	}
 	for i := range clients {
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{nodeURL(i%members, l.Port)}, Logger: zap.NewNop()})
+		client, err := clientv3.New(clientv3.Config{Endpoints: []string{nodeURL(l.hostOf(i), l.Port)}, Logger: zap.NewNop()})
 		if err != nil {
 			return result{}, err
 		}

@@ -22,6 +22,7 @@ import (
 type load struct {
 	Port          int
 	Hosts         int           // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
+	FirstHost     int           // index of the server that gets the first connection
 	Etcd          bool          // the servers are etcd members; the method POST stands for etcd's Put
 	SeparateConns bool          // with Etcd: open Conns connections, instead of one per member
 	Plain         bool          // use Go's HTTP client without TLS, instead of raw sockets
@@ -29,7 +30,7 @@ type load struct {
 	Method        string        // GET or POST
 	Eventual      bool          // GETs are eventually consistent
 	Conns         int           // concurrent connections; with Etcd, concurrent callers
-	Keys          int           // if set, key numbers are drawn at random from [0, Keys)
+	Keys          int           // if set, key numbers are drawn at random from [First, First+Keys)
 	First         int           // if Keys is 0, the key numbers are First, First+1, ...
 	Count         int           // number of requests; 0 means as many as fit into Duration
 	Duration      time.Duration // duration of the load; 0 means until Count is reached
@@ -52,10 +53,13 @@ type result struct {
 // rate returns the requests per second.
 func (r result) rate() float64 { return float64(r.Requests) / r.Elapsed.Seconds() }
 
+// hostOf returns the index of the server for the i-th connection.
+func (l load) hostOf(i int) int { return (l.FirstHost + i) % max(l.Hosts, 1) }
+
 // args returns l as the command line of 'bench load'.
 func (l load) args() []string {
 	return []string{
-		"load", "-port", strconv.Itoa(l.Port), "-hosts", strconv.Itoa(l.Hosts), fmt.Sprintf("-etcd=%v", l.Etcd), fmt.Sprintf("-apart=%v", l.SeparateConns),
+		"load", "-port", strconv.Itoa(l.Port), "-hosts", strconv.Itoa(l.Hosts), "-first-host", strconv.Itoa(l.FirstHost), fmt.Sprintf("-etcd=%v", l.Etcd), fmt.Sprintf("-apart=%v", l.SeparateConns),
 		"-method", l.Method, fmt.Sprintf("-eventual=%v", l.Eventual), "-conns", strconv.Itoa(l.Conns), "-keys", strconv.Itoa(l.Keys),
 		"-first", strconv.Itoa(l.First), "-count", strconv.Itoa(l.Count), "-length", l.Duration.String(), "-value", strconv.Itoa(l.ValueSize), fmt.Sprintf("-shed=%v", l.Shed), fmt.Sprintf("-list=%v", l.AllLatencies), fmt.Sprintf("-plain=%v", l.Plain), "-ca=" + l.CA,
 	}
@@ -67,6 +71,7 @@ func runGenerator(args []string) error {
 	flags := flag.NewFlagSet("load", flag.ContinueOnError)
 	flags.IntVar(&l.Port, "port", 0, "")
 	flags.IntVar(&l.Hosts, "hosts", 0, "")
+	flags.IntVar(&l.FirstHost, "first-host", 0, "")
 	flags.BoolVar(&l.Etcd, "etcd", false, "")
 	flags.BoolVar(&l.SeparateConns, "apart", false, "")
 	flags.StringVar(&l.Method, "method", "GET", "")
@@ -100,7 +105,7 @@ func runGenerator(args []string) error {
 
 const (
 	keyDigits           = 9
-	maxResponseBytes    = 64 << 10         // largest response in bytes, headers included
+	maxResponseBytes    = 64 << 10         // largest response in bytes, headers included, unless the value is larger
 	responseHeaderBytes = 4 << 10          // buffer space for the headers or for an error response
 	responseTimeout     = 30 * time.Second // the load fails if no response arrives for this long
 	initialLatencyCap   = 1 << 20          // initial capacity of generator.latencies
@@ -194,6 +199,9 @@ func (g *generator) connect() (err error) {
 		return err
 	}
 	size := maxResponseBytes
+	if g.Method == "GET" {
+		size = max(size, g.ValueSize+responseHeaderBytes)
+	}
 	if g.Shed {
 		size = g.ValueSize + responseHeaderBytes // there are many connections, so each gets a small buffer
 	}
@@ -202,7 +210,7 @@ func (g *generator) connect() (err error) {
 		if err != nil {
 			return err
 		}
-		host := [4]byte{127, 0, 0, byte(1 + i%max(g.Hosts, 1))}
+		host := [4]byte{127, 0, 0, byte(1 + g.hostOf(i))}
 		if err := unix.Connect(fd, &unix.SockaddrInet4{Port: g.Port, Addr: host}); err != nil {
 			return fmt.Errorf("connect to port %d of %v: %w", g.Port, host, err)
 		}
@@ -259,7 +267,7 @@ func (g *generator) done(now time.Time) bool {
 func (g *generator) send(c *connection, now time.Time) error {
 	n := g.First + g.sent
 	if g.Keys > 0 {
-		n = g.rng.IntN(g.Keys)
+		n = g.First + g.rng.IntN(g.Keys)
 	}
 	for i := g.digitsOffset + keyDigits - 1; i >= g.digitsOffset; i-- {
 		g.request[i] = byte('0' + n%10)
@@ -267,11 +275,14 @@ func (g *generator) send(c *connection, now time.Time) error {
 	}
 	g.sent++
 	c.sentAt = now
-	written, err := unix.Write(c.fd, g.request)
-	if err == nil && written < len(g.request) {
-		err = errors.New("short write: the socket accepted only part of the request")
+	for rest := g.request; len(rest) > 0; { // a signal may interrupt the write of a large value
+		written, err := unix.Write(c.fd, rest)
+		if err != nil && !errors.Is(err, unix.EINTR) {
+			return err
+		}
+		rest = rest[max(written, 0):]
 	}
-	return err
+	return nil
 }
 
 // receive reads what has arrived. Once the response is complete, receive sends the next request.

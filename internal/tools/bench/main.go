@@ -1,6 +1,6 @@
 // Command bench compares one estorajed process (the daemon) with a minimal HTTP server (the "bare server"). It also
-// compares a three-node cluster with etcd. The compared systems run side by side on one machine. The results are
-// printed as Markdown.
+// compares a three-node cluster with etcd. The compared systems take turns on one machine. The results are printed
+// as Markdown, and the progress goes to standard error.
 //
 // Requests per second say little by themselves: machines differ, and a machine's speed varies from one minute to the
 // next. So every round runs the bare server and the daemon one after the other under the same load. Each round yields
@@ -72,6 +72,8 @@ const (
 type bench struct {
 	only              []string // parts to run; empty means all
 	rounds            int
+	repetitions       int           // how often the slow parts repeat their whole measurement
+	catchUpKeys       int           // number of keys for the 'repair' benchmark
 	duration          time.Duration // duration of one measurement
 	conns             []int         // numbers of client connections to measure with
 	manyKeysCount     int           // number of keys for the 'keys' benchmark
@@ -116,6 +118,8 @@ func parseFlags(args []string) (*bench, error) {
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
+	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster', 'telemetry' and 'repair' benchmarks, in place of -rounds")
+	flags.IntVar(&b.catchUpKeys, "repair-keys", 100_000, "number of keys for the 'repair' benchmark; the node misses writes to a tenth of them")
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
 	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
 	flags.IntVar(&b.valueSize, "value", 1<<10, "value size in bytes")
@@ -142,8 +146,8 @@ func parseFlags(args []string) (*bench, error) {
 			return nil, fmt.Errorf("-only %s: unknown benchmark %q", *only, name)
 		}
 	}
-	if b.rounds < 1 || b.duration <= 0 || b.manyKeysCount < 1 {
-		return nil, errors.New("-rounds, -length and -keys must be positive")
+	if b.rounds < 1 || b.repetitions < 1 || b.duration <= 0 || b.manyKeysCount < 1 || b.catchUpKeys < 1 {
+		return nil, errors.New("-rounds, -repeat, -length, -keys and -repair-keys must be positive")
 	}
 	var err error
 	b.rebuildCases, err = parseRebuildCases(*rebuild)
@@ -158,8 +162,12 @@ func (b *bench) run(ctx context.Context) (err error) {
 	if b.dir, err = os.MkdirTemp(b.dir, "estorajed-bench-"); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
+	defer func() {
+		progress("removing the data")
+		err = errors.Join(err, os.RemoveAll(b.dir))
+	}()
 	if b.binary == "" {
+		progress("building the daemon")
 		var flags []string
 		if b.profilePath != "" {
 			flags = []string{"-tags=profile"}
@@ -177,11 +185,17 @@ func (b *bench) run(ctx context.Context) (err error) {
 			continue
 		}
 		fmt.Printf("\n### %s\n\n", p.title)
+		progress("part %s", p.name)
 		if err := p.run(b, ctx); err != nil {
 			return fmt.Errorf("benchmark %s: %w", p.name, err)
 		}
 	}
 	return nil
+}
+
+// progress tells the user what the bench is doing. Standard output is kept for the results.
+func progress(format string, args ...any) {
+	fmt.Fprintf(os.Stderr, "%s %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
 // describeSetup describes the machine and the parameters of the measurement.
@@ -190,7 +204,7 @@ func (b *bench) describeSetup() string {
 	if !canPin() {
 		pinned = "load generator and servers share one core"
 	}
-	return fmt.Sprintf("%s, %s, %d cores of %s, data on %s; %s; median of %d interleaved rounds of %v; values of %d bytes.",
+	return fmt.Sprintf("%s, %s, %d cores of %s, data on %s; %s; median of %d interleaved rounds of %v, unless a part says otherwise; values of %d bytes.",
 		time.Now().UTC().Format(time.DateOnly), runtime.Version(), runtime.NumCPU(), cpuModel(), fileSystemName(b.dir), pinned, b.rounds, b.duration, b.valueSize)
 }
 

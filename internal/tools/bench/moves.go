@@ -211,7 +211,7 @@ func (m mover) checkRemoved() error {
 // checkRebalanced returns nil if all partitions have moved and checkNode returns true. checkNode gets the fourth node's
 // ID and its number of partitions. The ID is 0 if the cluster has no fourth node.
 func (m mover) checkRebalanced(checkNode func(id, partitions int) bool) error {
-	resp, err := http.Get(nodeURL(0, m.targetSettings.Port) + "/_cluster_status")
+	resp, err := probeClient().Get(nodeURL(0, m.targetSettings.Port) + "/_cluster_status")
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,7 @@ func (p *process) awaitServing(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err := harness.Await(ctx, func() error {
-		resp, err := http.Get(url)
+		resp, err := probeClient().Get(url)
 		if err != nil {
 			return err
 		}

@@ -22,9 +22,12 @@ func scrapeMetric(url, name, label string) (float64, error) {
 	return v, err
 }
 
+// probeClient returns the client for status and metrics. Its timeout keeps a stuck server from hanging the bench.
+func probeClient() *http.Client { return &http.Client{Timeout: responseTimeout} }
+
 // scrape reads all metrics of a server, in the text format.
 func scrape(url string) (string, error) {
-	resp, err := http.Get(url)
+	resp, err := probeClient().Get(url)
 	if err != nil {
 		return "", err
 	}

@@ -41,6 +41,7 @@ type side struct {
 	targetSettings load                   // how to reach the servers; side.withTarget copies this into each load
 	costSeries     [numCostKinds][]series // the metrics to add up for each kind of cost
 	servers        []server
+	defersWrites   bool                                   // the servers write key files only when they are idle or have many to write
 	command        func(i int, name, dir string) []string // returns the command that starts the i-th server
 }
 

@@ -24,6 +24,7 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	progress("building the daemon without telemetry")
 	unobserved, err := harness.Build(dir, "-tags=unobserved")
 	if err != nil {
 		return err
@@ -47,7 +48,9 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 		sides = nil
 	}
 	defer stop()
-	for repetition := range b.rounds {
+	var idle float64
+	for repetition := range b.repetitions {
+		progress("repetition %d of %d: starting three clusters", repetition+1, b.repetitions)
 		stop()
 		for _, v := range variants {
 			sides = append(sides, &side{name: fmt.Sprint(v.name, "-", repetition)})
@@ -58,20 +61,28 @@ func (b *bench) measureTelemetry(ctx context.Context) error {
 				return fmt.Errorf("%s: %w", sides[i].name, err)
 			}
 		}
-		if err := b.compareTelemetry(ctx, sides, results); err != nil {
+		if repetition == 0 {
+			if idle, err = idleCost(ctx, sides[0]); err != nil {
+				return err
+			}
+		}
+		if err := b.compareTelemetry(ctx, sides, idle, results); err != nil {
 			return err
 		}
 	}
-	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
-	fmt.Println("| --- | ---: | ---: | ---: | ---: |")
+	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled | target |")
+	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: |")
 	for i, op := range operations() {
 		var baseline []float64
 		for _, c := range results[i] {
 			baseline = append(baseline, c.costs[0]...)
 		}
-		fmt.Printf("| %s | %d | %.3f | %s | %s |\n", op.title, len(baseline), median(baseline), formatRatio(1, results[i]...), formatRatio(2, results[i]...))
+		fmt.Printf("| %s | %d | %.3f | %s | %s | %v, %v |\n", op.title, len(baseline), median(baseline), formatRatio(1, results[i]...), formatRatio(2, results[i]...), unsampledLimit, sampledLimit)
 	}
 	fmt.Println("\n| scrape | time, ms | bytes |\n| --- | ---: | ---: |")
+	if err := isolate(sides[1], sides); err != nil {
+		return err
+	}
 	return b.measureScrapes(ctx, sides[1])
 }
 
@@ -96,16 +107,18 @@ func (b *bench) startFromCopy(ctx context.Context, s *side, binary, collectorURL
 
 // The number of rounds in each repetition.
 const (
-	readRounds  = 30
-	writeRounds = 12
+	readRounds  = 12
+	writeRounds = 6
+)
+
+// The most that telemetry may cost, as a multiple of the processor time without it.
+const (
+	unsampledLimit = 1.15
+	sampledLimit   = 1.5
 )
 
 // compareTelemetry measures each operation on the three sides, and adds the rounds to that operation's result.
-func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results [][]cpuComparison) error {
-	idle, err := idleCost(ctx, sides[0])
-	if err != nil {
-		return err
-	}
+func (b *bench) compareTelemetry(ctx context.Context, sides []*side, idle float64, results [][]cpuComparison) error {
 	for i, op := range operations() {
 		rounds, duration := readRounds, b.duration/8
 		if op.method == http.MethodPost {
@@ -116,6 +129,7 @@ func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results [][
 			return err
 		}
 		results[i] = append(results[i], c)
+		progress("%s: unsampled %s; sampled %s", op.title, formatRatio(1, c), formatRatio(2, c))
 	}
 	return errors.Join(sides[0].checkUnobserved(), sides[2].checkSpans())
 }
@@ -197,7 +211,7 @@ func scrapeSize(ctx context.Context, url, format string) (size int64, err error)
 	}
 	r.Header.Set("Accept", format)
 	r.Header.Set("Accept-Encoding", "identity")
-	resp, err := http.DefaultClient.Do(r)
+	resp, err := probeClient().Do(r)
 	if err != nil {
 		return 0, err
 	}

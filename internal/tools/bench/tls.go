@@ -93,7 +93,7 @@ func (l load) runHTTP() (result, error) {
 	value := strings.Repeat("v", l.ValueSize)
 	return l.runCallers(context.Background(), func(i int) func(context.Context, string) error {
 		client := http.Client{Transport: &http.Transport{TLSClientConfig: tlsConfig.Clone()}, Timeout: responseTimeout}
-		baseURL := strings.Replace(nodeURL(i%max(l.Hosts, 1), l.Port), "http", scheme, 1)
+		baseURL := strings.Replace(nodeURL(l.hostOf(i), l.Port), "http", scheme, 1)
 		return func(ctx context.Context, key string) error {
 			var body io.Reader
 			if l.Method == http.MethodPost {

@@ -77,9 +77,8 @@ func (b *bench) startWatch(ctx context.Context, apiPorts ...int) (*watcher, erro
 	return w, w.awaitServing(ctx, w.url+"/metrics")
 }
 
-// report prints the bytes of spans received and the number of scrapes. If either is zero, telemetry was off, and report
-// returns an error.
-func (w *watcher) report() error {
+// check returns an error if no spans were received or no metrics were read, because telemetry was then off.
+func (w *watcher) check() error {
 	text, err := scrape(w.url + "/metrics")
 	if err != nil {
 		return err
@@ -95,6 +94,5 @@ func (w *watcher) report() error {
 	if spanBytes == 0 || scrapes == 0 {
 		return fmt.Errorf("telemetry was off: got %.0f bytes of spans and %.0f scrapes, want both above 0", spanBytes, scrapes)
 	}
-	fmt.Printf("\nDuring the benchmark, the collector received %.0f bytes of spans, and metrics were read %.0f times.\n", spanBytes, scrapes)
 	return nil
 }
