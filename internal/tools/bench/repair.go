@@ -11,26 +11,29 @@ import (
 )
 
 const (
-	catchUpKeys    = 100_000 // keys that exist before a node goes away
-	missedWrites   = 10_000  // writes that the node misses
-	lightConns     = 8       // connections that keep the servers busy without making requests queue
-	catchUpTimeout = 2 * time.Minute
+	missedShare   = 10 // the node misses writes to one key in this many
+	lightConns    = 8  // connections that keep the servers busy without making requests queue
+	catchUpTarget = 2 * time.Minute
+	// Under load, repair may slow down to 90 keys a second, and it pauses twice a minute. It then barely meets the target.
+	// A miss should show in the table, so the timeout is much longer.
+	catchUpTimeout = 5 * time.Minute
 )
 
 // measureCatchUp measures how long a node needs to catch up after an absence, and how much the repair slows down client
 // requests.
 func (b *bench) measureCatchUp(ctx context.Context) error {
+	progress("starting a cluster with %d keys", b.catchUpKeys)
 	s, stop, err := b.startWatchedCluster(ctx, "away")
 	if err != nil {
 		return err
 	}
 	defer stop()
-	fill := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: catchUpKeys, ValueSize: b.valueSize})
+	fill := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: b.catchUpKeys, ValueSize: b.valueSize})
 	if _, err := b.runLoad(ctx, fill); err != nil {
 		return err
 	}
 	fmt.Printf("The cluster has %d keys. The third node is killed, %d keys are overwritten, and the node is restarted. %d connections send requests throughout. The p99 latency is measured for each period of %v. The table shows the median of these values. "+
-		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", catchUpKeys, missedWrites, lightConns, 2*b.duration)
+		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", max(b.catchUpKeys, sharedKeys), b.missedWrites(), lightConns, 2*b.duration)
 	fmt.Println("| operation | p99 before, ms | p99 after a restart without missed writes, ms | p99 during repair, ms | p99 during repair, relative to before | target | ratio to a restart without missed writes | time until copies are equal, s | target |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
@@ -41,12 +44,15 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 	return nil
 }
 
+func (b *bench) missedWrites() int { return max(b.catchUpKeys/missedShare, 1) }
+
 // measureRejoin is the benchmark for one HTTP method, and prints one row of the table. In each round the third node
 // restarts twice: first at once, and then after it has missed many writes.
 func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error {
 	var baselineP99s, restartP99s, repairP99s, ratiosToBaseline, ratiosToRestart, took []float64
 	lightLoad := s.withTarget(load{Method: method, Conns: lightConns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: 2 * b.duration})
-	for range b.rounds {
+	for repetition := range b.repetitions {
+		progress("%s, repetition %d of %d: a restart without missed writes", method, repetition+1, b.repetitions)
 		if err := s.awaitConverged(ctx); err != nil {
 			return err
 		}
@@ -66,7 +72,8 @@ func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error
 			return err
 		}
 		s.servers[numNodes-1].stop()
-		missed := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: missedWrites, ValueSize: b.valueSize})
+		progress("%s: a restart after %d missed writes", method, b.missedWrites())
+		missed := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: b.missedWrites(), ValueSize: b.valueSize})
 		missed.Hosts = numNodes - 1
 		if _, err := b.runLoad(ctx, missed); err != nil {
 			return err
@@ -84,7 +91,7 @@ func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error
 		ratiosToBaseline, ratiosToRestart = append(ratiosToBaseline, repairP99/millis(baseline.P99)), append(ratiosToRestart, repairP99/millis(afterRestart.P99))
 	}
 	fmt.Printf("| %s | %.1f | %.1f | %.1f | **%.2f** | 2 | **%.2f** | **%.1f** | %.0f |\n", method,
-		median(baselineP99s), median(restartP99s), median(repairP99s), median(ratiosToBaseline), median(ratiosToRestart), median(took), catchUpTimeout.Seconds())
+		median(baselineP99s), median(restartP99s), median(repairP99s), median(ratiosToBaseline), median(ratiosToRestart), median(took), catchUpTarget.Seconds())
 	return nil
 }
 
@@ -93,17 +100,24 @@ func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 // loadUntilConverged runs a load repeatedly, and stops once all copies are equal. It takes the p99 latency of each run,
 // and returns their median in ms.
 func (b *bench) loadUntilConverged(ctx context.Context, s *side, l load) (p99 float64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
-	defer cancel()
 	var p99s []float64
-	for equal := false; !equal; equal = s.checkConverged() == nil {
+	for began := time.Now(); ; {
 		r, err := b.runLoad(ctx, l)
 		if err != nil {
 			return 0, err
 		}
 		p99s = append(p99s, millis(r.P99))
+		err = s.checkConverged()
+		elapsed := time.Since(began).Round(time.Second)
+		switch {
+		case err == nil:
+			progress("the copies are equal after %v", elapsed)
+			return median(p99s), nil
+		case elapsed > catchUpTimeout:
+			return 0, fmt.Errorf("repair has not finished after %v: %w", elapsed, err)
+		}
+		progress("repairing for %v; p99 %.1f ms", elapsed, millis(r.P99))
 	}
-	return median(p99s), nil
 }
 
 // restartNode restarts the stopped node i and waits until it is ready.
@@ -159,7 +173,7 @@ type copies struct {
 // fetchCopies asks the i-th node what it holds.
 func (s *side) fetchCopies(i int) (copies, error) {
 	url := nodeURL(i, s.targetSettings.Port)
-	resp, err := http.Get(url + "/_cluster_status")
+	resp, err := probeClient().Get(url + "/_cluster_status")
 	if err != nil {
 		return copies{}, err
 	}
