@@ -28,7 +28,8 @@ func layers() map[string][]string {
 		"inventory":    {"key", "register"},
 		"api/apitypes": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
-		"store":         {"key", "register", "inventory", "valueio", "store/journal", "store/keyfile", "store/vfs"},
+		"store":         {"key", "register", "inventory", "valueio", "store/index", "store/journal", "store/keyfile", "store/vfs"},
+		"store/index":   {"key", "register", "inventory", "store/vfs"},
 		"store/journal": {"key", "register"},
 		"store/keyfile": {"key", "register"},
 		"store/vfs":     {},
