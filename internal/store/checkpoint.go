@@ -18,7 +18,7 @@ const (
 	phaseCreating        // the next segment is being created
 	phaseWaiting         // waiting for the current batch (journal write) to end; later batches go to the next segment
 	phaseWriteback       // waiting until all records of the old segments are written to their key files
-	phaseSyncing         // those files are being made durable
+	phaseSyncing         // those files, and the index, are being made durable
 	phaseSaving          // the snapshot (checkpointer.state) is being saved
 	phaseDropping        // the old segments are being removed
 )
@@ -86,7 +86,7 @@ func (m *machine) nextStep() (checkpointStep, bool) {
 	switch c.phase {
 	case phaseIdle:
 		cur := m.currentSegment()
-		if !c.requested && cur.end < m.limits.segmentBytes && cur.entries < m.limits.segmentEntries {
+		if !c.requested && cur.end < m.limits.segmentBytes && cur.entries < m.limits.segmentEntries && !m.index.tableFull() {
 			return checkpointStep{}, false
 		}
 		c.requested = false
@@ -116,6 +116,7 @@ func (s *Store) executeStep(st checkpointStep) error {
 	case phaseCreating:
 		return s.createSegment(st.segment)
 	case phaseSyncing:
+		s.flushIndex()
 		return s.syncFiles()
 	case phaseSaving:
 		return s.saveCheckpoint(&st.snapshot)
@@ -179,6 +180,7 @@ func (s *Store) finishStep(st checkpointStep, err error) {
 	}
 	if err == nil && st.phase == phaseSaving {
 		s.lastCheckpointAt = time.Now()
+		notify(s.indexWork)
 	}
 	took := time.Since(s.m.checkpoint.began)
 	s.mu.Unlock()
@@ -207,6 +209,7 @@ func (m *machine) stepDone(st checkpointStep, ok bool) {
 		c.phase = phaseSaving
 	case phaseSaving:
 		c.phase = phaseDropping
+		m.index.saved = c.state.firstSegment
 		c.state = snapshot{}
 	case phaseDropping:
 		m.dropOldSegments()
@@ -226,6 +229,7 @@ func (m *machine) switchSegment() {
 	m.sealed = false
 	c.state = m.state.clone()
 	c.state.firstSegment = c.nextSegment
+	m.index.freeze(&c.state)
 	c.phase, c.fileFailed = phaseWriteback, false
 }
 

@@ -130,6 +130,9 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 			s.generations[it.Part].Store(gen)
 			s.recent.discard(it.Part)
 		}
+		if it.Kind == journal.ClearSuspect {
+			notify(s.indexWork)
+		}
 	}
 	s.lastBatchAt = time.Now()
 	if s.m.hasRoom() { // entries may have used less journal space than they reserved

@@ -130,6 +130,13 @@ type Events struct {
 	// interrupted the scrub, which will retry.
 	ScrubCompleted func(ScrubStatus)
 	ScrubFailed    func(err error)
+	// IndexFailed: the store has given up its index of keys, and will build another. IndexBuilding: a build begins.
+	// IndexBuilt: the index is complete again.
+	IndexFailed   func(cause error)
+	IndexBuilding func(cause error)
+	IndexBuilt    func(entries int64, took time.Duration)
+	// IndexDelayed: an error interrupted a build or a merge of the index, which the store will retry.
+	IndexDelayed func(err error)
 	// Failed: the store takes no more writes, because of a failed sync or another disk error. Reported once.
 	Failed func(err error)
 	// Full: free space has fallen below the amount that the store keeps in reserve. SpaceAvailable: enough space is

@@ -23,6 +23,7 @@ import (
 //	scrub                       the progress of the scrub, the background check of all key files
 //	folded                      empty; marks the file system as case-insensitive (see detectCaseFolding)
 //	journal/0000000000000001    segments
+//	index/FROM-TO               the sorted index of the keys; derived from the key files (see package index)
 //	keys/p0311.g7/k-NAME        values of partition 311, generation 7
 //	keys/p0311.g7/deleted/k-NAME  tombstones of the same partition
 //	keys/p0311.g7/tkNAME        a temporary file, to be renamed

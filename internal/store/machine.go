@@ -47,6 +47,7 @@ type machine struct {
 	liveBytes      int64 // total bytes in machine.segments
 	entries        int64 // total number of entries in machine.segments
 	checkpoint     checkpointer
+	index          indexState
 
 	failed error // the first sync failure or other disk error that stopped all writes; never cleared
 }
@@ -186,6 +187,7 @@ func (m *machine) apply(it *item) {
 			m.state.parts[it.Part].xorLeaf(it.Leaf, it.Delta)
 			m.state.parts[it.Part].Subtract(it.Surplus)
 			m.state.trust.clearSuspect(inventory.LeafID{Partition: it.Part, Leaf: it.Leaf})
+			m.index.distrust(inventory.LeafID{Partition: it.Part, Leaf: it.Leaf})
 		}
 	default:
 		m.makeVisible(it)
@@ -206,6 +208,7 @@ func (m *machine) makeVisible(it *item) {
 		m.state.trust.restore(it)
 		p.replace(it.hash, it.Prior, &it.Rec)
 	}
+	m.index.add(it)
 	it.mayHaveOtherFile = it.recovered || it.Damaged || it.Prior.Kind != register.None && it.Prior.Kind != it.Rec.Kind
 	if old := s.durable; old != nil {
 		it.mayHaveOtherFile = it.mayHaveOtherFile || old.mayHaveOtherFile || old.Rec.Kind != it.Rec.Kind
@@ -246,6 +249,7 @@ func (m *machine) discard(part int, gen uint32) {
 	m.sweeps = append(m.sweeps, sweepJob{folder: folderName(part, p.gen)})
 	*p = partition{gen: gen}
 	m.state.trust.discard(part)
+	m.index.discard(part)
 	var keys []key.Key
 	for k, s := range m.slots {
 		if old := s.durable; old != nil && old.Part == part && old.Gen < gen {

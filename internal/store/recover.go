@@ -56,6 +56,7 @@ func (s *Store) load() (Recovered, error) {
 	if err := journal.Trim(parsed); err != nil {
 		return stats, err
 	}
+	s.loadIndex()
 	if stats.Batches, stats.Entries, err = s.m.replay(parsed, s.hash); err != nil {
 		return stats, err
 	}

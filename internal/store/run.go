@@ -33,6 +33,7 @@ func (s *Store) Run(ctx context.Context) error {
 		s.runWorker(workCtx, s.markWork, func() (bool, time.Duration) { return s.markNextDamaged(workCtx, s.write), 0 })
 		return nil
 	})
+	g.Go(func() error { s.runIndexer(ctx); return nil })
 	g.Go(func() error { s.housekeeping(workCtx); return nil })
 	<-ctx.Done()
 	s.drain()
@@ -40,6 +41,7 @@ func (s *Store) Run(ctx context.Context) error {
 	s.failQueued(register.ErrStopped)
 	err := g.Wait()
 	s.closeJournal()
+	s.closeIndex()
 	return err
 }
 
@@ -182,6 +184,7 @@ func (s *Store) closeJournal() {
 // disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
+	defer s.closeIndex()
 	cur := s.m.currentSegment()
 	if s.m.sealed || cur.end > 0 || len(s.m.segments) < 2 { // keep a sole segment, because a replay needs one
 		return nil

@@ -90,7 +90,10 @@ func (sc *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sli
 	if err != nil {
 		return false, false, err
 	}
-	return true, sc.advance(), nil
+	if passDone = sc.advance(); passDone {
+		sc.s.requestIndexCheck()
+	}
+	return true, passDone, nil
 }
 
 // beginSlice starts the next slice. It first syncs recently written files. Their contents may still be only in the page

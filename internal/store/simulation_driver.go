@@ -28,7 +28,8 @@ type Stepped struct {
 	s       *Store
 	queued  []pendingCall // waiting for their results, oldest first
 	blocked []pendingCall // waiting for room in the journal
-	running *Task         // the Task that Step is running; nil if none
+	indexer *indexer
+	running *Task // the Task that Step is running; nil if none
 }
 
 // A pendingCall pairs a pending journal entry with the callback that receives its result.
@@ -45,6 +46,7 @@ func OpenStepped(cfg Config) (*Stepped, error) {
 	if sd.s, err = Open(cfg); err != nil {
 		return nil, err
 	}
+	sd.indexer = &indexer{s: sd.s, pace: pausingFS{stepped: sd}.pause, limits: defaultBuildLimits()}
 	return sd, nil
 }
 
@@ -362,6 +364,25 @@ func (sd *Stepped) ClearSuspect(leafID inventory.LeafID, listedAt time.Time, onT
 		}
 		return sd.s.clearSuspect(context.Background(), leafID, listedAt, write)
 	}, done)
+}
+
+// Scan works like Store.Scan.
+func (sd *Stepped) Scan(r inventory.ScanRequest) (inventory.Scan, error) { return sd.s.Scan(r) }
+
+// MaintainIndex returns a Task that builds, merges and checks the index until no such work is due, or a step fails or
+// asks for a pause. Only one such Task may be under way.
+func (sd *Stepped) MaintainIndex() *Task {
+	return sd.newTask(func(t *Task) error {
+		sd.indexer.write = t.write
+		for {
+			if more, pause := sd.indexer.step(context.Background()); !more || pause > 0 {
+				return nil
+			}
+			if err := t.pause(); err != nil {
+				return err
+			}
+		}
+	}, func(error) {})
 }
 
 // Damaged works like Store.Damaged.

@@ -1,5 +1,5 @@
 // Package store keeps the records of one node on its disk: one file per key, behind a write-ahead journal. The file
-// system is the only index of the keys.
+// system finds a key. A sorted index, derived from the files, serves only lists (see index_state.go).
 //
 // A write takes three steps:
 //   - Its entry is appended to the journal. One sync of the journal serves all writes that wait for it (group commit).
@@ -76,6 +76,7 @@ type Store struct {
 	resultChans     sync.Pool    // result channels (chan error) that Store.write reuses
 	caseInsensitive bool         // the file system is case-insensitive; set by Open, then constant
 	syncMu          sync.Mutex   // held while the whole file system is synced
+	indexSortMu     sync.Mutex   // taken before mu; makes readers sort the index's table in the order of their snapshots
 
 	generations []atomic.Uint32 // per partition, the current generation; changed under mu
 	tombstones  []atomic.Uint32 // per partition, whether it may have tombstone files; see lacksTombstones
@@ -85,6 +86,7 @@ type Store struct {
 	fileWork       chan struct{}
 	checkpointWork chan struct{}
 	markWork       chan struct{}
+	indexWork      chan struct{}
 
 	mu          sync.RWMutex // guards the fields below; never held during I/O
 	m           *machine
@@ -107,6 +109,7 @@ type Store struct {
 	stopped          bool
 	lastBatchAt      time.Time // when the last batch became durable
 	lastCheckpointAt time.Time // when the last checkpoint was saved
+	indexDelayedAt   time.Time // when Events.IndexDelayed was last called
 }
 
 // Open recovers the store of a data directory, or initializes an empty directory. Writes wait until Run is called.
@@ -116,7 +119,7 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{
 		cfg: cfg, fs: cfg.FS,
 		staged: make(map[register.Stamp]*stagedValue), segmentFiles: make(map[uint64]vfs.File), damagedFiles: make(map[string]*damagedFile),
-		journalRoom: make(chan struct{}),
+		journalRoom: make(chan struct{}), indexWork: make(chan struct{}, 1),
 		journalWork: make(chan struct{}, 1), fileWork: make(chan struct{}, 1), checkpointWork: make(chan struct{}, 1), markWork: make(chan struct{}, 1),
 	}
 	s.resultChans.New = func() any { return make(chan error, 1) }
@@ -126,6 +129,7 @@ func Open(cfg Config) (*Store, error) {
 	start := time.Now()
 	stats, err := s.load()
 	if err != nil {
+		s.closeIndex()
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
 	s.m.state.trust.startRepairDelay(cfg.Clock())
@@ -144,6 +148,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s.space, err = newSpace(cfg.FS, cfg.segmentSize(), cfg.Partitions, s.pendingWrites)
 	if err != nil {
+		s.closeIndex()
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
 	stats.Took = time.Since(start)
@@ -214,6 +219,7 @@ type Status struct {
 	Damaged        int // keys whose copy on this node was found damaged
 	Suspects       int // digest leaves (hashes of a group of keys) that do not match the key files
 	Scrub          ScrubStatus
+	Index          IndexStatus
 
 	CacheEntries int
 	CacheBytes   int64
@@ -260,7 +266,7 @@ func (s *Store) Status() Status {
 		st.CacheEntries, st.CacheBytes = s.cache.EstimatedSize(), int64(s.cache.WeightedSize())
 	}
 	st.Evictions = s.evictions.Load()
-	st.Failed = s.m.failed
+	st.Failed, st.Index = s.m.failed, s.m.index.status()
 	st.CheckpointAge = time.Since(s.lastCheckpointAt)
 	return st
 }

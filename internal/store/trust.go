@@ -191,9 +191,11 @@ func (d *trustState) startRepairDelay(now time.Time) {
 
 // suspectLeaves returns the suspect leaves, sorted.
 func (d *trustState) suspectLeaves() []inventory.LeafID {
-	return slices.SortedFunc(maps.Keys(d.suspects), func(a, b inventory.LeafID) int {
-		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Leaf, b.Leaf))
-	})
+	return slices.SortedFunc(maps.Keys(d.suspects), compareLeaves)
+}
+
+func compareLeaves(a, b inventory.LeafID) int {
+	return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Leaf, b.Leaf))
 }
 
 // Suspects returns the suspect leaves that are ready for repair. A leaf is ready when both conditions hold:
