@@ -49,7 +49,7 @@ func layers() map[string][]string {
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {},
-		"api":          {"api/apitypes", "key", "ring", "register", "security", "api/httpconn"},
+		"api":          {"api/apitypes", "key", "ring", "register", "listing", "security", "api/httpconn"},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
 		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},

@@ -12,6 +12,14 @@ type limit func(x *exchange) error
 // inFlight admits at most Limits.InFlight requests at a time.
 func inFlight(x *exchange) error { return x.acquire(&x.server.requests) }
 
+// lists admits at most Limits.Lists lists and Limits.Exports exports at a time. They take no slot from requests on keys.
+func lists(x *exchange) error {
+	if x.listing.format == FormatTar {
+		return x.acquire(&x.server.exports)
+	}
+	return x.acquire(&x.server.lists)
+}
+
 // noLimit admits every request. It is for cheap answers, which must also come while the node is overloaded.
 func noLimit(*exchange) error { return nil }
 
@@ -68,11 +76,27 @@ func (x *exchange) release() {
 	}
 }
 
-// Stalled frees the request's slot in Server.requests, so that a stalled client blocks no others. A request for a long
-// value holds a slot in Server.transfers instead, and keeps that slot.
+// Stalled frees the request's slot in Server.requests or Server.lists, so that a stalled client blocks no others. A
+// request for a long value, or an export, holds a slot in another semaphore, and keeps that slot.
 func (x *exchange) Stalled() {
-	if x.slot.CompareAndSwap(&x.server.requests, nil) {
-		<-x.server.requests
+	for _, sem := range [...]*semaphore{&x.server.requests, &x.server.lists} {
+		if x.slot.CompareAndSwap(sem, nil) {
+			<-*sem
+		}
+	}
+}
+
+// resumeList waits for a new slot if the list has lost its slot in a stall. It is too late to refuse the request.
+func (x *exchange) resumeList() error {
+	if x.slot.Load() != nil {
+		return nil
+	}
+	select {
+	case x.server.lists <- struct{}{}:
+		x.setSlot(&x.server.lists)
+		return nil
+	case <-x.ctx.Done():
+		return x.ctx.Err()
 	}
 }
 

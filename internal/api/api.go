@@ -21,7 +21,7 @@
 // attached.
 //
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
-// and write.go implement the operations on keys. Package httpconn handles the connections.
+// and write.go implement the operations on keys, and list.go lists them. Package httpconn handles the connections.
 package api
 
 import (
@@ -38,6 +38,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -96,6 +97,8 @@ type Config struct {
 	Locate  func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
 	Copies  func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
 	Status  func() any                                     // for /_cluster_status: encoded as JSON
+	// List implements /_keys; see listing.Lister.List.
+	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
 	// Remove implements DELETE /_nodes/delete/{node}. The named node hands its partitions to other nodes and leaves the
 	// cluster. Remove returns a status message, or the reason for a refusal.
 	Remove func(ctx context.Context, node string) (string, error)
@@ -115,6 +118,8 @@ type Limits struct {
 	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted
 	// separately from InFlight, so that they do not block short requests.
 	Transfers         int
+	Lists             int           // maximum concurrent lists; further ones wait for a slot
+	Exports           int           // maximum concurrent lists in the tar form, which run far longer than others
 	Stalled           int           // maximum clients that are making no progress; further ones are disconnected
 	AdmitTimeout      time.Duration // how long a request waits for a slot before it gets 429
 	Refusals          int           // maximum 429 responses being written at once; further ones wait
@@ -131,6 +136,8 @@ const (
 	defaultConnections = 4096
 	defaultInFlight    = 256
 	defaultTransfers   = 512
+	defaultLists       = 16
+	defaultExports     = 8
 	defaultStalled     = 256 // at most half of defaultTransfers, so that stalled clients cannot occupy all transfer slots
 	admitTimeout       = 4 * time.Second
 	defaultRefusals    = 4
@@ -149,6 +156,8 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.Connections, defaultConnections)
 	setDefault(&l.InFlight, defaultInFlight)
 	setDefault(&l.Transfers, defaultTransfers)
+	setDefault(&l.Lists, defaultLists)
+	setDefault(&l.Exports, defaultExports)
 	setDefault(&l.Stalled, defaultStalled)
 	setDefault(&l.AdmitTimeout, admitTimeout)
 	setDefault(&l.Refusals, defaultRefusals)
@@ -172,6 +181,8 @@ type Server struct {
 	buffers     sync.Pool        // holds *[chunkBytes]byte
 	requests    semaphore        // requests on keys
 	transfers   semaphore        // transfers of long values
+	lists       semaphore        // lists as text or JSON
+	exports     semaphore        // lists in the tar form
 	refusals    semaphore        // 429 responses being written
 	wrongTokens semaphore        // requests with a wrong token that are waiting out WrongTokenDelay
 	conns       *httpconn.Server // constant after New
@@ -187,6 +198,7 @@ func New(c Config) (*Server, error) {
 	}
 	s := &Server{config: c, limits: c.Limits.withDefaults()}
 	s.requests, s.transfers = make(semaphore, s.limits.InFlight), make(semaphore, s.limits.Transfers)
+	s.lists, s.exports = make(semaphore, s.limits.Lists), make(semaphore, s.limits.Exports)
 	s.refusals = make(semaphore, s.limits.Refusals)
 	s.wrongTokens = make(semaphore, s.limits.WrongTokenWaiters)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }

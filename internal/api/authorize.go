@@ -42,6 +42,26 @@ func locateKey(x *exchange) error {
 	})
 }
 
+// listKeys allows the tokens that may read some key with the query's prefix. It confines the list to those keys.
+func listKeys(x *exchange) error {
+	var token *security.Token
+	err := x.checkToken(func(t *security.Token) error {
+		token = t
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if x.listing, err = parseListRequest(x.request); err != nil || token == nil {
+		return err
+	}
+	q := &x.listing.query
+	if q.Within = append([]string{}, token.Read...); q.IsEmpty() {
+		return checkPrefixes(token, "read", token.Read, q.Prefix)
+	}
+	return nil
+}
+
 // readMetrics allows tokens with the scope metrics or admin, and those that may read all keys. With Config.OpenMetrics
 // it allows everybody.
 func readMetrics(x *exchange) error {

@@ -37,6 +37,9 @@ type Summary struct {
 	BytesOut int64  // bytes written to the response's body
 	Elapsed  time.Duration
 	Waited   time.Duration // part of Elapsed spent waiting for the client to send or receive
+
+	ListFormat string // a Format constant if the request was a valid GET of /_keys; otherwise ""
+	Listed     int64  // keys and folders in the list
 }
 
 // StatusClientGone is reported for a request whose client did not wait for the answer. This status is never sent to a

@@ -34,6 +34,7 @@ type exchange struct {
 	key          key.Key                   // set if the path is a key
 	params       httprouter.Params         // the parts of the path that the route's pattern names
 	slot         atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
+	listing      *listRequest              // set by the grant of /_keys
 	began        time.Time
 	body         body  // the request's body
 	status       int   // 0 until the response has started
@@ -77,10 +78,14 @@ func (x *exchange) finish() {
 		x.server.config.Events.panicked(x.ctx, cause, debug.Stack())
 		cause = x.respondToPanic()
 	}
-	x.server.config.Events.finished(x.ctx, Summary{
+	summary := Summary{
 		Route: x.route.label, Method: methodName(x.request.Method), Status: x.finalStatus(),
 		BytesIn: x.body.bytesRead, BytesOut: x.bytesWritten, Elapsed: time.Since(x.began), Waited: x.body.waited,
-	})
+	}
+	if x.listing != nil && summary.Method == http.MethodGet {
+		summary.ListFormat, summary.Listed = x.listing.format, x.listing.listed
+	}
+	x.server.config.Events.finished(x.ctx, summary)
 	if cause != nil {
 		panic(cause)
 	}

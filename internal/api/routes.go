@@ -28,6 +28,7 @@ func routes(c *Config) []route {
 		{pattern: keyPattern, methods: put, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).put},
 		{pattern: keyPattern, methods: del, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).delete},
 		{pattern: keyPattern, methods: options, grant: anyToken, limit: noLimit, label: RouteKey, handle: (*exchange).keyOptions},
+		{pattern: "/_keys", methods: get, grant: listKeys, limit: lists, label: RouteList, handle: (*exchange).list, disabled: c.List == nil},
 		{pattern: "/metrics", methods: get, grant: readMetrics, limit: noLimit, label: "/metrics", handle: (*exchange).metrics, disabled: c.Metrics == nil},
 
 		// Load balancers send no token. If health checks required a token, balancers would consider every node down.
@@ -48,6 +49,7 @@ func routes(c *Config) []route {
 // /_...) that match no row. RouteMalformed covers requests that could not be parsed.
 const (
 	RouteKey       = "/{key}"
+	RouteList      = "/_keys"
 	RouteHealth    = "/_health"
 	RouteReady     = "/_ready"
 	RouteReserved  = "/_{reserved}"

@@ -51,7 +51,7 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 			}
 			for token, status := range want {
 				handled = -1
-				r := callHandler(s, method, examplePath(row.pattern), bearer[token], nil)
+				r := callHandler(s, method, examplePath(row.pattern)+"?prefix=x", bearer[token], nil)
 				if r.Code != status || status == 200 && handled != i || status != 200 && handled != -1 {
 					t.Errorf("%s %s with the token %q = %d, handled by row %d; want %d from row %d", method, row.pattern, token, r.Code, handled, status, i)
 				}

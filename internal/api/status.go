@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/httpconn"
+	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -107,6 +108,12 @@ func responseFor(err error) errorResponse {
 // responseForNodeError handles the errors that responseFor did not match, mainly those caused by an unavailable node or
 // partition.
 func responseForNodeError(err error) errorResponse {
+	if u, ok := errors.AsType[*listing.UnavailableError](err); ok {
+		return errorResponse{
+			status: http.StatusServiceUnavailable, retryAfter: retryLater, report: true,
+			text: fmt.Sprintf("%v; try again in %ds", u, ceilSeconds(retryLater)),
+		}
+	}
 	if q, ok := errors.AsType[*register.QuorumError](err); ok {
 		retryAfter := q.RetryAfter
 		if retryAfter <= 0 {

@@ -68,6 +68,16 @@ func (st *Stream) Write(p []byte) (int, error) {
 	return st.writer.Write(p)
 }
 
+// Flush sends the headers and what was written so far.
+func (st *Stream) Flush() error {
+	rc := http.NewResponseController(st.writer)
+	if !st.http2 {
+		return rc.Flush()
+	}
+	_, err := st.withStallTimeout(rc.SetWriteDeadline, func() (int, error) { return 0, rc.Flush() })
+	return err
+}
+
 // LimitDrain bounds the time that net/http spends discarding the rest of the body before it sends the response.
 func (st *Stream) LimitDrain(timeout time.Duration) {
 	if c := st.exclusive; c != nil {

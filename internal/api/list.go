@@ -1,0 +1,92 @@
+package api
+
+import (
+	"net/http"
+	"strconv"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/listing"
+)
+
+const lostKeysWarning = "keys may be missing from this list: too many of their replicas have lost files"
+
+// list answers GET and HEAD of /_keys.
+func (x *exchange) list() error {
+	switch x.listing.format {
+	case FormatJSON:
+		return x.sendList(&jsonList{})
+	case FormatTar:
+		return refuse(http.StatusNotAcceptable, ReasonBadRequest, "this node lists keys as text/plain or application/json")
+	}
+	return x.sendList(textList{})
+}
+
+// sendList sends the status when the first round is decided, and then each page as it comes. After a later error,
+// exchange.fail cuts the connection.
+func (x *exchange) sendList(encoding listEncoding) error {
+	l := x.listing
+	if x.request.Method == http.MethodHead {
+		l.query.Limit, l.buffered = 1, false // enough to find the status
+	}
+	body := encoding.appendStart(nil)
+	err := x.server.config.List(x.ctx, l.query, func(page listing.Page) error {
+		x.notePage(page)
+		for i := range page.Items {
+			body = encoding.appendItem(body, &page.Items[i])
+		}
+		if l.buffered || x.request.Method == http.MethodHead {
+			return nil
+		}
+		if err := x.sendListPart(encoding.contentType(), body); err != nil {
+			return err
+		}
+		body = body[:0]
+		return x.resumeList()
+	})
+	if err != nil {
+		return err
+	}
+	body = encoding.appendEnd(body)
+	if l.buffered {
+		x.Header().Set("Content-Length", strconv.Itoa(len(body)))
+	}
+	return x.sendListPart(encoding.contentType(), body)
+}
+
+// notePage counts a page's items, and sets the warning about lost keys: as a header if there is still time, and
+// otherwise as a trailer.
+func (x *exchange) notePage(page listing.Page) {
+	x.listing.listed += int64(len(page.Items))
+	h := x.Header()
+	switch {
+	case !page.MayLackKeys || h.Get(apitypes.ListWarningHeader) != "":
+	case x.status == 0:
+		h.Set(apitypes.ListWarningHeader, lostKeysWarning)
+	default:
+		h.Set(http.TrailerPrefix+apitypes.ListWarningHeader, lostKeysWarning)
+	}
+}
+
+// sendListPart sends the next bytes of a list at once. The first call also sends the headers.
+func (x *exchange) sendListPart(contentType string, part []byte) error {
+	if x.status == 0 {
+		h := x.Header()
+		h["Content-Type"], h["X-Content-Type-Options"] = []string{contentType}, nosniff
+		h["Cache-Control"], h["Vary"] = []string{"no-store"}, []string{"Accept"}
+		x.WriteHeader(http.StatusOK)
+	}
+	if x.request.Method == http.MethodHead {
+		return nil
+	}
+	began := time.Now()
+	_, err := x.Write(part)
+	if err == nil {
+		err = x.conn.Flush()
+	}
+	x.body.waited += time.Since(began)
+	if err != nil {
+		return &clientGoneError{err}
+	}
+	return nil
+}
