@@ -89,6 +89,15 @@ func admin(x *exchange) error {
 	})
 }
 
+// adminToken is like admin, but refuses every request if the server has no tokens. A proxy on this machine need not
+// reveal itself, and local programs have the admin port.
+func adminToken(x *exchange) error {
+	if x.server.config.Tokens == nil {
+		return refuse(http.StatusForbidden, ReasonBadRequest, "this node has no tokens, so it takes commands only at its admin port: run the command on a node's machine, without -url; nothing was done")
+	}
+	return admin(x)
+}
+
 // checkToken returns an error unless the client has a valid token that passes check. If Config.Tokens is nil, every
 // request is permitted.
 func (x *exchange) checkToken(check func(*security.Token) error) error {

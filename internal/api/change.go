@@ -7,7 +7,7 @@ import (
 )
 
 // These endpoints change the cluster. They require a token with the admin scope. If the server is configured without
-// tokens, the client must instead be on the server's machine.
+// tokens, only the removal of a node is offered, to clients on the server's machine.
 
 // command answers POST /_cluster/..., as the admin port does (package admin).
 func (x *exchange) command() error {

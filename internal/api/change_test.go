@@ -54,3 +54,14 @@ func TestRemovalIsForThisMachineOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestCommandsAreRefusedWithoutTokens(t *testing.T) {
+	c := testConfig(&memKeys{}, newEventRecorder())
+	c.Commands = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the command ran") })
+	r, w := httptest.NewRequest(http.MethodPost, "/_cluster/pause", nil), httptest.NewRecorder()
+	r.RemoteAddr = "127.0.0.1:5000" // it may be a proxy
+	newTestServer(t, c).ServeHTTP(w, r)
+	if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), "admin port") {
+		t.Errorf("%d %s, want a 403 that names the admin port", w.Code, w.Body)
+	}
+}

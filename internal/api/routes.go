@@ -40,7 +40,7 @@ func routes(c *Config) []route {
 		{pattern: "/_nodes_discovery_plain", methods: get, grant: anyToken, limit: noLimit, label: "/_nodes_discovery_plain", handle: (*exchange).discoveryPlain, disabled: c.Nodes == nil},
 		{pattern: "/_nodes/*key", methods: get, grant: locateKey, limit: noLimit, label: "/_nodes/{key}", handle: (*exchange).locate, disabled: c.Locate == nil},
 		{pattern: "/_nodes/delete/:node", methods: del, grant: admin, limit: noLimit, label: "/_nodes/delete/{node}", handle: (*exchange).remove, disabled: c.Remove == nil},
-		{pattern: "/_cluster/*command", methods: []string{http.MethodPost}, grant: admin, limit: noLimit, label: "/_cluster/{command}", handle: (*exchange).command, disabled: c.Commands == nil},
+		{pattern: "/_cluster/*command", methods: []string{http.MethodPost}, grant: adminToken, limit: noLimit, label: "/_cluster/{command}", handle: (*exchange).command, disabled: c.Commands == nil},
 		{pattern: "/_cluster_status", methods: get, grant: anyToken, limit: noLimit, label: "/_cluster_status", handle: (*exchange).clusterStatus, disabled: c.Status == nil},
 	}
 }

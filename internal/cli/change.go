@@ -108,8 +108,7 @@ const whereToRun = "run this command on a node's machine, with the flags that th
 
 // selectsNode reports whether the user gave a setting that tells one node from another.
 func selectsNode(c config.Config) bool {
-	return slices.ContainsFunc(append([]string{config.FileFlag, "name", "dataPath"}, addressSettings...),
-		func(name string) bool { return !c.Setting(name).IsDefault() })
+	return slices.ContainsFunc(selectingSettings, func(name string) bool { return !c.Setting(name).IsDefault() })
 }
 
 // explainFailure adds advice to the error of a command that no node has judged.

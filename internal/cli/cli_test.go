@@ -88,7 +88,8 @@ func TestMistakesNameTheirRemedy(t *testing.T) {
 		"status -url h1:8000":          "write it like http://h1:8000",
 		"status -url http://h/?a":      "is not the URL of a node",
 		"status -url http://a:pw@h":    "estorajed: the URL must not have a user or password",
-		"status -url http://h -port 9": "leave out -host and -port",
+		"status -url http://h -port 9": "leave out -host, -port",
+		"pause -url=":                  "-url is empty",
 		"status -cacert /dev/null":     "-cacert /dev/null: it has no certificate",
 	} {
 		var stdout, stderr strings.Builder

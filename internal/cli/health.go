@@ -16,8 +16,9 @@ func health(ctx context.Context, in *invocation) error {
 	if err != nil {
 		return err
 	}
-	t.node.Timeout = healthTimeout
-	result, err := t.node.Ready(ctx)
+	node := t.connect(t.url, "") // /_ready needs no token
+	node.Timeout = healthTimeout
+	result, err := node.Ready(ctx)
 	if err != nil {
 		return err
 	}

@@ -33,7 +33,7 @@ const (
 type loadGenerator struct {
 	client         client.Client
 	sent, failures atomic.Int64
-	denied         chan error // receives an error when the server responds with 401 or 403
+	denied         chan error // receives an error when the server refuses the token, or is not trusted
 }
 
 // load sends traffic until ctx ends, and periodically prints request and failure counts.
@@ -110,7 +110,7 @@ func (g *loadGenerator) send(ctx context.Context) bool {
 	}
 	response, err := g.client.Call(ctx, request)
 	switch status := client.StatusOf(err); {
-	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+	case status == http.StatusUnauthorized || status == http.StatusForbidden || isUntrusted(err):
 		select {
 		case g.denied <- err:
 		default:

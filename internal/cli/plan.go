@@ -49,7 +49,7 @@ func (r changeRequest) runUntilYes(ctx context.Context, in *invocation) error {
 			return nil
 		case status == http.StatusServiceUnavailable:
 			answeredAt = time.Now()
-		case status != 0 || time.Since(answeredAt) > waitSilenceLimit:
+		case status != 0 || isUntrusted(err) || time.Since(answeredAt) > waitSilenceLimit:
 			return err
 		}
 		if time.Since(notedAt) >= waitNoteInterval {

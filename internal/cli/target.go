@@ -2,12 +2,11 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"net"
-	"net/http"
 	"net/netip"
 	"net/url"
 	"os"
@@ -24,6 +23,9 @@ import (
 
 // addressSettings are the settings that say where a node listens.
 var addressSettings = []string{"host", "port", "bind", "initialCluster"}
+
+// selectingSettings are the settings that tell one node from another.
+var selectingSettings = append([]string{config.FileFlag, "name", "dataPath"}, addressSettings...)
 
 const (
 	requestTimeout = 5 * time.Second
@@ -62,6 +64,7 @@ func (c command) asksNode() bool {
 // A target is the node that a command asks, with what it takes to ask the other members, too.
 type target struct {
 	node   client.Client
+	url    url.URL
 	config config.Config
 	byURL  bool // the user gave a URL, so the node may be on another machine
 
@@ -71,8 +74,38 @@ type target struct {
 	members      map[apitypes.Node]client.Client
 }
 
-// findTarget returns the node that the flags, the environment or the configuration file select.
-func findTarget(in *invocation) (t *target, err error) {
+// findTarget returns the node that the command is to ask.
+//
+// -host does not say whether that machine speaks TLS, so a request without the token finds out first. If it does, the
+// certificates of this machine's service are used.
+func findTarget(in *invocation) (*target, error) {
+	t, err := selectTarget(in)
+	if err != nil || t.url.Scheme != "http" || !t.config.Setting("host").OnCommandLine() {
+		return t, err
+	}
+	probe := t.connect(t.url, "")
+	defer probe.CloseIdleConnections()
+	probe.Timeout = healthTimeout / 2
+	if _, err = probe.Ready(context.Background()); !speaksTLS(err) {
+		return t, nil
+	}
+	installed, _ := config.Parse(config.Sources{ReadFile: in.readFile, Installed: addressSettings})
+	if installed.Certificates == "" {
+		return nil, err
+	}
+	if t.certificates, err = openCertificates(installed); err != nil {
+		return nil, err
+	}
+	t.url.Scheme = "https"
+	t.node = t.connect(t.url, t.token)
+	return t, nil
+}
+
+// selectTarget returns the node that the flags, the environment or the configuration file select.
+func selectTarget(in *invocation) (t *target, err error) {
+	if urls := in.args.Own["url"]; slices.Contains(urls, "") {
+		return nil, usagef("-url is empty: write it like http://h1:8000") // an unset variable must not select the local node
+	}
 	t = &target{config: in.config, byURL: in.givenURL() != "", members: map[apitypes.Node]client.Client{}}
 	t.token = strings.Join(strings.Fields(in.getenv(config.TokenVariable)), "") // a copy from a terminal may have line breaks
 	if t.certificates, err = openCertificates(in.config); err != nil {
@@ -86,8 +119,8 @@ func findTarget(in *invocation) (t *target, err error) {
 		u.Scheme = "https"
 	}
 	switch c := in.config; {
-	case t.byURL && in.args.Sets("host", "port"):
-		return nil, usagef("-url names the node, so leave out -host and -port")
+	case t.byURL && in.args.Sets("host", "port", "admin-port"):
+		return nil, usagef("-url names the node, so leave out -host, -port and -admin-port")
 	case t.byURL:
 		u, err = parseURL(in.givenURL())
 	case in.command.name == "load": // it is meant for a balancer, too, so -host counts wherever it was set
@@ -104,6 +137,7 @@ func findTarget(in *invocation) (t *target, err error) {
 	if err != nil {
 		return nil, err
 	}
+	t.url = u
 	t.node = t.connect(u, t.token)
 	return t, nil
 }
@@ -113,7 +147,7 @@ func (in *invocation) givenURL() string {
 	if !in.command.asksNode() {
 		return ""
 	}
-	if u := in.args.Last("url"); u != "" || in.args.Sets(addressSettings...) || in.args.Sets(config.FileFlag, "admin-port") {
+	if u := in.args.Last("url"); u != "" || in.args.Sets(selectingSettings...) || in.args.Sets("admin-port") {
 		return u
 	}
 	return in.getenv(config.URLVariable)
@@ -185,30 +219,12 @@ func (t *target) connect(u url.URL, token string) client.Client {
 	switch {
 	case t.certificates != nil && t.cas != nil:
 		tlsConfig.Certificates = t.certificates.ClientConfig("").Certificates
-	case t.certificates != nil:
+	case t.certificates != nil && !t.byURL && u == t.url: // it may be this machine's own node
 		tlsConfig = t.certificates.CommandConfig(u.Hostname())
+	case t.certificates != nil:
+		tlsConfig = t.certificates.ClientConfig(u.Hostname())
 	}
 	c := client.New(client.Config{URL: u, TLS: tlsConfig, Token: token, Conns: loadClients})
 	c.Timeout = requestTimeout
 	return c
-}
-
-// withAdvice says which flag or variable would get a refused request through.
-func withAdvice(err error) error {
-	refusal, _ := errors.AsType[*client.StatusError](err)
-	_, unknownCA := errors.AsType[x509.UnknownAuthorityError](err)
-	switch {
-	case unknownCA:
-		return fmt.Errorf("%w; give the cluster's ca.crt with -cacert", err)
-	case strings.Contains(err.Error(), "tls: certificate required"):
-		return fmt.Errorf("%w; give a client's certificate with -certs", err)
-	case refusal == nil:
-	case strings.Contains(refusal.Message, "this port speaks TLS"):
-		return fmt.Errorf("%s speaks TLS: run this command with the node's -certs or -config flag, or with -cacert and an https URL", refusal.Address)
-	case refusal.Status == http.StatusUnauthorized:
-		return fmt.Errorf("%s requires a valid token: set %s; 'estorajed token' creates tokens", refusal.Address, config.TokenVariable)
-	case refusal.Status == http.StatusForbidden && strings.HasPrefix(refusal.Message, "the token "):
-		return fmt.Errorf("%w; put another token into %s", err, config.TokenVariable)
-	}
-	return err
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -10,8 +11,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/security"
 )
 
@@ -21,7 +24,7 @@ func targetOf(t *testing.T, line string) *target {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found, err := findTarget(in)
+	found, err := selectTarget(in)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,6 +54,7 @@ func TestCommandsAskTheMachineThatIsNamed(t *testing.T) {
 		"status ESTORAJED_URL=http://h3 -url http://h4":   "http://h4",
 		"status ESTORAJED_URL=http://h3 ESTORAJED_PORT=9": "http://h3",
 		"status ESTORAJED_URL=http://h3 -port 9":          "http://127.0.0.1:9",
+		"pause ESTORAJED_URL=http://h3 -name a":           "http://127.0.0.1:8000",
 		"pause ESTORAJED_URL=http://h3 -config named":     "http://127.0.0.1:8001",
 	} {
 		if got := targetOf(t, line).node.URL(); got != want {
@@ -96,13 +100,15 @@ func TestCommandsCheckTheNodesCertificate(t *testing.T) {
 		{"here", true, "-certs OURS/laptop", "ready"},
 		{"here", true, "-certs OURS/laptop -cacert OURS/ca.crt", "ready"},
 		{"here", true, "-certs OURS/elsewhere", "ready"},
-		{"elsewhere", true, "-certs OURS/elsewhere", "ready"}, // a node's own certificate need not list the local address
-		{"elsewhere", true, "-certs OURS/here", "is not trusted"},
-		{"elsewhere", true, "-certs OURS/laptop", "is not trusted"},
+		{"elsewhere", true, "-certs OURS/elsewhere", "is not trusted"},
+		{"elsewhere", true, "-certs OURS/elsewhere -port PORT", "ready"}, // a node's own certificate need not list the local address
+		{"elsewhere", true, "-certs THEIRS/elsewhere -port PORT", "is not trusted"},
+		{"elsewhere", true, "-certs OURS/here -port PORT", "is not trusted"},
+		{"elsewhere", true, "-certs OURS/laptop -port PORT", "is not trusted"},
 		{"elsewhere", false, "-cacert OURS/ca.crt", "is not trusted"},
 	} {
 		address := startTLSServer(t, filepath.Join(ours, tc.server), tc.mutual, respond(http.StatusOK, `{"status":"ready"}`))
-		args := strings.Fields("health " + strings.NewReplacer("OURS", ours, "THEIRS", theirs).Replace(tc.flags))
+		args := strings.Fields("health " + strings.NewReplacer("OURS", ours, "THEIRS", theirs, "PORT", address[strings.LastIndex(address, ":")+1:]).Replace(tc.flags))
 		var out strings.Builder
 		code := Run(t.Context(), Build{}, args, []string{"ESTORAJED_URL=" + address}, &out, &out)
 		if (code == exitSuccess) != (tc.want == "ready") || !strings.Contains(out.String(), tc.want) {
@@ -120,5 +126,40 @@ func TestTokenForAnHTTPSURLNeverTravelsInPlainText(t *testing.T) {
 		if got := <-seen; got != want {
 			t.Errorf("-url %s: a member without TLS got %q, want %q", address, got, want)
 		}
+	}
+}
+
+func TestHostThatSpeaksTLSGetsNoTokenInPlainText(t *testing.T) {
+	port := startServer(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "" {
+			t.Error("the token arrived in plain text")
+		}
+		respond(http.StatusBadRequest, `{"error":"this port speaks TLS"}`)(w, r)
+	}))
+	for installed, want := range map[string]string{"": "speaks TLS", "certs: " + filepath.Join(issue(t), "here"): "https://localhost:"} {
+		in, err := parsed(fmt.Sprint("status ESTORAJED_TOKEN=secret -host localhost -port ", port), map[string]string{config.InstalledFile: installed})
+		if err != nil {
+			t.Fatal(err)
+		}
+		found, err := findTarget(in)
+		got := fmt.Sprint(err)
+		if err == nil {
+			got = found.node.URL()
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("with the installed file %q: %s, want %s", installed, got, want)
+		}
+	}
+}
+
+func TestUntrustedCertificateEndsCommandsThatRetry(t *testing.T) {
+	address := startTLSServer(t, filepath.Join(issue(t), "here"), false, http.NotFoundHandler())
+	for _, line := range []string{"load", "plan stop n -wait"} {
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		var out strings.Builder
+		if code := Run(ctx, Build{}, strings.Fields(line+" -url "+address), nil, &out, &out); code != exitFailure || ctx.Err() != nil || !strings.Contains(out.String(), "-cacert") {
+			t.Errorf("%s: exit code %d, %v, %q; want a prompt failure with advice", line, code, ctx.Err(), out.String())
+		}
+		cancel()
 	}
 }
