@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/rebalance"
@@ -29,6 +30,8 @@ type parts struct {
 	store           *store.Store
 	replica         *replica.Replica
 	coord           *coordinator.Coordinator
+	scanner         *replica.Scanner
+	lister          *listing.Lister
 	peers           *peer.Peers
 	repair          *repair.Repairer
 	rebalancer      *rebalance.Rebalancer
@@ -66,7 +69,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	}
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
-		Keys: o.Keys(readiness{n}), MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
+		Keys: o.Keys(readiness{n}), List: readiness{n}.List, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
@@ -111,6 +114,10 @@ func (n *Node) build(view *cluster.View) (err error) {
 			tally := p.store.Tally(part)
 			return tally.Keys + tally.Tombstones
 		},
+	})
+	p.scanner = &replica.Scanner{Node: n.identity.Node, Table: n.table, Epoch: n.partitionEpoch, Index: p.store.Scan, OnNewerEpoch: n.onPeerEpoch}
+	p.lister = listing.New(listing.Config{
+		Table: n.table, Hash: n.hash, Scan: n.scan, Read: n.readRecord, Name: n.nameOf, OnNewerEpoch: n.onPeerEpoch,
 	})
 	p.rebalancer = n.newRebalancer()
 	var peerProgress []peer.KnownProgress

@@ -31,6 +31,10 @@ const (
 // saving the new ring table.
 func (n *Node) epoch(k key.Key) uint64 {
 	_, part := n.locate(k)
+	return n.partitionEpoch(part)
+}
+
+func (n *Node) partitionEpoch(part int) uint64 {
 	if joining := n.tables.joining.Load(); joining != nil && slices.Contains(*joining, part) {
 		return 0
 	}

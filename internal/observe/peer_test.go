@@ -61,6 +61,11 @@ func (f *fakeEndpoint) List(context.Context, inventory.ListRequest) (inventory.E
 	return inventory.Entries{Epoch: 1}, f.err
 }
 
+func (f *fakeEndpoint) Scan(_ context.Context, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
+	f.args = append(f.args, epoch, r)
+	return inventory.ScanAnswer{Epoch: epoch}, f.err
+}
+
 // A fakePeer implements observe.Peer, which takes outgoing requests.
 type fakePeer struct{ fakeEndpoint }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -34,6 +35,7 @@ var sentinels = [...]struct {
 	{wire.Fault_CANCELED, context.Canceled},
 	{wire.Fault_DEADLINE, context.DeadlineExceeded},
 	{wire.Fault_OTHER_LIFE, errOtherIncarnation},
+	{wire.Fault_BUILDING, inventory.ErrIndexBuilding},
 }
 
 // encodeFault encodes an error. It returns nil if err is nil.

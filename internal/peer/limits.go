@@ -50,6 +50,7 @@ const (
 	digestsMax        = 16 << 10        // digests (hashes of groups of keys) in one answer
 	entriesMax        = 8 << 10         // keys listed in one answer
 	leavesMax         = 4 << 10         // leaves (the smallest groups of keys) in one inventory.ListRequest
+	suspectsMax       = 128 << 10       // suspect leaves in the answer to a scan; more might not fit in an envelope
 	unsentBytesMax    = 128 << 10       // unsent bytes in the kernel; more would delay heartbeats on a slow network
 	connectionWindow  = 4 << 20         // flow-control window of a whole connection
 )

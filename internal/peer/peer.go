@@ -92,6 +92,8 @@ type Local interface {
 	// Digests and List describe this node's copies to another node. Each answer fits in an envelope.
 	Digests(ctx context.Context, from ring.NodeID, req inventory.DigestRequest) (inventory.Digests, error)
 	List(ctx context.Context, l inventory.ListRequest) (inventory.Entries, error)
+	// Scan reads this node's index for a list that uses the ring table of the given epoch.
+	Scan(ctx context.Context, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error)
 }
 
 // Config is what New needs. All fields are required unless their comments say otherwise.

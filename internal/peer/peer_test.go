@@ -39,6 +39,7 @@ type fakeLocal struct {
 	prompt  atomic.Bool
 	digests func(from ring.NodeID, req inventory.DigestRequest) (inventory.Digests, error)
 	list    func(l inventory.ListRequest) (inventory.Entries, error)
+	scan    func(epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error)
 	ready   atomic.Bool
 	epoch   atomic.Uint64
 	copies  atomic.Pointer[State] // the rest of what State returns
@@ -101,6 +102,13 @@ func (f *fakeLocal) List(_ context.Context, l inventory.ListRequest) (inventory.
 		return inventory.Entries{}, nil
 	}
 	return f.list(l)
+}
+
+func (f *fakeLocal) Scan(_ context.Context, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
+	if f.scan == nil {
+		return inventory.ScanAnswer{Epoch: epoch}, nil
+	}
+	return f.scan(epoch, r)
 }
 
 func (f *fakeLocal) State() State {

@@ -40,30 +40,32 @@ type Kind int32
 
 const (
 	Kind_NONE    Kind = 0
-	Kind_ASK     Kind = 1 // send a protocol message, such as a Paxos prepare, to the receiver's replica of a key
-	Kind_READ    Kind = 2 // read the receiver's own copy of a key
-	Kind_CARRY   Kind = 3 // have the receiver coordinate a write (peer.Peer.Execute)
-	Kind_GET     Kind = 4 // have the receiver coordinate a linearizable read
-	Kind_UNSTAGE Kind = 5 // drop a value that was uploaded with Stage; has no answer
-	Kind_TABLE   Kind = 6 // get the receiver's ring table
-	Kind_CANCEL  Kind = 7 // cancel the operation that has this envelope's ID; has no answer
-	Kind_DIGESTS Kind = 8 // get hashes that summarize the receiver's copies
-	Kind_LIST    Kind = 9 // list the receiver's copies, key by key
+	Kind_ASK     Kind = 1  // send a protocol message, such as a Paxos prepare, to the receiver's replica of a key
+	Kind_READ    Kind = 2  // read the receiver's own copy of a key
+	Kind_CARRY   Kind = 3  // have the receiver coordinate a write (peer.Peer.Execute)
+	Kind_GET     Kind = 4  // have the receiver coordinate a linearizable read
+	Kind_UNSTAGE Kind = 5  // drop a value that was uploaded with Stage; has no answer
+	Kind_TABLE   Kind = 6  // get the receiver's ring table
+	Kind_CANCEL  Kind = 7  // cancel the operation that has this envelope's ID; has no answer
+	Kind_DIGESTS Kind = 8  // get hashes that summarize the receiver's copies
+	Kind_LIST    Kind = 9  // list the receiver's copies, key by key
+	Kind_SCAN    Kind = 10 // read a range of the receiver's index, in key order; sent only to nodes whose Hello announces it
 )
 
 // Enum value maps for Kind.
 var (
 	Kind_name = map[int32]string{
-		0: "NONE",
-		1: "ASK",
-		2: "READ",
-		3: "CARRY",
-		4: "GET",
-		5: "UNSTAGE",
-		6: "TABLE",
-		7: "CANCEL",
-		8: "DIGESTS",
-		9: "LIST",
+		0:  "NONE",
+		1:  "ASK",
+		2:  "READ",
+		3:  "CARRY",
+		4:  "GET",
+		5:  "UNSTAGE",
+		6:  "TABLE",
+		7:  "CANCEL",
+		8:  "DIGESTS",
+		9:  "LIST",
+		10: "SCAN",
 	}
 	Kind_value = map[string]int32{
 		"NONE":    0,
@@ -76,6 +78,7 @@ var (
 		"CANCEL":  7,
 		"DIGESTS": 8,
 		"LIST":    9,
+		"SCAN":    10,
 	}
 )
 
@@ -126,6 +129,7 @@ const (
 	Fault_DEADLINE     Fault_Code = 13 // context.DeadlineExceeded
 	Fault_OTHER_LIFE   Fault_Code = 14 // peer.errOtherIncarnation: the server restarted; the operation did not start
 	Fault_NOT_READY    Fault_Code = 15 // register.NotReadyError: the node does not serve keys yet
+	Fault_BUILDING     Fault_Code = 16 // inventory.ErrIndexBuilding: the node cannot answer a SCAN yet
 )
 
 // Enum value maps for Fault_Code.
@@ -147,6 +151,7 @@ var (
 		13: "DEADLINE",
 		14: "OTHER_LIFE",
 		15: "NOT_READY",
+		16: "BUILDING",
 	}
 	Fault_Code_value = map[string]int32{
 		"TEXT":         0,
@@ -165,6 +170,7 @@ var (
 		"DEADLINE":     13,
 		"OTHER_LIFE":   14,
 		"NOT_READY":    15,
+		"BUILDING":     16,
 	}
 )
 
@@ -192,7 +198,7 @@ func (x Fault_Code) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Fault_Code.Descriptor instead.
 func (Fault_Code) EnumDescriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28, 0}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{30, 0}
 }
 
 // A Hello is the handshake message. It identifies the sender and the intended receiver.
@@ -210,6 +216,7 @@ type Hello struct {
 	Life          string                 `protobuf:"bytes,10,opt,name=life,proto3" json:"life,omitempty"`                       // random ID of the sender's incarnation; older releases leave it empty
 	Past          *Past                  `protobuf:"bytes,11,opt,name=past,proto3" json:"past,omitempty"`                       // progress of the sender's data directory at startup
 	Lineage       bool                   `protobuf:"varint,12,opt,name=lineage,proto3" json:"lineage,omitempty"`                // the sender remembers states that are too old for a record's history (register.Lineage)
+	Scan          bool                   `protobuf:"varint,13,opt,name=scan,proto3" json:"scan,omitempty"`                      // the sender answers SCAN requests
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -324,6 +331,13 @@ func (x *Hello) GetPast() *Past {
 func (x *Hello) GetLineage() bool {
 	if x != nil {
 		return x.Lineage
+	}
+	return false
+}
+
+func (x *Hello) GetScan() bool {
+	if x != nil {
+		return x.Scan
 	}
 	return false
 }
@@ -835,6 +849,8 @@ type Envelope struct {
 	Digests       *Digests               `protobuf:"bytes,15,opt,name=digests,proto3" json:"digests,omitempty"`                                  // answers DIGESTS
 	Listing       *Listing               `protobuf:"bytes,16,opt,name=listing,proto3" json:"listing,omitempty"`                                  // set in a LIST request
 	Entries       *Entries               `protobuf:"bytes,17,opt,name=entries,proto3" json:"entries,omitempty"`                                  // answers LIST
+	ScanRequest   *ScanRequest           `protobuf:"bytes,19,opt,name=scan_request,json=scanRequest,proto3" json:"scan_request,omitempty"`       // set in a SCAN request
+	ScanAnswer    *ScanAnswer            `protobuf:"bytes,20,opt,name=scan_answer,json=scanAnswer,proto3" json:"scan_answer,omitempty"`          // answers SCAN
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -995,6 +1011,247 @@ func (x *Envelope) GetEntries() *Entries {
 	return nil
 }
 
+func (x *Envelope) GetScanRequest() *ScanRequest {
+	if x != nil {
+		return x.ScanRequest
+	}
+	return nil
+}
+
+func (x *Envelope) GetScanAnswer() *ScanAnswer {
+	if x != nil {
+		return x.ScanAnswer
+	}
+	return nil
+}
+
+// A ScanRequest asks for the entries of the responder's index, in key order (inventory.ScanRequest).
+type ScanRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"` // epoch of the requester's ring table
+	Prefix        []byte                 `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	From          []byte                 `protobuf:"bytes,3,opt,name=from,proto3" json:"from,omitempty"`
+	Delimiter     []byte                 `protobuf:"bytes,4,opt,name=delimiter,proto3" json:"delimiter,omitempty"`
+	Limit         uint32                 `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScanRequest) Reset() {
+	*x = ScanRequest{}
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScanRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScanRequest) ProtoMessage() {}
+
+func (x *ScanRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
+func (*ScanRequest) Descriptor() ([]byte, []int) {
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ScanRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *ScanRequest) GetPrefix() []byte {
+	if x != nil {
+		return x.Prefix
+	}
+	return nil
+}
+
+func (x *ScanRequest) GetFrom() []byte {
+	if x != nil {
+		return x.From
+	}
+	return nil
+}
+
+func (x *ScanRequest) GetDelimiter() []byte {
+	if x != nil {
+		return x.Delimiter
+	}
+	return nil
+}
+
+func (x *ScanRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+// A ScanAnswer is the answer to a ScanRequest (inventory.ScanAnswer). Fields 6 to 13 have one element for each entry.
+// Such columns need a few allocations for each answer, where a message for each entry would need thousands.
+type ScanAnswer struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`              // epoch of the responder's ring table; if it is not the request's, the rest is empty
+	End           []byte                 `protobuf:"bytes,2,opt,name=end,proto3" json:"end,omitempty"`                   // the answer covers the keys below this one; empty if it covers the rest of the prefix
+	Abstains      []uint32               `protobuf:"varint,3,rep,packed,name=abstains,proto3" json:"abstains,omitempty"` // partitions in which the responder has no vote
+	Suspect       []uint32               `protobuf:"varint,4,rep,packed,name=suspect,proto3" json:"suspect,omitempty"`   // leaves in which it has no vote, each as partition * 256 + leaf
+	Keys          []byte                 `protobuf:"bytes,5,opt,name=keys,proto3" json:"keys,omitempty"`                 // all keys, ascending, one after the other
+	KeyLengths    []uint32               `protobuf:"varint,6,rep,packed,name=key_lengths,json=keyLengths,proto3" json:"key_lengths,omitempty"`
+	Kinds         []uint32               `protobuf:"varint,7,rep,packed,name=kinds,proto3" json:"kinds,omitempty"`                                 // register.Kind
+	BallotTimes   []uint64               `protobuf:"fixed64,8,rep,packed,name=ballot_times,json=ballotTimes,proto3" json:"ballot_times,omitempty"` // the ballot is zero if the responder cannot vouch for its copy
+	BallotNodes   []uint32               `protobuf:"varint,9,rep,packed,name=ballot_nodes,json=ballotNodes,proto3" json:"ballot_nodes,omitempty"`
+	VersionTimes  []uint64               `protobuf:"fixed64,10,rep,packed,name=version_times,json=versionTimes,proto3" json:"version_times,omitempty"`
+	VersionNodes  []uint32               `protobuf:"varint,11,rep,packed,name=version_nodes,json=versionNodes,proto3" json:"version_nodes,omitempty"`
+	Lengths       []int64                `protobuf:"varint,12,rep,packed,name=lengths,proto3" json:"lengths,omitempty"`                            // of the values, in bytes
+	TypeIndexes   []uint32               `protobuf:"varint,13,rep,packed,name=type_indexes,json=typeIndexes,proto3" json:"type_indexes,omitempty"` // into types
+	Types         [][]byte               `protobuf:"bytes,14,rep,name=types,proto3" json:"types,omitempty"`                                        // the distinct content types
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScanAnswer) Reset() {
+	*x = ScanAnswer{}
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScanAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScanAnswer) ProtoMessage() {}
+
+func (x *ScanAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScanAnswer.ProtoReflect.Descriptor instead.
+func (*ScanAnswer) Descriptor() ([]byte, []int) {
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ScanAnswer) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *ScanAnswer) GetEnd() []byte {
+	if x != nil {
+		return x.End
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetAbstains() []uint32 {
+	if x != nil {
+		return x.Abstains
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetSuspect() []uint32 {
+	if x != nil {
+		return x.Suspect
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetKeys() []byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetKeyLengths() []uint32 {
+	if x != nil {
+		return x.KeyLengths
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetKinds() []uint32 {
+	if x != nil {
+		return x.Kinds
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetBallotTimes() []uint64 {
+	if x != nil {
+		return x.BallotTimes
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetBallotNodes() []uint32 {
+	if x != nil {
+		return x.BallotNodes
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetVersionTimes() []uint64 {
+	if x != nil {
+		return x.VersionTimes
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetVersionNodes() []uint32 {
+	if x != nil {
+		return x.VersionNodes
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetLengths() []int64 {
+	if x != nil {
+		return x.Lengths
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetTypeIndexes() []uint32 {
+	if x != nil {
+		return x.TypeIndexes
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetTypes() [][]byte {
+	if x != nil {
+		return x.Types
+	}
+	return nil
+}
+
 // An Inquiry asks for digests: hashes that summarize the responder's copies (inventory.DigestRequest). Each partition's keys
 // are divided into leaves, with one hash per leaf.
 //
@@ -1011,7 +1268,7 @@ type Inquiry struct {
 
 func (x *Inquiry) Reset() {
 	*x = Inquiry{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1023,7 +1280,7 @@ func (x *Inquiry) String() string {
 func (*Inquiry) ProtoMessage() {}
 
 func (x *Inquiry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1036,7 +1293,7 @@ func (x *Inquiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquiry.ProtoReflect.Descriptor instead.
 func (*Inquiry) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{9}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Inquiry) GetEpoch() uint64 {
@@ -1081,7 +1338,7 @@ type Digests struct {
 
 func (x *Digests) Reset() {
 	*x = Digests{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1093,7 +1350,7 @@ func (x *Digests) String() string {
 func (*Digests) ProtoMessage() {}
 
 func (x *Digests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1106,7 +1363,7 @@ func (x *Digests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digests.ProtoReflect.Descriptor instead.
 func (*Digests) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{10}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Digests) GetEpoch() uint64 {
@@ -1185,7 +1442,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1454,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1467,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{11}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Move) GetPartition() uint32 {
@@ -1256,7 +1513,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1525,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1538,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{12}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Listing) GetEpoch() uint64 {
@@ -1335,7 +1592,7 @@ type Entries struct {
 
 func (x *Entries) Reset() {
 	*x = Entries{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1347,7 +1604,7 @@ func (x *Entries) String() string {
 func (*Entries) ProtoMessage() {}
 
 func (x *Entries) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1360,7 +1617,7 @@ func (x *Entries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entries.ProtoReflect.Descriptor instead.
 func (*Entries) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{13}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Entries) GetEpoch() uint64 {
@@ -1413,7 +1670,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1425,7 +1682,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1438,7 +1695,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{14}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -1496,7 +1753,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1508,7 +1765,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1521,7 +1778,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{15}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Record) GetFields() []byte {
@@ -1576,7 +1833,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1845,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1858,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{16}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Ask) GetEpoch() uint64 {
@@ -1687,7 +1944,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +1956,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +1969,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{17}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Answer) GetReply() uint32 {
@@ -1800,7 +2057,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +2069,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +2082,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{18}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Order) GetStart() uint64 {
@@ -1896,7 +2153,7 @@ type Tags struct {
 
 func (x *Tags) Reset() {
 	*x = Tags{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +2165,7 @@ func (x *Tags) String() string {
 func (*Tags) ProtoMessage() {}
 
 func (x *Tags) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +2178,7 @@ func (x *Tags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tags.ProtoReflect.Descriptor instead.
 func (*Tags) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Tags) GetAny() bool {
@@ -1962,7 +2219,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2231,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2244,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Report) GetVersionTime() uint64 {
@@ -2059,7 +2316,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2071,7 +2328,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2084,7 +2341,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Copy) GetRecord() *Record {
@@ -2115,7 +2372,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2384,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2397,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Value) GetLength() int64 {
@@ -2189,7 +2446,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2201,7 +2458,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2214,7 +2471,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Upload) GetStaging() *Staging {
@@ -2245,7 +2502,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2257,7 +2514,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2270,7 +2527,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Staging) GetTime() uint64 {
@@ -2319,7 +2576,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2331,7 +2588,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2344,7 +2601,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Staged) GetValue() *Value {
@@ -2378,7 +2635,7 @@ type Wanted struct {
 
 func (x *Wanted) Reset() {
 	*x = Wanted{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2647,7 @@ func (x *Wanted) String() string {
 func (*Wanted) ProtoMessage() {}
 
 func (x *Wanted) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2660,7 @@ func (x *Wanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
 func (*Wanted) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Wanted) GetKey() []byte {
@@ -2462,7 +2719,7 @@ type Given struct {
 
 func (x *Given) Reset() {
 	*x = Given{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2731,7 @@ func (x *Given) String() string {
 func (*Given) ProtoMessage() {}
 
 func (x *Given) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2744,7 @@ func (x *Given) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Given.ProtoReflect.Descriptor instead.
 func (*Given) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Given) GetCopy() *Copy {
@@ -2535,7 +2792,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2804,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2817,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Fault) GetCode() Fault_Code {
@@ -2623,7 +2880,7 @@ var File_internal_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xc9\x02\n" +
+	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xdd\x02\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -2637,7 +2894,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04life\x18\n" +
 	" \x01(\tR\x04life\x12+\n" +
 	"\x04past\x18\v \x01(\v2\x17.estorajed.peer.v1.PastR\x04past\x12\x18\n" +
-	"\alineage\x18\f \x01(\bR\alineage\"Z\n" +
+	"\alineage\x18\f \x01(\bR\alineage\x12\x12\n" +
+	"\x04scan\x18\r \x01(\bR\x04scan\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
@@ -2676,7 +2934,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05Batch\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.estorajed.peer.v1.EnvelopeR\tenvelopes\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\x12\x12\n" +
-	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\x81\x06\n" +
+	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\x84\a\n" +
 	"\bEnvelope\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x17.estorajed.peer.v1.KindR\x04kind\x12%\n" +
@@ -2698,7 +2956,34 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\ainquiry\x18\x0e \x01(\v2\x1a.estorajed.peer.v1.InquiryR\ainquiry\x124\n" +
 	"\adigests\x18\x0f \x01(\v2\x1a.estorajed.peer.v1.DigestsR\adigests\x124\n" +
 	"\alisting\x18\x10 \x01(\v2\x1a.estorajed.peer.v1.ListingR\alisting\x124\n" +
-	"\aentries\x18\x11 \x01(\v2\x1a.estorajed.peer.v1.EntriesR\aentries\"M\n" +
+	"\aentries\x18\x11 \x01(\v2\x1a.estorajed.peer.v1.EntriesR\aentries\x12A\n" +
+	"\fscan_request\x18\x13 \x01(\v2\x1e.estorajed.peer.v1.ScanRequestR\vscanRequest\x12>\n" +
+	"\vscan_answer\x18\x14 \x01(\v2\x1d.estorajed.peer.v1.ScanAnswerR\n" +
+	"scanAnswer\"\x83\x01\n" +
+	"\vScanRequest\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x12\n" +
+	"\x04from\x18\x03 \x01(\fR\x04from\x12\x1c\n" +
+	"\tdelimiter\x18\x04 \x01(\fR\tdelimiter\x12\x14\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\"\x98\x03\n" +
+	"\n" +
+	"ScanAnswer\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
+	"\x03end\x18\x02 \x01(\fR\x03end\x12\x1a\n" +
+	"\babstains\x18\x03 \x03(\rR\babstains\x12\x18\n" +
+	"\asuspect\x18\x04 \x03(\rR\asuspect\x12\x12\n" +
+	"\x04keys\x18\x05 \x01(\fR\x04keys\x12\x1f\n" +
+	"\vkey_lengths\x18\x06 \x03(\rR\n" +
+	"keyLengths\x12\x14\n" +
+	"\x05kinds\x18\a \x03(\rR\x05kinds\x12!\n" +
+	"\fballot_times\x18\b \x03(\x06R\vballotTimes\x12!\n" +
+	"\fballot_nodes\x18\t \x03(\rR\vballotNodes\x12#\n" +
+	"\rversion_times\x18\n" +
+	" \x03(\x06R\fversionTimes\x12#\n" +
+	"\rversion_nodes\x18\v \x03(\rR\fversionNodes\x12\x18\n" +
+	"\alengths\x18\f \x03(\x03R\alengths\x12!\n" +
+	"\ftype_indexes\x18\r \x03(\rR\vtypeIndexes\x12\x14\n" +
+	"\x05types\x18\x0e \x03(\fR\x05types\"M\n" +
 	"\aInquiry\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05depth\x18\x02 \x01(\rR\x05depth\x12\x16\n" +
@@ -2833,7 +3118,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04copy\x18\x01 \x01(\v2\x17.estorajed.peer.v1.CopyR\x04copy\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
 	"\x05piece\x18\x03 \x01(\fR\x05piece\x12.\n" +
-	"\x05fault\x18\x04 \x01(\v2\x18.estorajed.peer.v1.FaultR\x05fault\"\xe9\x03\n" +
+	"\x05fault\x18\x04 \x01(\v2\x18.estorajed.peer.v1.FaultR\x05fault\"\xf7\x03\n" +
 	"\x05Fault\x121\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x1d.estorajed.peer.v1.Fault.CodeR\x04code\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x120\n" +
@@ -2842,7 +3127,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\tpartition\x18\x05 \x01(\x03R\tpartition\x12\x1a\n" +
 	"\banswered\x18\x06 \x01(\x03R\banswered\x12\x1a\n" +
 	"\breplicas\x18\a \x01(\x03R\breplicas\x12 \n" +
-	"\vnanoseconds\x18\b \x01(\x03R\vnanoseconds\"\xd8\x01\n" +
+	"\vnanoseconds\x18\b \x01(\x03R\vnanoseconds\"\xe6\x01\n" +
 	"\x04Code\x12\b\n" +
 	"\x04TEXT\x10\x00\x12\x10\n" +
 	"\fPRECONDITION\x10\x01\x12\b\n" +
@@ -2864,7 +3149,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\bDEADLINE\x10\r\x12\x0e\n" +
 	"\n" +
 	"OTHER_LIFE\x10\x0e\x12\r\n" +
-	"\tNOT_READY\x10\x0f*r\n" +
+	"\tNOT_READY\x10\x0f\x12\f\n" +
+	"\bBUILDING\x10\x10*|\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\a\n" +
 	"\x03ASK\x10\x01\x12\b\n" +
@@ -2876,7 +3162,9 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
 	"\x06CANCEL\x10\a\x12\v\n" +
 	"\aDIGESTS\x10\b\x12\b\n" +
-	"\x04LIST\x10\t2\xca\x02\n" +
+	"\x04LIST\x10\t\x12\b\n" +
+	"\x04SCAN\x10\n" +
+	"2\xca\x02\n" +
 	"\x04Peer\x12>\n" +
 	"\x04Talk\x12\x18.estorajed.peer.v1.Batch\x1a\x18.estorajed.peer.v1.Batch(\x010\x01\x12=\n" +
 	"\x05Pulse\x12\x17.estorajed.peer.v1.Beat\x1a\x17.estorajed.peer.v1.Beat(\x010\x01\x12?\n" +
@@ -2897,39 +3185,41 @@ func file_internal_peer_wire_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_internal_peer_wire_peer_proto_goTypes = []any{
-	(Kind)(0),        // 0: estorajed.peer.v1.Kind
-	(Fault_Code)(0),  // 1: estorajed.peer.v1.Fault.Code
-	(*Hello)(nil),    // 2: estorajed.peer.v1.Hello
-	(*Past)(nil),     // 3: estorajed.peer.v1.Past
-	(*Question)(nil), // 4: estorajed.peer.v1.Question
-	(*Memory)(nil),   // 5: estorajed.peer.v1.Memory
-	(*Heard)(nil),    // 6: estorajed.peer.v1.Heard
-	(*State)(nil),    // 7: estorajed.peer.v1.State
-	(*Beat)(nil),     // 8: estorajed.peer.v1.Beat
-	(*Batch)(nil),    // 9: estorajed.peer.v1.Batch
-	(*Envelope)(nil), // 10: estorajed.peer.v1.Envelope
-	(*Inquiry)(nil),  // 11: estorajed.peer.v1.Inquiry
-	(*Digests)(nil),  // 12: estorajed.peer.v1.Digests
-	(*Move)(nil),     // 13: estorajed.peer.v1.Move
-	(*Listing)(nil),  // 14: estorajed.peer.v1.Listing
-	(*Entries)(nil),  // 15: estorajed.peer.v1.Entries
-	(*Entry)(nil),    // 16: estorajed.peer.v1.Entry
-	(*Record)(nil),   // 17: estorajed.peer.v1.Record
-	(*Ask)(nil),      // 18: estorajed.peer.v1.Ask
-	(*Answer)(nil),   // 19: estorajed.peer.v1.Answer
-	(*Order)(nil),    // 20: estorajed.peer.v1.Order
-	(*Tags)(nil),     // 21: estorajed.peer.v1.Tags
-	(*Report)(nil),   // 22: estorajed.peer.v1.Report
-	(*Copy)(nil),     // 23: estorajed.peer.v1.Copy
-	(*Value)(nil),    // 24: estorajed.peer.v1.Value
-	(*Upload)(nil),   // 25: estorajed.peer.v1.Upload
-	(*Staging)(nil),  // 26: estorajed.peer.v1.Staging
-	(*Staged)(nil),   // 27: estorajed.peer.v1.Staged
-	(*Wanted)(nil),   // 28: estorajed.peer.v1.Wanted
-	(*Given)(nil),    // 29: estorajed.peer.v1.Given
-	(*Fault)(nil),    // 30: estorajed.peer.v1.Fault
+	(Kind)(0),           // 0: estorajed.peer.v1.Kind
+	(Fault_Code)(0),     // 1: estorajed.peer.v1.Fault.Code
+	(*Hello)(nil),       // 2: estorajed.peer.v1.Hello
+	(*Past)(nil),        // 3: estorajed.peer.v1.Past
+	(*Question)(nil),    // 4: estorajed.peer.v1.Question
+	(*Memory)(nil),      // 5: estorajed.peer.v1.Memory
+	(*Heard)(nil),       // 6: estorajed.peer.v1.Heard
+	(*State)(nil),       // 7: estorajed.peer.v1.State
+	(*Beat)(nil),        // 8: estorajed.peer.v1.Beat
+	(*Batch)(nil),       // 9: estorajed.peer.v1.Batch
+	(*Envelope)(nil),    // 10: estorajed.peer.v1.Envelope
+	(*ScanRequest)(nil), // 11: estorajed.peer.v1.ScanRequest
+	(*ScanAnswer)(nil),  // 12: estorajed.peer.v1.ScanAnswer
+	(*Inquiry)(nil),     // 13: estorajed.peer.v1.Inquiry
+	(*Digests)(nil),     // 14: estorajed.peer.v1.Digests
+	(*Move)(nil),        // 15: estorajed.peer.v1.Move
+	(*Listing)(nil),     // 16: estorajed.peer.v1.Listing
+	(*Entries)(nil),     // 17: estorajed.peer.v1.Entries
+	(*Entry)(nil),       // 18: estorajed.peer.v1.Entry
+	(*Record)(nil),      // 19: estorajed.peer.v1.Record
+	(*Ask)(nil),         // 20: estorajed.peer.v1.Ask
+	(*Answer)(nil),      // 21: estorajed.peer.v1.Answer
+	(*Order)(nil),       // 22: estorajed.peer.v1.Order
+	(*Tags)(nil),        // 23: estorajed.peer.v1.Tags
+	(*Report)(nil),      // 24: estorajed.peer.v1.Report
+	(*Copy)(nil),        // 25: estorajed.peer.v1.Copy
+	(*Value)(nil),       // 26: estorajed.peer.v1.Value
+	(*Upload)(nil),      // 27: estorajed.peer.v1.Upload
+	(*Staging)(nil),     // 28: estorajed.peer.v1.Staging
+	(*Staged)(nil),      // 29: estorajed.peer.v1.Staged
+	(*Wanted)(nil),      // 30: estorajed.peer.v1.Wanted
+	(*Given)(nil),       // 31: estorajed.peer.v1.Given
+	(*Fault)(nil),       // 32: estorajed.peer.v1.Fault
 }
 var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
@@ -2938,47 +3228,49 @@ var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 3: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
 	10, // 4: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
 	0,  // 5: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
-	18, // 6: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
-	20, // 7: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
-	24, // 8: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
-	19, // 9: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
-	23, // 10: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
-	22, // 11: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
-	30, // 12: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
-	11, // 13: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
-	12, // 14: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
-	14, // 15: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
-	15, // 16: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
-	13, // 17: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
-	16, // 18: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
-	17, // 19: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
-	17, // 20: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
-	21, // 21: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
-	21, // 22: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
-	30, // 23: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
-	17, // 24: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
-	26, // 25: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
-	24, // 26: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
-	30, // 27: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
-	23, // 28: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
-	30, // 29: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
-	1,  // 30: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
-	30, // 31: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
-	9,  // 32: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
-	8,  // 33: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
-	25, // 34: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
-	28, // 35: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
-	4,  // 36: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
-	9,  // 37: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
-	8,  // 38: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
-	27, // 39: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
-	29, // 40: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
-	5,  // 41: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
-	37, // [37:42] is the sub-list for method output_type
-	32, // [32:37] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	20, // 6: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
+	22, // 7: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
+	26, // 8: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
+	21, // 9: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
+	25, // 10: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
+	24, // 11: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
+	32, // 12: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
+	13, // 13: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
+	14, // 14: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
+	16, // 15: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
+	17, // 16: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
+	11, // 17: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
+	12, // 18: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
+	15, // 19: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
+	18, // 20: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
+	19, // 21: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
+	19, // 22: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
+	23, // 23: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
+	23, // 24: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
+	32, // 25: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
+	19, // 26: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
+	28, // 27: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
+	26, // 28: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
+	32, // 29: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
+	25, // 30: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
+	32, // 31: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
+	1,  // 32: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
+	32, // 33: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
+	9,  // 34: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
+	8,  // 35: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
+	27, // 36: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
+	30, // 37: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
+	4,  // 38: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
+	9,  // 39: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
+	8,  // 40: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
+	29, // 41: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
+	31, // 42: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
+	5,  // 43: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
+	39, // [39:44] is the sub-list for method output_type
+	34, // [34:39] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_internal_peer_wire_peer_proto_init() }
@@ -2986,15 +3278,15 @@ func file_internal_peer_wire_peer_proto_init() {
 	if File_internal_peer_wire_peer_proto != nil {
 		return
 	}
-	file_internal_peer_wire_peer_proto_msgTypes[15].OneofWrappers = []any{}
-	file_internal_peer_wire_peer_proto_msgTypes[22].OneofWrappers = []any{}
+	file_internal_peer_wire_peer_proto_msgTypes[17].OneofWrappers = []any{}
+	file_internal_peer_wire_peer_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_peer_wire_peer_proto_rawDesc), len(file_internal_peer_wire_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,49 @@
+package node
+
+import (
+	"context"
+
+	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/ring"
+)
+
+// List implements /_keys. Like a read, it waits until the node knows that its data directory is not outdated.
+func (r readiness) List(ctx context.Context, q listing.Query, yield func(listing.Page) error) error {
+	parts, err := r.awaitReady(ctx)
+	if err != nil {
+		return err
+	}
+	return parts.lister.List(ctx, q, yield)
+}
+
+// scan asks a node for a range of its index, on behalf of a list that runs here.
+func (n *Node) scan(ctx context.Context, id ring.NodeID, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
+	parts := n.parts.Load()
+	if id == n.identity.Node {
+		if n.refusal.Load() != nil { // a long list may outlast the node's right to answer
+			return inventory.ScanAnswer{}, readiness{n}.notReadyError()
+		}
+		return parts.scanner.Scan(epoch, r)
+	}
+	conn := parts.peers.To(id)
+	if conn == nil {
+		return inventory.ScanAnswer{}, register.ErrUnreachable
+	}
+	return conn.Scan(ctx, epoch, r)
+}
+
+func (l localHandler) Scan(_ context.Context, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
+	return l.node.parts.Load().scanner.Scan(epoch, r)
+}
+
+// readRecord reads a key on which a list found no agreement. The read is not counted as a client's read.
+func (n *Node) readRecord(ctx context.Context, k key.Key) (register.Record, error) {
+	rec, body, err := readiness{n}.Read(ctx, k, false)
+	if body != nil {
+		body.Close()
+	}
+	return rec, err
+}
