@@ -6,6 +6,7 @@
 //   - at replicas: register.Acceptor, Request and Clock, and the store with its journal, key files and checkpoints
 //     (store.Stepped)
 //   - in repair: repair.CopyRepair, LeafRepair, PurgeRetries, Comparison and Verification
+//   - in lists: listing.Cursor and Round, replica.Scanner, and the store's index
 //   - in the ring: ring.Advance
 //
 // The simulation supplies the environment: time, network, disks (store/disktest) and crashes. Small drivers execute the
@@ -20,6 +21,8 @@
 //   - Nothing that was chosen (stored durably by a quorum) is lost.
 //   - Clients are told only of versions that were chosen.
 //   - A write has no effect if its client was told that nothing happened.
+//
+// In some runs a client lists the keys (lists.go). What a list shows of a key counts as a read of that key.
 //
 // In some runs partitions move between nodes (moves.go). ring.Advance computes each new ring table, and
 // repair.Verification decides when a node has caught up. Whenever a partition passes to a new replica set, a majority

@@ -22,6 +22,7 @@ const (
 	putIfAbsent = history.PutIfAbsent
 	del         = history.Delete
 	delIfMatch  = history.DeleteIfMatch
+	listed      = history.List // see lists.go
 )
 
 // kindMixes are the mixes of operations that profiles draw from.

@@ -67,6 +67,7 @@ type node struct {
 	durable          map[*checker]register.Stamp // the highest ballot known to be on its disk; kept across restarts
 	awaitingScrub    map[*checker][]func()       // requests that wait for a scrub
 	tasks            []*store.Task
+	indexTask        *store.Task // the latest maintenance of the index
 	scrubbing        bool
 	scrubAgain       bool                      // another scrub follows this one
 	scrubbed         bool                      // a scrub was completed

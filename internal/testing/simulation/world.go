@@ -155,6 +155,9 @@ func (w *world) run() {
 	for c := range w.profile.clients {
 		w.runClient(c, w.profile.operations)
 	}
+	if w.seed%listsOneIn == 0 {
+		w.runLists()
+	}
 	w.scheduleFaults()
 	w.schedulePeriodicJobs()
 	w.runUntil(func() bool { return w.activeClients == 0 })

@@ -51,7 +51,11 @@ func (c *client) runLoad() {
 			c.counts.inc("clients who hung up")
 			ctx, cancel = context.WithTimeout(ctx, c.rng.duration(pick(c.rng, 3*ms, 100*ms, 3*time.Second)))
 		}
-		c.runOp(ctx, n, slot, pick(c.rng, c.profile.kinds...))
+		if c.rng.chance(listRate) {
+			_ = c.list(ctx, n)
+		} else {
+			c.runOp(ctx, n, slot, pick(c.rng, c.profile.kinds...))
+		}
 		cancel()
 	}
 }
@@ -60,6 +64,16 @@ func (c *client) runLoad() {
 // fresh key after maxUnknownOutcomes unknown outcomes.
 func (w *world) keyAt(slot int) key.Key {
 	return key.Key(fmt.Sprintf("k%d.%d", slot, w.unknownOutcomes[slot].Load()/maxUnknownOutcomes))
+}
+
+// allKeys returns every key that has occupied a slot.
+func (w *world) allKeys() (keys []key.Key) {
+	for slot := range w.unknownOutcomes {
+		for gen := range w.unknownOutcomes[slot].Load()/maxUnknownOutcomes + 1 {
+			keys = append(keys, key.Key(fmt.Sprintf("k%d.%d", slot, gen)))
+		}
+	}
+	return keys
 }
 
 // runOp sends one operation to a node and records the answer.
@@ -91,6 +105,7 @@ func (c *client) runOp(ctx context.Context, n *incarnation, slot int, kind histo
 	if kind.IsPut() {
 		c.seq++
 		op.Value, change.Kind = uint64(c.id)<<32|c.seq, register.Data
+		change.Metadata = numbered(op.Value)
 		b := c.newValue(op.Value)
 		body, size = c.upload(b), pick(c.rng, int64(len(b)), -1)
 	}

@@ -24,13 +24,12 @@ const (
 func (w *world) checkConvergence() {
 	w.waitUntilResolved(convergeTimeout, w.describeDivergence)
 	reader := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}
-	for slot := range w.unknownOutcomes {
-		for gen := range w.unknownOutcomes[slot].Load()/maxUnknownOutcomes + 1 {
-			for _, m := range w.machines {
-				reader.mustRead(m, key.Key(fmt.Sprintf("k%d.%d", slot, gen)))
-			}
+	for _, k := range w.allKeys() {
+		for _, m := range w.machines {
+			reader.mustRead(m, k)
 		}
 	}
+	w.waitUntilResolved(convergeTimeout, reader.describeUnlisted)
 	w.waitUntilResolved(convergeTimeout, w.describeDivergence)
 	w.waitUntilResolved(convergeTimeout, w.describeDamaged)
 	w.waitUntilResolved(unstageTimeout, w.describeStaged)

@@ -13,7 +13,8 @@
 // expire. Their clocks are skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use
 // different timeouts (clients.go, faults.go).
 //
-// Porcupine checks that the clients' history is linearizable. When the faults are over, the cluster must converge:
+// Porcupine checks that the clients' history is linearizable, including what their lists showed (lists.go).
+// When the faults are over, the cluster must converge:
 // every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle
 // (converge.go). No goroutine may leak.
 //
