@@ -52,7 +52,7 @@ func layers() map[string][]string {
 		"api":          {"api/apitypes", "key", "ring", "register", "listing", "security", "api/httpconn"},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
-		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "repair", "rebalance", "api", "telemetry"},
+		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "listing", "repair", "rebalance", "api", "telemetry"},
 		"node":         {anyPackage},
 		// entry: the command line
 		"client": {"api/apitypes"},

@@ -116,9 +116,9 @@ func (n *Node) build(view *cluster.View) (err error) {
 		},
 	})
 	p.scanner = &replica.Scanner{Node: n.identity.Node, Table: n.table, Epoch: n.partitionEpoch, Index: p.store.Scan, OnNewerEpoch: n.onPeerEpoch}
-	p.lister = listing.New(listing.Config{
+	p.lister = listing.New(o.Listing(n.identity.Node, listing.Config{
 		Table: n.table, Hash: n.hash, Scan: n.scan, Read: n.readRecord, Name: n.nameOf, OnNewerEpoch: n.onPeerEpoch,
-	})
+	}))
 	p.rebalancer = n.newRebalancer()
 	var peerProgress []peer.KnownProgress
 	if _, err := datadir.Load(n.config.Directory, datadir.PeerProgressFile, &peerProgress); err != nil {

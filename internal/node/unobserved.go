@@ -9,6 +9,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/repair"
@@ -29,6 +30,8 @@ func (instrumentation) StoreEvents() store.Events              { return store.Ev
 func (instrumentation) ReplicaEvents() replica.Events { return replica.Events{} }
 
 func (instrumentation) CoordinatorEvents(ring.NodeID) coordinator.Events { return coordinator.Events{} }
+
+func (instrumentation) Listing(_ ring.NodeID, c listing.Config) listing.Config { return c }
 
 func (instrumentation) RepairEvents() repair.Events                              { return repair.Events{} }
 func (instrumentation) Peer(next observe.Peer) coordinator.Peer                  { return next }

@@ -96,6 +96,14 @@ type families struct {
 	OperationsLimit     telemetry.ScrapedGauge
 	TurnsWaiting        telemetry.ScrapedGauge
 
+	Lists            telemetry.Counters   // format, result
+	ListDuration     telemetry.Histograms // format; seconds
+	ListKeys         telemetry.Counters   // format
+	ListBytes        telemetry.Counters   // format
+	ListScans        telemetry.Counters   // result
+	ListScanDuration telemetry.Histograms // seconds
+	ListReads        telemetry.Counters
+
 	RegisterConflicts  telemetry.Counters // phase
 	RegisterRetries    telemetry.Counters
 	RegisterSettles    telemetry.Counters
@@ -231,7 +239,7 @@ type families struct {
 // table returns one catalogue row per metric. Each row refers to that metric's field in f.
 func (f *families) table(build Build) []telemetry.Metric {
 	return slices.Concat(
-		f.http(), f.coordinator(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
+		f.http(), f.coordinator(), f.list(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
 		f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build),
 	)
 }

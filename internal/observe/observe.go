@@ -24,6 +24,9 @@
 // Prepare or Look message. (A Look asks for the key's accepted state.) These steps get a span only if they failed or
 // took longer than Config.Quick. Such a span is created after its step has ended, so it has no children.
 //
+// A list has a `peer scan` for each round and other node, and a `store scan` for the node's own index. A key on
+// which the replicas disagree adds a `list read`.
+//
 // A journal batch serves many writes, so it gets its own trace, with the root span `journal commit`. That span links to
 // each sampled write. The write's `journal sync` span links back.
 package observe
@@ -154,6 +157,8 @@ const (
 	nodeKey         = attribute.Key("estorajed.node")
 	fromKey         = attribute.Key("estorajed.node.from")
 	millisKey       = attribute.Key("estorajed.ms")
+	listFormatKey   = attribute.Key("estorajed.list.format")
+	listKeysKey     = attribute.Key("estorajed.list.keys")
 	batchKey        = attribute.Key("estorajed.journal.batch")
 	batchEntriesKey = attribute.Key("estorajed.journal.entries")
 	batchBytesKey   = attribute.Key("estorajed.journal.bytes")

@@ -151,6 +151,9 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 	if s.BytesOut > 0 {
 		m.HTTPResponseBytes.At(bodyRoute).Observe(float64(s.BytesOut), t)
 	}
+	if s.ListFormat != "" {
+		ro.listFinished(state, s, t)
+	}
 	slow := s.Status != http.StatusTooManyRequests && s.Elapsed-s.Waited > ro.slowThreshold+time.Duration(s.BytesIn+s.BytesOut)*time.Second/minTransferRate
 	if slow {
 		m.HTTPSlow.At(route).Inc()

@@ -33,7 +33,10 @@ type request struct {
 
 // requestMix covers all kinds of client requests, including invalid ones.
 var requestMix = []request{
-	{percent: 20, method: http.MethodGet, path: "/load/%d"},
+	{percent: 17, method: http.MethodGet, path: "/load/%d"},
+	{percent: 1, method: http.MethodGet, path: "/_keys?delimiter=/"},
+	{percent: 1, method: http.MethodGet, path: "/_keys?prefix=load/&limit=100", header: []string{"Accept", "application/json"}},
+	{percent: 1, method: http.MethodGet, path: "/_keys?prefix=load/1&limit=10", header: []string{"Accept", "application/x-tar"}},
 	{percent: 8, method: http.MethodGet, path: "/load/%d?consistency=eventual"},
 	{percent: 2, method: http.MethodGet, path: "/missing/%d"},
 	{percent: 2, method: http.MethodHead, path: "/load/%d"},
