@@ -40,6 +40,7 @@ type indexBuild struct {
 	live   *liveIndex
 	to     index.Checkpoint // where the built run ends
 	began  time.Time
+	cause error // why the index is being built
 	sorter index.Sorter
 	scrub  scrubber // holds the position, and journals the findings
 	files  int64    // in the finished slices
@@ -66,7 +67,7 @@ func (ix *indexer) beginBuild() (pause time.Duration, err error) {
 	x := &s.m.index
 	x.live = newLiveIndex(x.latest.Segment)
 	ix.build = &indexBuild{live: x.live, to: x.latest, began: now, scrub: scrubber{s: s}}
-	cause := x.err
+	ix.build.cause = x.err
 	s.mu.Unlock()
 	ix.build.sorter = index.Sorter{Folder: s.indexFolder(), Discarded: s.isEndedGeneration, TableBytes: ix.limits.tableBytes, Reserve: func(bytes int64) error {
 		if err := s.space.refresh(); err != nil {
@@ -75,7 +76,7 @@ func (ix *indexer) beginBuild() (pause time.Duration, err error) {
 		return s.space.check(bytes, 1)
 	}}
 	if f := s.cfg.Events.IndexBuilding; f != nil {
-		f(cause)
+		f(ix.build.cause)
 	}
 	return 0, nil
 }
@@ -100,6 +101,7 @@ func (ix *indexer) continueBuild(ctx context.Context) error {
 	_, total := s.totals()
 	s.mu.Lock()
 	if s.m.index.live == b.live {
+		s.m.index.err = b.cause
 		s.m.index.done = max(s.m.index.done, min(float64(b.files)/float64(max(total, 1)), 0.99))
 	}
 	s.mu.Unlock()

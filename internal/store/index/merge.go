@@ -61,8 +61,8 @@ func (s *Sorter) Spill(pace func() error) error {
 	if err != nil {
 		return err
 	}
-	s.serial++
-	r, err := s.Folder.writeTemp(runName(s.serial, 0), Meta{}, v, pace) // no finished run ends at 0
+	s.serial++ // the run does not start at 0, so it keeps the entries of removed records; no finished run ends at 0
+	r, err := s.Folder.writeTemp(runName(s.serial, 0), Meta{From: s.serial}, v, pace)
 	if err != nil {
 		return err
 	}
