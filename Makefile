@@ -195,7 +195,7 @@ simulate: ## a whole cluster in one process, with random faults from a seed; SEE
 	go test ./internal/testing/simulation -run '^TestSimulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED)) $(if $(PROFILE),-profile='$(PROFILE)')
 
 simulate-store: ## the store alone over a simulated disk with crashes; SEED, SECONDS and BASE as above
-	go test ./internal/store -run '^TestSimulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
+	go test ./internal/store -run '^Test(Index)?Simulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
 
 simulate-virtual: ## whole clusters with their real goroutines, in virtual time; SECONDS and BASE as above, SEED runs the faults of one seed again
 	go test ./internal/testing/virtual -run '^TestVirtual$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))

@@ -40,7 +40,7 @@ type indexBuild struct {
 	live   *liveIndex
 	to     index.Checkpoint // where the built run ends
 	began  time.Time
-	cause error // why the index is being built
+	cause  error // why the index is being built
 	sorter index.Sorter
 	scrub  scrubber // holds the position, and journals the findings
 	files  int64    // in the finished slices

@@ -90,6 +90,19 @@ var mutants = []mutant{
 	{"staged value expires too early", "stage.go", "now.Sub(st.stagedAt) >= register.StageTTL", "now.Sub(st.stagedAt) >= 0", "TestStagedValueExpiresWithoutAccept"},
 	{"file of a dropped staged value left behind", "stage.go", "		_ = s.fs.Remove(uploadPath(id)) // recovery", "		_ = 0 // recovery", ""},
 	{"records are readable before they are durable", "machine.go", "m.queuedBytes += it.Size()", "m.queuedBytes += it.Size()\n\tif it.Key != \"\" {\n\t\tm.slots[it.Key].durable, it.segment = it, m.currentSegment().id\n\t\tm.currentSegment().unwritten++\n\t}", ""},
+	{name: "index ignores the generation", file: "index_state.go", old: " || gen < s.generations[part].Load()", new: "", caughtBy: "TestIndexSimulation"},
+	{name: "scan does not read the frozen table", file: "index_scan.go", old: "if l.frozen != nil {", new: "if false {", caughtBy: "TestIndexSimulation"},
+	{name: "run written after the checkpoint is saved", file: "checkpoint.go", old: "\t\ts.flushIndex()\n\t\treturn s.syncFiles()\n\tcase phaseSaving:\n", new: "\t\treturn s.syncFiles()\n\tcase phaseSaving:\n\t\tdefer s.flushIndex()\n", caughtBy: "TestIndexSimulation"},
+	{name: "partial merge drops the entries of removed records", file: "index/folder.go", old: "v.walk(meta.From > 0,", new: "v.walk(meta.From > 0 && (len(v.Runs) == 0 || meta.To.Segment == 0),", caughtBy: "TestIndexSimulation"},
+	{name: "rebuilt run placed as the newest", file: "index_build.go", old: "slices.Concat(index.Runs{run}, l.runs)", new: "slices.Concat(l.runs, index.Runs{run})", caughtBy: "TestIndexSimulation"},
+	{name: "gap in the chain of runs accepted", file: "index/folder.go", old: "if reached != checkpoint {", new: "if len(runs) == 0 {", caughtBy: "TestIndexSimulation"},
+	{name: "checksum of a run not checked", file: "index/run.go", old: "!= checksum(r.salt, e.offset, b) {", new: "!= checksum(r.salt, e.offset, b) && false {", caughtBy: "TestIndexSimulation"},
+	{name: "rebuilt index has no entry for a damaged file", file: "index_build.go", old: "\t\te = index.Unknown(k, a.part, a.gen)\n", new: "\t\treturn\n", caughtBy: "TestIndexBuildVouches"},
+	{name: "build of the index overlooks lost files", file: "index_build.go", old: "err := sc.compareDigest(ctx); err != nil", new: "err := error(nil); err != nil", caughtBy: "TestIndexBuildVouches"},
+	{name: "build of the index overlooks pending records", file: "index_build.go", old: "for _, k := range pending {", new: "for _, k := range pending[:0] {", caughtBy: "TestIndexSimulation"},
+	{name: "run not synced before its rename", file: "index/folder.go", old: "err = r.file.Sync(); err == nil", new: "err == nil", caughtBy: "TestIndexSimulation"},
+	{name: "index vouches for a cleared leaf unchecked", file: "index_state.go", old: "l.unverified[leafID], l.checkDue = l.additions, true", new: "_ = leafID", caughtBy: "TestIndexForgets"},
+	{name: "scrub does not check the index", file: "scrub.go", old: "\t\tsc.s.requestIndexCheck()\n", new: "", caughtBy: "TestIndexIsChecked"},
 }
 
 func (m *mutant) change() mutation.Change {

@@ -265,6 +265,7 @@ func (w *simWorld) drainAndCheck() {
 		return
 	}
 	w.checkDigests(true)
+	w.settleIndex()
 	found := make(map[string]bool)
 	for _, k := range w.keys {
 		w.read(k)

@@ -38,17 +38,21 @@ const (
 // TestSimulation checks that no acknowledged record is lost or torn, that reads never return an older record than the
 // acknowledged one, and that nothing discarded comes back.
 func TestSimulation(t *testing.T) {
+	simulate(t, time.Duration(*simSeconds)*time.Second, false, (*simCounts).coversAll)
+}
+
+// simulate tries seeds for the given time, and longer while some kind of event has not occurred.
+func simulate(t *testing.T, duration time.Duration, busyIndex bool, coversAll func(*simCounts) bool) {
 	if *simSeed != 0 {
-		w := runSim(t, *simSeed)
+		w := runSim(t, *simSeed, busyIndex)
 		t.Log(strings.Join(w.trace, "\n"))
 		return
 	}
 	base := cmp.Or(*simBase, uint64(time.Now().UnixNano()))
 	var total simCounts
-	duration := time.Duration(*simSeconds) * time.Second
 	began, runs := time.Now(), uint64(0)
-	for ; time.Since(began) < duration || !total.coversAll() && time.Since(began) < 10*duration; runs++ {
-		w := runSim(t, base+runs)
+	for ; time.Since(began) < duration || !coversAll(&total) && time.Since(began) < 10*duration; runs++ {
+		w := runSim(t, base+runs, busyIndex)
 		if t.Failed() {
 			t.Fatalf("after %d runs seed %d fails; its last steps:\n%s\nreplay with: make simulate-store SEED=%d",
 				runs+1, base+runs, strings.Join(w.trace[max(0, len(w.trace)-40):], "\n"), base+runs)
@@ -56,7 +60,7 @@ func TestSimulation(t *testing.T) {
 		total.add(w.counts)
 	}
 	t.Logf("%d runs from seed %d: %+v", runs, base, total)
-	if !total.coversAll() {
+	if !coversAll(&total) {
 		t.Errorf("some kinds of event never occurred, so the runs prove too little: %+v", total)
 	}
 }
@@ -64,7 +68,7 @@ func TestSimulation(t *testing.T) {
 // TestSimulationIsDeterministic checks that a seed determines the whole run, so that a failure can be replayed.
 func TestSimulationIsDeterministic(t *testing.T) {
 	for seed := range uint64(20) {
-		a, b := runSim(t, seed+1), runSim(t, seed+1)
+		a, b := runSim(t, seed+1, seed%4 == 0), runSim(t, seed+1, seed%4 == 0)
 		if !slices.Equal(a.trace, b.trace) {
 			t.Errorf("seed %d: two runs differ", seed+1)
 		}
@@ -74,6 +78,8 @@ func TestSimulationIsDeterministic(t *testing.T) {
 type simCounts struct {
 	steps, calls, acknowledged, recoveries, recoveryCrashes, kills, checkpoints, discards, staged, purges                                       int
 	passes, slices, tampered, damagedReads, suspectsCleared, clearsRefused, copiesCleared, reverted, tamperedAfterRepair, expired, stateUnknown int
+
+	index [indexEventCount]int
 }
 
 // coversAll reports whether every kind of event that the simulation must cover has occurred at least once.
@@ -103,6 +109,9 @@ func (c *simCounts) add(o simCounts) {
 	c.reverted += o.reverted
 	c.tamperedAfterRepair += o.tamperedAfterRepair
 	c.expired += o.expired
+	for i, n := range o.index {
+		c.index[i] += n
+	}
 }
 
 // A simWorld is the state of one run: the store, its disk, and a model of what reads may return.
@@ -135,6 +144,7 @@ type simWorld struct {
 	interleave             bool                        // other operations may interrupt the scrub
 	fault                  func(op, name string) error // injects the errors of a full or failing disk; nil for a healthy disk
 
+	index  simIndex
 	trace  []string
 	counts simCounts
 }
@@ -159,7 +169,7 @@ func (w *simWorld) locate(k key.Key) (uint64, int) {
 	return h, part
 }
 
-func runSim(t *testing.T, seed uint64) *simWorld {
+func runSim(t *testing.T, seed uint64, busyIndex bool) *simWorld {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	w := &simWorld{t: t, rng: rng, disk: disktest.New(rng), model: make(map[key.Key]*modelKey), oldFiles: make(map[key.Key]oldFile), ctx: context.Background()}
 	w.syncEach = rng.IntN(4) == 0
@@ -167,7 +177,11 @@ func runSim(t *testing.T, seed uint64) *simWorld {
 	w.tampers = rng.IntN(2) == 0
 	w.sharedLeaves = rng.IntN(3) > 0
 	w.now = time.Unix(1e9, 0)
-	for i := range simKeys {
+	keys := simKeys
+	if w.index.busy = busyIndex; busyIndex {
+		keys = indexSimKeys
+	}
+	for i := range keys {
 		k := key.Key(fmt.Sprintf("key/%d", i))
 		w.keys = append(w.keys, k)
 		w.model[k] = &modelKey{allowed: make(map[register.Stamp]modelRecord)}
@@ -182,6 +196,7 @@ func runSim(t *testing.T, seed uint64) *simWorld {
 		}
 		w.counts.steps++
 		w.randomAction()
+		w.randomIndexAction()
 		w.checkLSN()
 		if w.s.m.failed != nil && !w.disk.Crashed() && w.rng.IntN(4) == 0 {
 			for _, k := range w.keys { // reads must fail for keys whose write was in the failed sync
@@ -217,8 +232,8 @@ func (w *simWorld) config() Config {
 // open recovers the store, injecting random crashes and retrying until a recovery succeeds. Then it checks the store's
 // whole state.
 func (w *simWorld) open() {
-	w.disk.Inject(nil)
 	for {
+		w.inject(nil)
 		if w.rng.IntN(3) == 0 {
 			w.disk.CrashAfter(1 + w.rng.IntN(60))
 		}
@@ -240,8 +255,9 @@ func (w *simWorld) open() {
 		w.restart()
 	}
 	w.checkRecovered()
+	w.checkIndexRecovered()
 	w.checkLSN()
-	w.disk.Inject(w.fault)
+	w.inject(w.fault)
 }
 
 // checkLSN checks that the log sequence number never decreases, whatever the disk loses.
@@ -289,5 +305,6 @@ func (w *simWorld) crash() {
 	w.counts.recoveries++
 	w.pending, w.batchJob, w.fileJobs, w.checkpointJob, w.staged, w.scrub = nil, nil, nil, nil, nil, nil
 	w.restart()
+	w.chooseRelease()
 	w.open()
 }
