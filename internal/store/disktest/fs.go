@@ -84,8 +84,25 @@ func (d *Disk) Remove(name string) error {
 	if node.folder && len(d.children(name)) > 0 {
 		return &fs.PathError{Op: "remove", Path: name, Err: syscall.ENOTEMPTY}
 	}
-	d.change(change{{name, nil}})
+	c := change{{name, nil}}
+	if node.folder {
+		c = append(c, d.pendingRemovals(name)...)
+	}
+	d.change(c)
 	return nil
+}
+
+// pendingRemovals returns the unsynced removals of a folder's entries. They reach the disk with the folder's removal at
+// the latest. Otherwise a power cut could put the old entries into a new folder of the same name.
+func (d *Disk) pendingRemovals(dir string) (ops []entryOp) {
+	for _, c := range d.pending {
+		for _, o := range c {
+			if o.node == nil && parent(o.name) == dir && !slices.Contains(ops, o) {
+				ops = append(ops, o)
+			}
+		}
+	}
+	return ops
 }
 
 // Mkdir creates one folder.
