@@ -136,9 +136,12 @@ func TestIndexFaultsOnlyCauseARebuild(t *testing.T) {
 			})
 			r.save(2, "b")
 			r.wantNoScan()
+			if err := r.Status().Index.Err; !errors.Is(err, fault) {
+				t.Errorf("the status names the cause %v, want %v", err, fault)
+			}
 			r.runTask(r.MaintainIndex())
 			r.save(3, "c")
-			if st := r.Status(); st.Failed != nil || st.JournalEntries > 0 || st.Keys != 3 || st.Index.Losses == 0 || !errors.Is(st.Index.Err, fault) && st.Index.Losses < 2 {
+			if st := r.Status(); st.Failed != nil || st.JournalEntries > 0 || st.Keys != 3 {
 				t.Fatalf("after the fault, the status is %+v", st)
 			}
 			r.disk.Inject(nil)

@@ -174,6 +174,7 @@ func runSim(t *testing.T, seed uint64, busyIndex bool) *simWorld {
 	w := &simWorld{t: t, rng: rng, disk: disktest.New(rng), model: make(map[key.Key]*modelKey), oldFiles: make(map[key.Key]oldFile), ctx: context.Background()}
 	w.syncEach = rng.IntN(4) == 0
 	w.fault = randomFaults(rng)
+	w.logf("syncs each file: %v", w.syncEach)
 	w.tampers = rng.IntN(2) == 0
 	w.sharedLeaves = rng.IntN(3) > 0
 	w.now = time.Unix(1e9, 0)

@@ -93,7 +93,7 @@ func (c chunks) insert(sorted, added []uint32) []uint32 {
 		k, _ := c.at(b)
 		return c.compare(a, k)
 	}
-	slices.SortFunc(added, func(a, b uint32) int { return cmp.Or(compareKeys(a, b), cmp.Compare(b, a)) })
+	slices.SortFunc(added, func(a, b uint32) int { return cmp.Or(compareKeys(a, b), cmp.Compare(b, a)) }) // newest first
 	added = slices.CompactFunc(added, func(a, b uint32) bool { return compareKeys(a, b) == 0 })
 	result := make([]uint32, 0, len(sorted)+len(added))
 	for _, position := range added {
