@@ -394,6 +394,17 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedscruboverdue
           dashboard: /d/estorajed-store?viewPanel=40
 
+      # The average also catches an index that is lost again soon after each build.
+      - alert: EstorajedIndexUnusable
+        expr: avg_over_time(estorajed_store_index_ready[10m]) < 0.5
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} has had no usable index of keys for an hour.'
+          description: 'It serves keys, but takes no part in lists. Lists and backups fail if too few other nodes answer.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedindexunusable
+          dashboard: /d/estorajed-store?viewPanel=70
+
   # The disk under the data directory.
   - name: estorajed-alerts-disk
     rules:

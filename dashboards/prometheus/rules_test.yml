@@ -550,6 +550,21 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedScrubOverdue",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "One node builds its index in half an hour. Another loses each new index after a minute."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_store_index_ready{job="estorajed",instance="node_1"}', values: '0x30 1x90'}
+      - {series: 'estorajed_store_index_ready{job="estorajed",instance="node_2"}', values: '0x20 1 0x20 1 0x20 1 0x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x120'}
+      - {series: 'up{job="estorajed",instance="node_2"}', values: '1x120'}
+    alert_rule_test:
+      - {eval_time: 55m, alertname: EstorajedIndexUnusable}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 70m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedIndexUnusable",alertstate="firing",instance="node_2",job="estorajed",severity="ticket"}', value: 1}
+
   - name: "A sync fails. The node is not ready then, which fires no second alert."
     interval: 1m
     input_series:

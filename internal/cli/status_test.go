@@ -76,6 +76,11 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 			"an outage is said once", `{"unavailable_partitions":1,"verdict":"Trouble: too few","etcd":{"trouble":"too few; no quorum"}}`,
 			"0 of 0 nodes serve. Trouble: too few.\nAlso: no quorum.\n\n",
 		},
+		{
+			"an index is being built", `{"verdict":"All keys can be served","failures_survived":1,"members":[{"name":"n1","state":"down",
+			"storage":{"index":{"progress":0.429,"reason":"there is no index yet"}}}]}`,
+			"0 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 1 more node.\nn1 takes no part in lists until its index of keys is built: 42 % done (there is no index yet).\n\n",
+		},
 		{"all is well", `{"verdict":"All keys can be served","failures_survived":2}`, "0 of 0 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\n"},
 		{"an older release is not taken at its word", `{"node":"n1"}`, "0 of 0 nodes serve. n1 reports no trouble, but its release does not count lost copies"},
 	} {

@@ -54,6 +54,9 @@ func (o *overview) summary() []string {
 		if m.GaveBack {
 			lines = append(lines, fmt.Sprintf("%s gives its partitions back, because its disk is full: give it a larger disk or a lower -weight, and restart it.", m.Name))
 		}
+		if s := m.Storage; s != nil && s.Index != nil && !s.Index.Ready {
+			lines = append(lines, fmt.Sprintf("%s takes no part in lists until its index of keys is built: %d %% done (%s).", m.Name, int(100*s.Index.Progress), s.Index.Reason))
+		}
 	}
 	if o.ZoneRisk != "" {
 		lines = append(lines, "Too few zones: "+o.ZoneRisk+".")

@@ -218,6 +218,10 @@ func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 		clusterStatus := n.cluster.Status()
 		member.Expected, member.Requests = clusterStatus.ExpectedPrimary+clusterStatus.ExpectedReplicas, n.config.Metrics.KeyRequests()
 		member.Storage = &apitypes.Storage{Keys: status.Keys, Tombstones: status.Tombstones, Bytes: status.Bytes, FreeBytes: status.Usage.Free, SizeBytes: status.Usage.Size}
+		member.Storage.Index = &apitypes.Index{Ready: status.Index.Ready, Progress: status.Index.Done, Bytes: status.Index.Bytes}
+		if err := status.Index.Err; err != nil {
+			member.Storage.Index.Reason = err.Error()
+		}
 	}
 	return member
 }

@@ -140,6 +140,12 @@ type families struct {
 	ScrubProgress      telemetry.ScrapedGauge
 	ScrubFinished      telemetry.ScrapedGauge
 	ScrubDue           telemetry.ScrapedGauge
+	IndexReady         telemetry.ScrapedGauge
+	IndexProgress      telemetry.ScrapedGauge
+	IndexFailures      telemetry.Counters
+	IndexFiles         telemetry.ScrapedGauge
+	IndexEntries       telemetry.ScrapedGauge
+	IndexBytes         telemetry.ScrapedGauge
 	StoreFailed        telemetry.ScrapedGauge
 	Checkpoints        telemetry.Counters // result
 	CheckpointDuration telemetry.Histograms

@@ -74,6 +74,19 @@ func (o *Observer) StoreEvents() store.Events {
 				o.logger.Warn("the scrub cannot go on; will retry", "error", err)
 			}
 		},
+		IndexFailed: func(cause error) {
+			m.IndexFailures.At().Inc()
+			o.logger.Warn("the index of keys is unusable and will be built anew", "error", cause, "hint", "no key is affected; if this repeats, check the disk")
+		},
+		IndexBuilding: func(cause error) {
+			o.logger.Info("building the index of keys; this node serves keys meanwhile, but takes no part in lists", "reason", cause.Error())
+		},
+		IndexBuilt: func(entries int64, took time.Duration) {
+			o.logger.Info("the index of keys is complete", "entries", entries, "took", took.String())
+		},
+		IndexDelayed: func(err error) {
+			o.logger.Warn("work on the index of keys cannot go on; will retry", "error", err)
+		},
 		Failed: func(err error) {
 			o.logger.Error("the store takes no more writes until the node is restarted; check its disk first", "error", err)
 		},

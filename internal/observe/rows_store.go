@@ -114,6 +114,36 @@ func (f *families) store() []telemetry.Metric {
 			Use:  "If it is older than twice -scrub-period, the scrub is late. Either an error blocks the scrub (see the log), or there is too much data to read in one period.",
 		},
 		{
+			Name: "store_index_ready", Unit: "0 or 1", Essential: true, Target: &f.IndexReady,
+			Help: "1 if the node's sorted index of keys is complete, so that the node takes part in lists.",
+			Use:  "It is 0 while the index is built, as after the first upgrade. Keys are served meanwhile.",
+		},
+		{
+			Name: "store_index_build_progress_ratio", Unit: "ratio", Target: &f.IndexProgress,
+			Help: "Progress of the build of the index, from 0 to 1; 1 while the index is complete.",
+			Use:  "If it is stuck below 1, 'estorajed status' and the log say why.",
+		},
+		{
+			Name: "store_index_failures_total", Unit: "failures", Target: &f.IndexFailures,
+			Help: "Times that the running node gave up its index, because it was damaged, wrong or could not be written.",
+			Use:  "The node builds a new index by itself. If it happens again, see the log and check the disk.",
+		},
+		{
+			Name: "store_index_files", Unit: "files", Target: &f.IndexFiles,
+			Help: "Files of the index. Each checkpoint adds one, and merges keep them few.",
+			Use:  "Dozens mean that merges fail or lack room on the disk; lists are slower then.",
+		},
+		{
+			Name: "store_index_entries", Unit: "entries", Target: &f.IndexEntries,
+			Help: "Entries in the files of the index, including outdated ones that await a merge.",
+			Use:  "Merges keep it below about twice store_keys plus store_tombstones.",
+		},
+		{
+			Name: "store_index_size_bytes", Unit: "bytes", Target: &f.IndexBytes,
+			Help: "Size of the files of the index.",
+			Use:  "A merge needs up to as much free space again.",
+		},
+		{
 			Name: "store_failed", Unit: "0 or 1", Essential: true, Target: &f.StoreFailed,
 			Help: "1 after a sync failed: the store refuses writes until the node is restarted.",
 			Use:  "Copy the data directory to a good disk, as the runbook says, and start the node there.",

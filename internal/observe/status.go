@@ -120,6 +120,10 @@ func (o *Observer) scrapeStore(s *telemetry.Scrape, status store.Status) {
 		{m.StoreDamaged, int64(status.Damaged)},
 		{m.StoreSuspects, int64(status.Suspects)},
 
+		{m.IndexFiles, int64(status.Index.Runs)},
+		{m.IndexEntries, status.Index.Entries},
+		{m.IndexBytes, status.Index.Bytes},
+
 		{m.JournalBytes, status.JournalBytes},
 		{m.JournalLimit, status.JournalLimit},
 		{m.JournalEntries, status.JournalEntries},
@@ -148,6 +152,8 @@ func (o *Observer) scrapeStore(s *telemetry.Scrape, status store.Status) {
 	}
 	s.Gauge(m.ScrubFinished, finished)
 	s.Gauge(m.ScrubDue, o.scrubDue(status.Scrub))
+	s.Flag(m.IndexReady, status.Index.Ready)
+	s.Gauge(m.IndexProgress, status.Index.Done)
 	s.Flag(m.StoreFailed, status.Failed != nil)
 	s.Flag(m.DiskFull, status.Full)
 }

@@ -81,6 +81,16 @@ type Storage struct {
 	Bytes      int64 `json:"bytes"`
 	FreeBytes  int64 `json:"free_bytes"`
 	SizeBytes  int64 `json:"size_bytes"`
+
+	Index *Index `json:"index,omitempty"` // nil if the node's release has no index
+}
+
+// Index is the state of a node's sorted index of keys. The node takes part in lists only while it is ready.
+type Index struct {
+	Ready    bool    `json:"ready"`
+	Progress float64 `json:"progress"`         // of the build, from 0 to 1
+	Reason   string  `json:"reason,omitempty"` // why the index is being built, or what holds the build up
+	Bytes    int64   `json:"bytes"`
 }
 
 // Etcd is the state of etcd, as seen by the answering node.
