@@ -20,13 +20,14 @@ const anyPackage = "*"
 func layers() map[string][]string {
 	return map[string][]string{
 		// pure: no network or disk access
-		"key":          {},
-		"ring":         {"key"},
-		"register":     {"ring"},
-		"stack":        {},
-		"valueio":      {},
-		"inventory":    {"key", "register"},
-		"api/apitypes": {},
+		"key":             {},
+		"ring":            {"key"},
+		"register":        {"ring"},
+		"stack":           {},
+		"valueio":         {},
+		"inventory":       {"key", "register"},
+		"api/apitypes":    {},
+		"archive/tarfile": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
 		"store":         {"key", "register", "inventory", "valueio", "store/index", "store/journal", "store/keyfile", "store/vfs"},
 		"store/index":   {"key", "register", "inventory", "store/vfs"},
@@ -49,15 +50,16 @@ func layers() map[string][]string {
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {},
-		"api":          {"api/apitypes", "key", "ring", "register", "listing", "security", "api/httpconn"},
+		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "listing", "security", "api/httpconn"},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
 		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "listing", "repair", "rebalance", "api", "telemetry"},
 		"node":         {anyPackage},
 		// entry: the command line
-		"client": {"api/apitypes"},
-		"config": {"ring"},
-		"cli":    {"client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
+		"client":  {"api/apitypes"},
+		"archive": {"client", "archive/tarfile", "api/apitypes", "key"},
+		"config":  {"ring"},
+		"cli":     {"archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

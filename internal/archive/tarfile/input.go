@@ -1,0 +1,125 @@
+package tarfile
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"cmp"
+	"compress/bzip2"
+	"compress/flate"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+)
+
+const (
+	blockBytes  = 512
+	magicOffset = 257 // of "ustar" in a header
+)
+
+// decompress returns the tar file in a stream, and whether it is compressed.
+func decompress(source io.Reader) (_ *bufio.Reader, compressed bool, err error) {
+	in := bufio.NewReaderSize(source, bufferBytes)
+	head, err := in.Peek(blockBytes)
+	switch {
+	case err != nil && err != io.EOF:
+		return nil, false, err
+	case len(head) == 0:
+		return nil, false, fmt.Errorf("%w: it is empty", ErrCut)
+	case len(head) == blockBytes && bytes.HasPrefix(head[magicOffset:], []byte("ustar")):
+		return in, false, nil // the name of the first file may begin like any of the formats below
+	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
+		unzipped, err := gzip.NewReader(in)
+		if err != nil {
+			return nil, true, explain(err)
+		}
+		unzipped.Multistream(false)
+		return bufio.NewReaderSize(paddedGzip{unzipped, in}, bufferBytes), true, nil
+	case bytes.HasPrefix(head, []byte("BZh")):
+		return bufio.NewReaderSize(bzip2.NewReader(in), bufferBytes), true, nil
+	}
+	for _, other := range []struct{ magic, advice string }{
+		{"\x28\xb5\x2f\xfd", "compressed with zstd: pipe it through 'zstd -dc'"},
+		{"\xfd7zXZ\x00", "compressed with xz: pipe it through 'xz -dc'"},
+		{"\x04\x22\x4d\x18", "compressed with lz4: pipe it through 'lz4 -dc'"},
+		{"PK\x03\x04", "a zip file: unpack it, and name the folder"},
+		{"\xff\xfe", "UTF-16 text, not a tar file: the > of Windows PowerShell converts, and so destroys, binary data"},
+	} {
+		if bytes.HasPrefix(head, []byte(other.magic)) {
+			return nil, false, errors.New("the input is " + other.advice)
+		}
+	}
+	return in, false, nil
+}
+
+// A paddedGzip reads gzip streams that may be followed by zeros. bsdtar adds those when it writes to a pipe.
+type paddedGzip struct {
+	stream *gzip.Reader
+	in     *bufio.Reader
+}
+
+func (g paddedGzip) Read(p []byte) (int, error) {
+	for {
+		n, err := g.stream.Read(p)
+		if err != io.EOF {
+			return n, err
+		}
+		if next, _ := g.in.Peek(1); len(next) == 0 || next[0] == 0 {
+			return n, cmp.Or(checkPadding(g.in), io.EOF)
+		}
+		err = g.stream.Reset(g.in)
+		if g.stream.Multistream(false); n > 0 || err != nil {
+			return n, err
+		}
+	}
+}
+
+// errPaddedBzip2 is how package bzip2 reports such zeros. It has checked the stream's checksum by then.
+const errPaddedBzip2 = bzip2.StructuralError("bad magic value in continuation file")
+
+// An endless reader turns the end of its source into ErrCut. Package tar stops by itself after an archive's two closing
+// blocks, but would also take the end of the input for the end of the archive.
+type endless struct{ source io.Reader }
+
+func (e endless) Read(p []byte) (int, error) {
+	n, err := e.source.Read(p)
+	switch {
+	case err == io.EOF && n > 0:
+		return n, nil
+	case err == io.EOF:
+		return 0, ErrCut
+	}
+	return n, err
+}
+
+// checkPadding reads what follows an archive, which also checks the checksum of its compression.
+func checkPadding(rest *bufio.Reader) error {
+	for {
+		switch b, err := rest.ReadByte(); {
+		case err == io.EOF, err == errPaddedBzip2:
+			return nil
+		case err != nil:
+			return explain(err)
+		case b != 0:
+			return errors.New("more data follows the end of the archive; if several archives were joined, give each on its own")
+		}
+	}
+}
+
+// explain words the errors of packages tar, gzip and bzip2 for the user. Errors of the source stay as they are.
+func explain(err error) error {
+	_, badGzip := errors.AsType[flate.CorruptInputError](err)
+	_, badBzip2 := errors.AsType[bzip2.StructuralError](err)
+	switch {
+	case err == io.ErrUnexpectedEOF:
+		return ErrCut
+	case badGzip, badBzip2, err == gzip.ErrChecksum, err == gzip.ErrHeader, err == tar.ErrHeader, err == tar.ErrFieldTooLong:
+		return damagedf("%w", err)
+	}
+	return err
+}
+
+func damagedf(format string, args ...any) error {
+	return fmt.Errorf("the archive is damaged: "+format, args...)
+}

@@ -1,0 +1,214 @@
+package tarfile
+
+import (
+	"archive/tar"
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+const markerBytesMax = 64 << 10
+
+// Types of members that GNU tar adds, and that hold no file.
+const (
+	typeDumpDir = 'D'
+	typeLabel   = 'V'
+)
+
+var errNoBegin = damagedf("it does not start with %s, so its first keys may be missing", BeginName)
+
+// A Member is a key or a file in an archive. Its Key may be a name that no cluster accepts.
+type Member struct {
+	Entry
+	Link  string // for a hard link: the Key of the earlier member that has the content
+	Unfit string // why the member has no value, such as "it is a symbolic link"
+}
+
+// A Reader reads an archive that a Writer or tar has made, and that may be compressed.
+type Reader struct {
+	Begin      *Begin // nil if tar made the archive
+	End        End    // set when Next has returned io.EOF, if Begin is set
+	Compressed bool
+
+	in    *bufio.Reader
+	tar   *tar.Reader
+	first *tar.Header // read by NewReader, and not yet returned
+	empty bool        // NewReader has met the closing blocks
+	value io.Reader
+	tally Tally
+	last  string // the previous key
+}
+
+// NewReader reads the begin of an archive.
+func NewReader(source io.Reader) (r *Reader, err error) {
+	r = &Reader{}
+	if r.in, r.Compressed, err = decompress(source); err != nil {
+		return nil, err
+	}
+	r.tar = tar.NewReader(endless{r.in})
+	switch r.first, err = r.nextHeader(); {
+	case err == io.EOF:
+		r.empty = true
+	case errors.Is(err, tar.ErrHeader):
+		return nil, errors.New("the input is not a tar file, or its first block is damaged")
+	case errors.Is(err, ErrCut):
+		return nil, fmt.Errorf("%w, or the input is not a tar file", err)
+	case err != nil:
+		return nil, err
+	case isMarker(r.first, BeginName):
+		r.Begin = &Begin{}
+		if err := r.readMarker(r.first, r.Begin); err != nil {
+			return nil, err
+		}
+		r.first = nil
+		return r, r.Begin.Check()
+	}
+	return r, nil
+}
+
+// Check returns an error unless this release can read the backup.
+func (b *Begin) Check() error {
+	if b.Format < 1 || b.Format > Format {
+		return fmt.Errorf("the backup has format %d, but this release reads only format %d: use a newer estorajed", b.Format, Format)
+	}
+	return nil
+}
+
+// Next moves to the next member, and skips folders. It returns io.EOF only if the archive was complete.
+func (r *Reader) Next() (Member, error) {
+	for {
+		h, err := r.nextHeader()
+		switch {
+		case err == io.EOF && r.Begin != nil:
+			return Member{}, fmt.Errorf("%w: it lacks %s", ErrCut, EndName)
+		case err == io.EOF:
+			return Member{}, cmp.Or(checkPadding(r.in), io.EOF)
+		case err != nil:
+			return Member{}, err
+		case isMarker(h, EndName):
+			return Member{}, cmp.Or(r.readEnd(h), io.EOF)
+		case r.Begin != nil:
+			return r.exported(h)
+		case h.PAXRecords[recordCheck] != "" && h.Uname == "": // tar may copy the records, but it also names the owner
+			return Member{}, errNoBegin
+		}
+		if m, isFile := r.ordinary(h); isFile {
+			return m, nil
+		}
+	}
+}
+
+// Read reads the member's value. If that has a wrong checksum, Read returns ErrChecksum in place of io.EOF.
+func (r *Reader) Read(p []byte) (int, error) {
+	n, err := r.value.Read(p)
+	if err != nil && err != io.EOF {
+		err = explain(err)
+	}
+	return n, err
+}
+
+func (r *Reader) nextHeader() (*tar.Header, error) {
+	if h := r.first; h != nil {
+		r.first = nil
+		return h, nil
+	}
+	for !r.empty {
+		h, err := r.tar.Next()
+		if err != nil && err != tar.ErrInsecurePath { // names become keys here, never paths
+			return nil, explain(err)
+		}
+		if h.Typeflag != tar.TypeXGlobalHeader {
+			return h, nil
+		}
+	}
+	return nil, io.EOF
+}
+
+// exported returns a member of an archive that a Writer has made.
+func (r *Reader) exported(h *tar.Header) (Member, error) {
+	records := h.PAXRecords
+	e := Entry{
+		Key: h.Name, Size: h.Size, Time: h.ModTime, Exported: true,
+		Type: records[recordType], Encoding: records[recordEncoding], ETag: records[recordETag], Damaged: records[recordDamaged] != "",
+	}
+	var sumErr, keyErr error
+	e.Sum, sumErr = strconv.ParseUint(records[recordSum], 16, 64)
+	if escaped, found := records[recordKey]; found {
+		keyErr = (*Text)(&e.Key).UnmarshalText([]byte(escaped))
+	}
+	if FormatSum(r.tally.Add(&e)) != records[recordCheck] || sumErr != nil || keyErr != nil {
+		return Member{}, damagedf("the header of %.200q does not match its checksum", h.Name)
+	}
+	if e.Key <= r.last {
+		return Member{}, damagedf("%.200q is out of order", e.Key)
+	}
+	r.last, r.value = e.Key, r.tar
+	if !e.Damaged {
+		r.value = Checked(&e, r.tar)
+	}
+	return Member{Entry: e}, nil
+}
+
+// ordinary returns a member of an archive that tar has made.
+func (r *Reader) ordinary(h *tar.Header) (m Member, isFile bool) {
+	key, ok := keyOfName(h.Name)
+	m.Entry, r.value = Entry{Key: key, Size: h.Size, Time: h.ModTime}, r.tar
+	switch h.Typeflag {
+	case tar.TypeDir, typeDumpDir, typeLabel:
+		return m, false
+	case tar.TypeReg, tar.TypeCont, tar.TypeGNUSparse:
+	case tar.TypeLink:
+		m.Link, _ = keyOfName(h.Linkname)
+		if m.Link == "" {
+			m.Unfit = "it is a hard link to nothing"
+		}
+	case tar.TypeSymlink:
+		m.Unfit = "it is a symbolic link"
+	default:
+		m.Unfit = "it is not a regular file"
+	}
+	if !ok {
+		m.Unfit = "its name leads out of the archive's folder"
+	}
+	return m, key != BeginName && key != EndName
+}
+
+func isMarker(h *tar.Header, name string) bool {
+	return h.Name == name && h.PAXRecords[recordMarker] != ""
+}
+
+func (r *Reader) readMarker(h *tar.Header, content any) error {
+	text, err := io.ReadAll(io.LimitReader(r.tar, markerBytesMax))
+	if err != nil {
+		return explain(err)
+	}
+	if FormatSum(xxhash.Sum64(text)) != h.PAXRecords[recordMarker] || json.Unmarshal(text, content) != nil {
+		return damagedf("%s does not match its checksum", h.Name)
+	}
+	return nil
+}
+
+func (r *Reader) readEnd(h *tar.Header) error {
+	if r.Begin == nil {
+		return errNoBegin
+	}
+	if err := r.readMarker(h, &r.End); err != nil {
+		return err
+	}
+	if err := r.tally.Check(r.End); err != nil {
+		return damagedf("%w", err)
+	}
+	switch h, err := r.nextHeader(); {
+	case err == nil:
+		return fmt.Errorf("%.200q was added after the end of the backup; pack added files into an archive of their own", h.Name)
+	case err != io.EOF:
+		return err
+	}
+	return checkPadding(r.in)
+}

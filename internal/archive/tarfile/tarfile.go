@@ -1,0 +1,159 @@
+// Package tarfile is the format of a backup: a PAX tar file that ordinary tar unpacks.
+//
+// The first member is _estorajed/begin. The keys follow in ascending order, each with its type, encoding and checksums in
+// extended attributes. The last member is _estorajed/end, with the number of keys and a hash over them. tar accepts an
+// archive that is cut between two members, so only that last member proves that a backup is complete.
+//
+// A node and the command export both write this format. The Reader also takes archives that tar has made.
+package tarfile
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"io"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// MediaType is what a client accepts to get a list as an archive.
+const MediaType = "application/x-tar"
+
+// Format is the version of the format that this release writes, and the highest that it reads.
+const Format = 1
+
+// The members that are no keys lie in OwnFolder. No key begins with an underscore, so their names cannot collide.
+const (
+	OwnFolder = "_estorajed"
+	BeginName = OwnFolder + "/begin"
+	EndName   = OwnFolder + "/end"
+)
+
+// GNU tar warns about unknown PAX keywords, but not about extended attributes.
+const (
+	recordPrefix   = "SCHILY.xattr.user.estorajed."
+	recordMarker   = recordPrefix + "marker" // tells the begin and the end from copies that tar has packed again
+	recordKey      = recordPrefix + "key"    // escaped; set only if the member's name is not the key
+	recordType     = recordPrefix + "type"
+	recordEncoding = recordPrefix + "encoding"
+	recordETag     = recordPrefix + "etag"
+	recordSum      = recordPrefix + "xxh64"
+	recordDamaged  = recordPrefix + "damaged"
+	recordCheck    = recordPrefix + "check" // tar's own checksum covers neither these records nor a long name
+)
+
+// Errors of a Reader.
+var (
+	ErrCut      = errors.New("the archive is cut off")
+	ErrChecksum = errors.New("its content does not match its checksum")
+)
+
+// An Entry describes one key of a backup.
+type Entry struct {
+	Key            string
+	Size           int64
+	Time           time.Time
+	Exported       bool // an export made the entry, so the fields below are known
+	Type, Encoding string
+	ETag           string
+	Sum            uint64 // xxhash64 of the value
+	Damaged        bool   // the cluster had no intact copy, so the backup has only the key's name
+}
+
+// Begin is the content of the first member.
+type Begin struct {
+	Format  int       `json:"format"`
+	Cluster string    `json:"cluster"`
+	Prefix  Text      `json:"prefix"`
+	After   Text      `json:"after,omitempty"`
+	Within  []Text    `json:"within,omitempty"` // set if the token could read only keys with these prefixes
+	Time    time.Time `json:"time"`
+}
+
+// End is the content of the last member.
+type End struct {
+	Keys        int64  `json:"keys"`
+	Hash        string `json:"sha256"`
+	MayLackKeys bool   `json:"may_lack_keys,omitempty"` // see apitypes.ListWarningHeader
+}
+
+// appendFields appends all that a restore depends on, in a form that no other entry has.
+func (e *Entry) appendFields(b []byte) []byte {
+	for _, text := range [...]string{e.Key, e.Type, e.Encoding} {
+		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
+	}
+	b = binary.LittleEndian.AppendUint64(b, uint64(e.Size))
+	b = binary.LittleEndian.AppendUint64(b, e.Sum)
+	if e.Damaged {
+		return append(b, 1)
+	}
+	return append(b, 0)
+}
+
+// A Tally counts and hashes entries, for the End. The zero value is ready for use.
+type Tally struct {
+	keys   int64
+	hash   hash.Hash
+	fields []byte
+}
+
+// Add counts an entry, and returns the checksum of its fields.
+func (t *Tally) Add(e *Entry) uint64 {
+	if t.hash == nil {
+		t.hash = sha256.New()
+	}
+	t.keys++
+	t.fields = e.appendFields(t.fields[:0])
+	t.hash.Write(t.fields)
+	return xxhash.Sum64(t.fields)
+}
+
+// End returns the end of a backup that holds the entries added so far.
+func (t *Tally) End(mayLackKeys bool) End {
+	if t.hash == nil {
+		t.hash = sha256.New()
+	}
+	return End{Keys: t.keys, Hash: hex.EncodeToString(t.hash.Sum(nil)), MayLackKeys: mayLackKeys}
+}
+
+// Check returns an error unless the entries added so far are those that end describes.
+func (t *Tally) Check(end End) error {
+	switch got := t.End(end.MayLackKeys); {
+	case got.Keys != end.Keys:
+		return fmt.Errorf("it holds %d keys, but was written with %d", got.Keys, end.Keys)
+	case got.Hash != end.Hash:
+		return errors.New("its keys are not those that it was written with")
+	}
+	return nil
+}
+
+// FormatSum returns a checksum as xxhsum prints it.
+func FormatSum(sum uint64) string {
+	return hex.EncodeToString(binary.BigEndian.AppendUint64(make([]byte, 0, 8), sum))
+}
+
+// Checked returns a reader of e's value that ends with ErrChecksum, not io.EOF, if the bytes are not those of e.
+func Checked(e *Entry, value io.Reader) io.Reader {
+	c := &checked{source: value, want: e.Sum}
+	c.sum.Reset()
+	return c
+}
+
+type checked struct {
+	source io.Reader
+	want   uint64
+	sum    xxhash.Digest
+}
+
+func (c *checked) Read(p []byte) (int, error) {
+	n, err := c.source.Read(p)
+	c.sum.Write(p[:n])
+	if err == io.EOF && c.sum.Sum64() != c.want {
+		return 0, ErrChecksum // io.ReadFull would drop an error that comes with the last bytes
+	}
+	return n, err
+}
