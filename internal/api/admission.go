@@ -10,7 +10,10 @@ import (
 type limit func(x *exchange) error
 
 // inFlight admits at most Limits.InFlight requests at a time.
-func inFlight(x *exchange) error { return x.acquire(&x.server.requests) }
+func inFlight(x *exchange) error {
+	x.server.keyRequests.Add(1)
+	return x.acquire(&x.server.requests)
+}
 
 // lists admits at most Limits.Lists lists and Limits.Exports exports at a time. They take no slot from requests on keys.
 func lists(x *exchange) error {

@@ -33,6 +33,7 @@ import (
 	"net"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -99,6 +100,8 @@ type Config struct {
 	Status  func() any                                     // for /_cluster_status: encoded as JSON
 	// List implements /_keys; see listing.Lister.List.
 	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
+	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far.
+	Export func(ctx context.Context, keyRequests func() uint64) (*listing.Export, error)
 	// Remove implements DELETE /_nodes/delete/{node}. The named node hands its partitions to other nodes and leaves the
 	// cluster. Remove returns a status message, or the reason for a refusal.
 	Remove func(ctx context.Context, node string) (string, error)
@@ -185,6 +188,7 @@ type Server struct {
 	exports     semaphore        // lists in the tar form
 	refusals    semaphore        // 429 responses being written
 	wrongTokens semaphore        // requests with a wrong token that are waiting out WrongTokenDelay
+	keyRequests atomic.Uint64    // requests on keys so far; exports slow down while it rises
 	conns       *httpconn.Server // constant after New
 }
 

@@ -17,7 +17,7 @@ func (x *exchange) list() error {
 	case FormatJSON:
 		return x.sendList(&jsonList{})
 	case FormatTar:
-		return refuse(http.StatusNotAcceptable, ReasonBadRequest, "this node lists keys as text/plain or application/json")
+		return x.sendArchive()
 	}
 	return x.sendList(textList{})
 }

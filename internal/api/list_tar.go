@@ -1,0 +1,103 @@
+package api
+
+import (
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/listing"
+)
+
+// keepAliveAfter is how long an archive may stay silent while its list passes deleted keys. Clients and proxies take a
+// much longer silence for a dead node.
+const keepAliveAfter = 5 * time.Second
+
+// sendArchive sends the listed keys with their values, as a tar file. After an error, the archive lacks its end, and
+// exchange.fail cuts the connection.
+func (x *exchange) sendArchive() error {
+	q := x.listing.query
+	switch {
+	case x.server.config.Export == nil:
+		return refuse(http.StatusNotAcceptable, ReasonBadRequest, "this node lists keys as text/plain or application/json")
+	case q.Limit > 0: // a key that is deleted before its value is read would make a page look like the last
+		return badListRequest("an archive has no pages: leave out limit")
+	case x.request.Method == http.MethodHead:
+		return x.sendList(archiveHead{})
+	}
+	export, err := x.server.config.Export(x.ctx, x.server.keyRequests.Load)
+	if err != nil {
+		return err
+	}
+	out := &archiveBody{x: x}
+	w, err := tarfile.NewWriter(out, beginOf(q, export.Cluster()))
+	if err != nil {
+		return err
+	}
+	mayLackKeys := false
+	err = x.server.config.List(x.ctx, q, func(page listing.Page) error {
+		x.notePage(page)
+		mayLackKeys = mayLackKeys || page.MayLackKeys
+		err := export.Values(x.ctx, page.Items, func(v listing.Value) error { return w.Add(entryOf(&v), v.Body) })
+		if err == nil && !out.sentAt.IsZero() && time.Since(out.sentAt) >= keepAliveAfter {
+			err = w.KeepAlive()
+		}
+		if err != nil {
+			return err
+		}
+		return w.Flush()
+	})
+	if err != nil {
+		return err
+	}
+	return w.Close(mayLackKeys)
+}
+
+func beginOf(q listing.Query, cluster string) tarfile.Begin {
+	b := tarfile.Begin{Cluster: cluster, Prefix: tarfile.Text(q.Prefix), After: tarfile.Text(q.After), Time: time.Now()}
+	for _, prefix := range q.Within {
+		if strings.HasPrefix(q.Prefix, prefix) { // the token may read all that was asked for
+			b.Within = nil
+			break
+		}
+		if strings.HasPrefix(prefix, q.Prefix) {
+			b.Within = append(b.Within, tarfile.Text(prefix))
+		}
+	}
+	return b
+}
+
+func entryOf(v *listing.Value) tarfile.Entry {
+	e := tarfile.Entry{Key: string(v.Key), Exported: true, Damaged: v.Damaged}
+	if v.Damaged {
+		return e
+	}
+	r := &v.Record
+	e.Size, e.Sum, e.Type = r.Value.Length, r.Value.Sum, r.MediaType()
+	e.ETag, e.Time = entityTag(r.Version), r.Version.Time.Wall()
+	for _, f := range r.Metadata {
+		if f.Name == contentEncoding {
+			e.Encoding = f.Value
+		}
+	}
+	return e
+}
+
+// An archiveBody is the response's body. The status is sent with the first bytes.
+type archiveBody struct {
+	x      *exchange
+	sentAt time.Time
+}
+
+func (b *archiveBody) Write(p []byte) (int, error) {
+	if err := b.x.sendListPart(tarfile.MediaType, p); err != nil {
+		return 0, err
+	}
+	b.sentAt = time.Now()
+	return len(p), nil
+}
+
+// archiveHead answers HEAD, which needs the status and the type, but no values.
+type archiveHead struct{ textList }
+
+func (archiveHead) contentType() string { return tarfile.MediaType }
