@@ -1,7 +1,8 @@
 // Package client is the HTTP client of estorajed's commands and test rigs.
 //
 // Do sends any request and streams both bodies. Call is Do for callers that want only a success. The methods in node.go
-// ask a node's endpoints. Errors are one line for the user, and have one of the types in errors.go.
+// ask a node's endpoints, and those in list.go list keys. A Pool repeats failed requests, at other nodes too. Errors are
+// one line for the user, and have one of the types in errors.go.
 package client
 
 import (
@@ -31,6 +32,9 @@ type Config struct {
 type Client struct {
 	// Timeout limits each request, including the reading of its response. 0 means no limit.
 	Timeout time.Duration
+	// Silence limits how long the server may neither send nor take a byte. It suits transfers of any length, and does
+	// not count the caller's own pauses. 0 means no limit.
+	Silence time.Duration
 
 	base    string // without a slash at the end
 	address string // host:port, for messages
@@ -41,11 +45,17 @@ type Client struct {
 // idleTimeout is shorter than a node's, so that a request rarely meets a connection that the node is closing.
 const idleTimeout = 20 * time.Second
 
+// continueTimeout is how long a request with "Expect: 100-continue" holds its body back.
+const continueTimeout = 5 * time.Second
+
 // New returns a client. It opens no connection yet.
 func New(c Config) Client {
 	return Client{
 		base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Token,
-		http: &http.Transport{TLSClientConfig: c.TLS, MaxIdleConnsPerHost: c.Conns, IdleConnTimeout: idleTimeout, DisableCompression: true},
+		http: &http.Transport{
+			TLSClientConfig: c.TLS, MaxIdleConnsPerHost: c.Conns, IdleConnTimeout: idleTimeout, DisableCompression: true,
+			ExpectContinueTimeout: continueTimeout,
+		},
 	}
 }
 
@@ -62,6 +72,7 @@ type Request struct {
 	Query  url.Values
 	Header http.Header
 	Body   io.Reader // streamed; the length is announced if this is a reader of package bytes or strings
+	Size   int64     // the length to announce for any other Body; 0 means unknown
 }
 
 // KeyPath returns the path of a key.
@@ -70,26 +81,31 @@ func KeyPath(key string) string { return (&url.URL{Path: "/" + key}).EscapedPath
 // Do sends a request and returns the response, whatever its status. The caller must close the response's body.
 // If no response arrives, or its body is cut short, the error is a *ConnectionError.
 func (c Client) Do(ctx context.Context, r Request) (*http.Response, error) {
-	cancel := context.CancelFunc(func() {})
-	if c.Timeout > 0 {
-		ctx, cancel = context.WithTimeout(ctx, c.Timeout)
-	}
+	ctx, w := c.watch(ctx)
 	req, err := http.NewRequestWithContext(ctx, cmp.Or(r.Method, http.MethodGet), c.base+r.Path, r.Body)
 	if err != nil {
-		cancel()
+		w.close()
 		return nil, err
 	}
-	req.URL.RawQuery = r.Query.Encode()
+	req.URL.RawQuery = strings.ReplaceAll(r.Query.Encode(), "+", "%20") // a plus is ambiguous in a key
+	if r.Size > 0 {
+		req.ContentLength = r.Size
+	}
+	if c.Silence > 0 && req.Body != nil && req.Body != http.NoBody {
+		req.Body = upload{req.Body, w}
+	}
 	maps.Copy(req.Header, r.Header)
 	if c.token != "" {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
+	w.start()
 	resp, err := c.http.RoundTrip(req)
+	w.answered()
 	if err != nil {
-		cancel()
-		return nil, &ConnectionError{Address: c.address, Err: err, timeout: c.Timeout}
+		w.close()
+		return nil, &ConnectionError{Address: c.address, Err: w.explain(err), timeout: c.Timeout}
 	}
-	resp.Body = &body{resp.Body, c, cancel}
+	resp.Body = &body{resp.Body, c, w}
 	return resp, nil
 }
 
@@ -106,19 +122,21 @@ func (c Client) Call(ctx context.Context, r Request) (*http.Response, error) {
 // A body is a response's body. It gives read errors their type, and ends the request's timeout when it is closed.
 type body struct {
 	io.ReadCloser
-	client Client
-	cancel context.CancelFunc
+	client   Client
+	watchdog *watchdog
 }
 
 func (b *body) Read(p []byte) (int, error) {
+	b.watchdog.start()
 	n, err := b.ReadCloser.Read(p)
+	b.watchdog.stop()
 	if err != nil && err != io.EOF {
-		err = &ConnectionError{Address: b.client.address, Err: err, timeout: b.client.Timeout, inBody: true}
+		err = &ConnectionError{Address: b.client.address, Err: b.watchdog.explain(err), timeout: b.client.Timeout, inBody: true}
 	}
 	return n, err
 }
 
 func (b *body) Close() error {
-	defer b.cancel()
+	defer b.watchdog.close()
 	return b.ReadCloser.Close()
 }

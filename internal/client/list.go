@@ -1,0 +1,110 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+)
+
+// A ListQuery selects keys. The zero value selects all.
+type ListQuery struct{ Prefix, After, Delimiter string }
+
+// List calls yield for each key or folder, in order. The entry's Key holds the exact bytes. An error of yield ends the
+// list and is returned unchanged. mayLackKeys reports the warning of apitypes.ListWarningHeader.
+func (c Client) List(ctx context.Context, q ListQuery, yield func(apitypes.ListEntry) error) (mayLackKeys bool, err error) {
+	resp, err := c.OpenList(ctx, q, "application/json")
+	if err != nil {
+		return false, err
+	}
+	defer resp.Body.Close()
+	mayLackKeys = resp.Header.Get(apitypes.ListWarningHeader) != ""
+	d := json.NewDecoder(resp.Body)
+	if err := c.expect(d, json.Delim('{'), "keys", json.Delim('[')); err != nil {
+		return mayLackKeys, err
+	}
+	for d.More() {
+		var e apitypes.ListEntry
+		if err = d.Decode(&e); err == nil {
+			e.Key, err = url.PathUnescape(e.Path)
+		}
+		if err != nil || e.Key == "" {
+			return mayLackKeys, c.listError(err)
+		}
+		if err := yield(e); err != nil {
+			return mayLackKeys, err
+		}
+	}
+	if err := c.expect(d, json.Delim(']'), json.Delim('}')); err != nil {
+		return mayLackKeys, err
+	}
+	_, err = io.Copy(io.Discard, io.LimitReader(resp.Body, maxErrorSize)) // the trailer follows the body
+	return mayLackKeys || resp.Trailer.Get(apitypes.ListWarningHeader) != "", err
+}
+
+// OpenList asks for a list in the form of the given media type. The caller must close the response's body.
+func (c Client) OpenList(ctx context.Context, q ListQuery, mediaType string) (*http.Response, error) {
+	query := url.Values{}
+	for name, value := range map[string]string{"prefix": q.Prefix, "after": q.After, "delimiter": q.Delimiter} {
+		if value != "" {
+			query.Set(name, value)
+		}
+	}
+	resp, err := c.Call(ctx, Request{Path: "/_keys", Query: query, Header: http.Header{"Accept": {mediaType}}})
+	if refusal, ok := errors.AsType[*StatusError](err); ok && refusal.Status == http.StatusNotFound && refusal.Message != "" {
+		refusal.Message = fmt.Sprintf("the server on %s cannot list keys: upgrade that node, or that balancer's Caddyfile", c.address)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if !strings.HasPrefix(resp.Header.Get("Content-Type"), mediaType) {
+		resp.Body.Close()
+		return nil, &ProtocolError{c.address, resp.StatusCode}
+	}
+	return resp, nil
+}
+
+func (c Client) expect(d *json.Decoder, tokens ...json.Token) error {
+	for _, want := range tokens {
+		if got, err := d.Token(); err != nil || got != want {
+			return c.listError(err)
+		}
+	}
+	return nil
+}
+
+// listError gives its type to an error from decoding a list. A proxy may end a cut response as if it were whole.
+func (c Client) listError(err error) error {
+	if _, lost := errors.AsType[*ConnectionError](err); lost {
+		return err
+	}
+	if err == io.EOF || err == io.ErrUnexpectedEOF {
+		return c.CutShort(io.ErrUnexpectedEOF)
+	}
+	return &ProtocolError{c.address, http.StatusOK}
+}
+
+// CutShort returns the error for a response whose content shows that it did not arrive whole.
+func (c Client) CutShort(cause error) error {
+	return &ConnectionError{Address: c.address, Err: cause, inBody: true}
+}
+
+// List is like Client.List, but goes on after the last entry if the list is cut.
+func (p *Pool) List(ctx context.Context, q ListQuery, yield func(apitypes.ListEntry) error) (mayLackKeys bool, err error) {
+	err = p.Retry(ctx, func(c Client, progressed func()) error {
+		warned, err := c.List(ctx, q, func(e apitypes.ListEntry) error {
+			q.After = e.Key
+			progressed()
+			return yield(e)
+		})
+		mayLackKeys = mayLackKeys || warned
+		return err
+	})
+	return mayLackKeys, err
+}
