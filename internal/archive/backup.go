@@ -1,0 +1,135 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"github.com/estorajed/estorajed/internal/archive/tarfile"
+)
+
+// A Backup is what import and verify read: a *Tar or a *Folder. It can be read once.
+type Backup interface {
+	// each visits all members, and keeps p.Done and p.Total up to date.
+	each(p *Progress, visit visitor) error
+	// covers says which keys were exported. Its mayLackKeys is known only after each has returned.
+	covers() extent
+}
+
+// A visitor may read value until it returns. A member that is a link, unfit or damaged has no value.
+type visitor func(m tarfile.Member, value io.Reader) error
+
+// An extent is the range of keys that an export has covered.
+type extent struct {
+	exported      bool // false for a folder or an archive of ordinary files
+	prefix, after string
+	mayLackKeys   bool
+}
+
+func extentOf(begin *tarfile.Begin, end tarfile.End) extent {
+	if begin == nil {
+		return extent{}
+	}
+	return extent{exported: true, prefix: string(begin.Prefix), after: string(begin.After), mayLackKeys: end.MayLackKeys}
+}
+
+// An unfitError says why one member cannot be a key. The other members are not affected.
+type unfitError string
+
+func (e unfitError) Error() string { return string(e) }
+
+func isUnfit(err error) bool {
+	_, unfit := errors.AsType[unfitError](err)
+	return unfit || err == errChanged || err == tarfile.ErrChecksum
+}
+
+// A Tar is a Backup in a tar file, which may be compressed.
+type Tar struct {
+	reader *tarfile.Reader
+	input  *countingReader
+	size   int64 // of the input; 0 if it is a stream
+}
+
+// OpenTar reads the begin of an archive. Reading stops when ctx ends.
+func OpenTar(ctx context.Context, in io.Reader) (*Tar, error) {
+	start, size, isFile := extentOfFile(in)
+	if !isFile {
+		return newTar(ctx, interruptible(ctx, in), 0)
+	}
+	open := func() (*Tar, error) { return newTar(ctx, io.NewSectionReader(in.(*os.File), start, size), size) }
+	t, err := open()
+	if err != nil || t.reader.Begin != nil || !t.reader.Compressed {
+		return t, err
+	}
+	// Only the compression has a checksum here, and it comes last. So check the whole file before a value is used.
+	if err := t.each(&Progress{}, func(tarfile.Member, io.Reader) error { return nil }); err != nil {
+		return nil, err
+	}
+	return open()
+}
+
+func newTar(ctx context.Context, in io.Reader, size int64) (t *Tar, err error) {
+	t = &Tar{input: &countingReader{ctx: ctx, source: in}, size: size}
+	t.reader, err = tarfile.NewReader(t.input)
+	return t, err
+}
+
+// extentOfFile returns what is left to read of a regular file.
+func extentOfFile(in io.Reader) (start, size int64, isFile bool) {
+	f, ok := in.(*os.File)
+	if !ok {
+		return 0, 0, false
+	}
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return 0, 0, false
+	}
+	start, err = f.Seek(0, io.SeekCurrent)
+	return start, info.Size() - start, err == nil
+}
+
+// interruptible returns a reader that does not wait for a silent pipe once ctx has ended.
+func interruptible(ctx context.Context, in io.Reader) io.Reader {
+	r, w := io.Pipe()
+	stop := context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })
+	go func() {
+		defer stop()
+		_, err := io.Copy(w, in)
+		w.CloseWithError(err)
+	}()
+	return r
+}
+
+func (t *Tar) covers() extent { return extentOf(t.reader.Begin, t.reader.End) }
+
+func (t *Tar) each(p *Progress, visit visitor) error {
+	p.Total.Store(t.size)
+	for {
+		m, err := t.reader.Next()
+		if err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if err := visit(m, t.reader); err != nil {
+			return err
+		}
+		p.Done.Store(t.input.count)
+	}
+}
+
+type countingReader struct {
+	ctx    context.Context
+	source io.Reader
+	count  int64
+}
+
+func (r *countingReader) Read(p []byte) (int, error) {
+	if r.ctx.Err() != nil {
+		return 0, context.Cause(r.ctx)
+	}
+	n, err := r.source.Read(p)
+	r.count += int64(n)
+	return n, err
+}

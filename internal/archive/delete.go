@@ -1,0 +1,91 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/client"
+)
+
+// A doomed key is one that the user is told about. A damaged key has no ETag.
+type doomed struct {
+	Key, ETag string
+	Size      int64
+}
+
+// Delete counts the keys, and deletes them if confirm returns nil. It deletes only the versions that it has counted, so
+// a key that is created or written in the meantime stays.
+func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error) error {
+	plan := newSorter(func(d *doomed) string { return d.Key })
+	defer plan.close()
+	var keys, bytes int64
+	mayLackKeys, err := j.Pool.List(ctx, client.ListQuery{Prefix: j.Prefix}, func(e apitypes.ListEntry) error {
+		if !strings.HasPrefix(e.Key, j.Prefix) { // a proxy may have dropped the query
+			return fmt.Errorf("the server listed %.200q, which lacks the prefix; nothing was deleted", e.Key)
+		}
+		keys, bytes = keys+1, bytes+sizeOf(e)
+		return plan.add(doomed{Key: e.Key, ETag: e.ETag, Size: sizeOf(e)})
+	})
+	if err != nil {
+		return err
+	}
+	if mayLackKeys {
+		j.problem("", ListWarning)
+	}
+	if keys == 0 {
+		return nil
+	}
+	if err := confirm(keys, bytes); err != nil {
+		return err
+	}
+	j.Progress.Total.Store(keys)
+	deletes := newCrew(ctx)
+	return deletes.wait(plan.sorted().each(func(d *doomed) error {
+		return deletes.start(d.Key, func(ctx context.Context) error { return j.delete(ctx, d) })
+	}))
+}
+
+func (j *Job) delete(ctx context.Context, d *doomed) error {
+	defer j.Progress.Done.Add(1)
+	r := client.Request{Method: http.MethodDelete, Path: client.KeyPath(d.Key), Header: http.Header{}}
+	if d.ETag != "" {
+		r.Header.Set("If-Match", d.ETag)
+	}
+	attempts, err := j.send(ctx, r)
+	if err == nil {
+		j.count(d.Size)
+		return nil
+	}
+	if client.StatusOf(err) == http.StatusPreconditionFailed {
+		_, err = j.send(ctx, client.Request{Method: http.MethodHead, Path: r.Path})
+	}
+	switch gone := client.StatusOf(err) == http.StatusNotFound; {
+	case gone && attempts > 1: // the answer to an earlier attempt was lost
+		j.count(d.Size)
+	case gone:
+		j.Progress.Skipped.Add(1)
+	case err == nil:
+		j.problem(d.Key, "not deleted: it was written after the keys were counted")
+	case isUnfit(err):
+		j.problem(d.Key, "not deleted: it was found to be damaged after the keys were counted; run the command again")
+	default:
+		return fmt.Errorf("delete %.200q: %w", d.Key, err)
+	}
+	return nil
+}
+
+// send repeats a request without a body until it is answered.
+func (j *Job) send(ctx context.Context, r client.Request) (attempts int, err error) {
+	err = j.Pool.Retry(ctx, func(c client.Client, _ func()) error {
+		attempts++
+		resp, err := c.Call(ctx, r)
+		if err != nil {
+			return asUnfit(err)
+		}
+		return resp.Body.Close()
+	})
+	return attempts, err
+}

@@ -1,0 +1,140 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/key"
+)
+
+// valueBytesMax is the highest -max-value-size. A longer file is refused unread.
+const valueBytesMax = 1 << 30
+
+// A scan reads a backup for import and for verify, so that both agree on which keys it holds.
+type scan struct {
+	job     *Job
+	refused string // begins the report of a member that cannot be a key
+	// value takes a key's value, reads it to its end, and returns its checksum.
+	value func(e tarfile.Entry, source io.Reader) (sum uint64, err error)
+
+	// history has the files of an ordinary archive by name, each followed by the hard links to it. It is nil for other
+	// backups, which have neither links nor repeated names.
+	history           *sorter[event]
+	members, selected int64
+}
+
+// An event is a file in an ordinary archive, or a hard link to it.
+type event struct {
+	Name  string
+	Entry tarfile.Entry // its Key is the file's key, or the link's; "" if the file was not read
+	Link  bool
+}
+
+func (s *scan) run(ctx context.Context, b Backup) error {
+	if _, isTar := b.(*Tar); isTar && !b.covers().exported {
+		s.history = newSorter(func(e *event) string { return e.Name })
+	}
+	err := b.each(&s.job.Progress, func(m tarfile.Member, source io.Reader) error {
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		return s.visit(m, source)
+	})
+	switch {
+	case err != nil:
+		return err
+	case s.selected == 0 && s.members > 0:
+		return fmt.Errorf("none of the backup's %d names begins with %q; -prefix selects keys, and -into puts text in front of them", s.members, s.job.Prefix)
+	case b.covers().mayLackKeys:
+		s.job.problem("", "the export has warned that "+ListWarning)
+	}
+	return nil
+}
+
+func (s *scan) close() {
+	if s.history != nil {
+		s.history.close()
+	}
+}
+
+func (s *scan) visit(m tarfile.Member, source io.Reader) (err error) {
+	s.members++
+	happened := event{Name: m.Key}
+	e := m.Entry
+	var selected bool
+	if e.Key, selected = s.job.keyOf(m.Key); selected {
+		s.selected++
+		if err = checkMember(&m, e.Key); err == nil && m.Link == "" {
+			e.Sum, err = s.value(e, source)
+		}
+		switch {
+		case isUnfit(err):
+			s.job.problem(e.Key, s.refused+err.Error())
+		case err != nil:
+			return err
+		case m.Link != "":
+			happened = event{Name: m.Link, Entry: e, Link: true}
+		default:
+			happened.Entry = e
+		}
+	}
+	if s.history == nil {
+		return nil
+	}
+	return s.history.add(happened)
+}
+
+// checkMember returns an unfitError unless the member can be stored as k.
+func checkMember(m *tarfile.Member, k string) error {
+	_, err := key.FromPath(client.KeyPath(k))
+	bad, _ := errors.AsType[*key.PathError](err)
+	switch {
+	case m.Damaged:
+		return unfitError("it was damaged when the backup was made, so the backup has no value for it")
+	case m.Unfit != "":
+		return unfitError(m.Unfit)
+	case m.Key == manifestName:
+		return unfitError("it has the types of an exported folder: unpack this archive, and name the folder")
+	case strings.HasPrefix(m.Key, tarfile.OwnFolder+"/") && !m.Exported:
+		return unfitError("only the backup that it was unpacked from knows its key: use that backup as it was exported")
+	case bad != nil && bad.Fault == key.Reserved:
+		return unfitError("the name metrics and names that begin with _ are reserved; -into puts a prefix in front of all names")
+	case err != nil:
+		return unfitError(err.Error())
+	case m.Size > valueBytesMax:
+		return unfitError(fmt.Sprintf("it has %d bytes, but no value may have more than %d", m.Size, valueBytesMax))
+	}
+	return nil
+}
+
+// replay goes through the history. It calls link for each hard link, with the file that has the content. It calls
+// repeated for a file that replaces an earlier one with other content.
+func (s *scan) replay(link func(k string, target tarfile.Entry) error, repeated func(k string)) error {
+	if s.history == nil {
+		return nil
+	}
+	var file event
+	return s.history.sorted().each(func(e *event) error {
+		known := file.Name == e.Name && file.Entry.Key != ""
+		switch {
+		case e.Link && known && e.Entry.Key == file.Entry.Key: // tar stores a file that is named twice as a link to itself
+		case e.Link && known:
+			return link(e.Entry.Key, file.Entry)
+		case e.Link:
+			s.job.problem(e.Entry.Key, fmt.Sprintf("%sit is a hard link to %q, which was left out%s", s.refused, e.Name, linkAdvice))
+		default:
+			if known && e.Entry.Key != "" && e.Entry.Sum != file.Entry.Sum {
+				repeated(e.Entry.Key)
+			}
+			file = *e
+		}
+		return nil
+	})
+}
+
+const linkAdvice = "; unpack the archive, and name the folder"

@@ -1,0 +1,114 @@
+package archive
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+const (
+	memoryBytesMax = 1 << 20 // a longer value waits in a temporary file
+	// fallbackBytesMax applies where no temporary file can be made, as in the container image.
+	fallbackBytesMax = 64 << 20
+)
+
+// A spool holds a whole value. So a value is checked before any of it is passed on, and can be sent again.
+type spool struct {
+	size   int64
+	sum    uint64 // xxhash64
+	memory []byte
+	file   *os.File // nil if the value is in memory
+}
+
+// newSpool reads source to its end. The error is errChanged if source does not have the given size.
+func newSpool(source io.Reader, size int64) (*spool, error) {
+	s := &spool{size: size}
+	var err error
+	if size > memoryBytesMax {
+		if s.file, err = newTempFile(); err != nil && size > fallbackBytesMax {
+			return nil, err
+		}
+	}
+	if s.file != nil {
+		err = s.fillFile(source)
+	} else {
+		err = s.fillMemory(source)
+	}
+	if err != nil {
+		s.close()
+		return nil, err
+	}
+	return s, nil
+}
+
+func (s *spool) fillMemory(source io.Reader) error {
+	buffer := make([]byte, s.size+1) // the spare byte shows a source that is too long
+	n := 0
+	for n < len(buffer) {
+		read, err := source.Read(buffer[n:])
+		if n += read; err == io.EOF {
+			break
+		} else if err != nil {
+			return err
+		}
+	}
+	if int64(n) != s.size {
+		return errChanged
+	}
+	s.memory, s.sum = buffer[:n], xxhash.Sum64(buffer[:n])
+	return nil
+}
+
+func (s *spool) fillFile(source io.Reader) error {
+	sum := xxhash.New()
+	n, err := io.Copy(io.MultiWriter(tempWriter{s.file}, sum), io.LimitReader(source, s.size+1))
+	if s.sum = sum.Sum64(); err == nil && n != s.size {
+		return errChanged
+	}
+	return err
+}
+
+// reader returns a new reader of the value.
+func (s *spool) reader() io.Reader {
+	if s.file != nil {
+		return io.NewSectionReader(s.file, 0, s.size)
+	}
+	return bytes.NewReader(s.memory)
+}
+
+func (s *spool) close() {
+	if s.file != nil {
+		s.file.Close()
+	}
+}
+
+// newTempFile returns a file without a name, so that not even a killed process leaves it behind.
+func newTempFile() (*os.File, error) {
+	f, err := os.CreateTemp("", "estorajed-")
+	if err != nil {
+		return nil, tempError(err)
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		f.Close()
+		return nil, tempError(err)
+	}
+	return f, nil
+}
+
+// A tempWriter says in its errors that the file is temporary. Users would otherwise blame the disk of the backup.
+type tempWriter struct{ file *os.File }
+
+func (w tempWriter) Write(p []byte) (int, error) {
+	n, err := w.file.Write(p)
+	if err != nil {
+		err = tempError(err)
+	}
+	return n, err
+}
+
+func tempError(err error) error {
+	return fmt.Errorf("cannot use a temporary file: %w; set TMPDIR to a folder with free space", err)
+}
