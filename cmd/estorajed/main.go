@@ -26,7 +26,7 @@ func main() {
 	// set for the whole process. The trace exporter can still use a proxy, because it reads environ, which was copied
 	// before this change.
 	os.Setenv("NO_PROXY", "*")
-	code := cli.Run(ctx, cli.NewBuild(version, revision), os.Args[1:], environ, os.Stdout, os.Stderr)
+	code := cli.Run(ctx, cli.NewBuild(version, revision), os.Args[1:], environ, os.Stdin, os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)
 }

@@ -55,7 +55,7 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 	} {
 		request = ""
 		var out strings.Builder
-		if code := Run(t.Context(), Build{}, strings.Fields(tc.args+" -port "+apiPort), nil, &out, &out); code != tc.code || request != tc.request || !strings.Contains(out.String(), tc.output) {
+		if code := Run(t.Context(), Build{}, strings.Fields(tc.args+" -port "+apiPort), nil, nil, &out, &out); code != tc.code || request != tc.request || !strings.Contains(out.String(), tc.output) {
 			t.Errorf("%s: exit code %d, request %q, output %q; want %d, %q, %q", tc.args, code, request, out.String(), tc.code, tc.request, tc.output)
 		}
 	}
@@ -72,7 +72,7 @@ func TestPlanStopWaitsForAYesOnlyIfAsked(t *testing.T) {
 		}))
 		args := fmt.Sprintf("plan stop node_1 %s -admin-port %d -port %d", tc.flag, port, startServer(t, respond(http.StatusOK, `{"cluster":"c"}`)))
 		var out strings.Builder
-		if code := Run(t.Context(), Build{}, strings.Fields(args), nil, &out, &out); code != tc.code || int(requests.Load()) != tc.requests || !strings.Contains(out.String(), "not now") {
+		if code := Run(t.Context(), Build{}, strings.Fields(args), nil, nil, &out, &out); code != tc.code || int(requests.Load()) != tc.requests || !strings.Contains(out.String(), "not now") {
 			t.Errorf("%s: exit code %d after %d requests, output %q; want %d after %d, and the reason", args, code, requests.Load(), out.String(), tc.code, tc.requests)
 		}
 	}
@@ -86,7 +86,7 @@ func TestUnansweredChangeMayHaveTakenEffect(t *testing.T) {
 	expectWarning := func(command string, want bool) {
 		t.Helper()
 		var out strings.Builder
-		code := Run(t.Context(), Build{}, strings.Fields(command+" -admin-port "+port+" -port "+apiPort), nil, &out, &out)
+		code := Run(t.Context(), Build{}, strings.Fields(command+" -admin-port "+port+" -port "+apiPort), nil, nil, &out, &out)
 		if code != exitFailure || strings.Contains(out.String(), "may have taken effect") != want {
 			t.Errorf("%s: exit code %d, output %q; want a warning: %v", command, code, out.String(), want)
 		}
@@ -114,7 +114,7 @@ func TestChangeNeverReachesAnotherCluster(t *testing.T) {
 		theirs := &pausableCluster{}
 		args := fmt.Sprintf("pause -port %d -admin-port %d", startServer(t, tc.api), startServer(t, admin.Handler(theirs)))
 		var out strings.Builder
-		code := Run(t.Context(), Build{}, strings.Fields(args), nil, &out, &out)
+		code := Run(t.Context(), Build{}, strings.Fields(args), nil, nil, &out, &out)
 		if theirs.paused.Load() != tc.paused || (code == exitSuccess) != tc.paused || strings.Contains(out.String(), "nothing was changed") == tc.paused {
 			t.Errorf("%s: paused = %v, exit code %d, output %q; want paused = %v", tc.name, theirs.paused.Load(), code, out.String(), tc.paused)
 		}
@@ -148,7 +148,7 @@ func TestChangeWithAURLGoesToThatNodeAlone(t *testing.T) {
 	} {
 		environ := []string{"ESTORAJED_TOKEN=secret", fmt.Sprint("ESTORAJED_URL=http://127.0.0.1:", startServer(t, tc.node))}
 		var out strings.Builder
-		if Run(t.Context(), Build{}, strings.Fields("weight n 2"), environ, &out, &out); !strings.Contains(out.String(), tc.want) {
+		if Run(t.Context(), Build{}, strings.Fields("weight n 2"), environ, nil, &out, &out); !strings.Contains(out.String(), tc.want) {
 			t.Errorf("output %q, want %q", out.String(), tc.want)
 		}
 	}

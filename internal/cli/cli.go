@@ -46,15 +46,16 @@ type invocation struct {
 	environ        []string
 	getenv         func(name string) string
 	readFile       func(path string) ([]byte, error)
+	stdin          io.Reader
 	stdout, stderr io.Writer
 }
 
 // Run is the whole program. It returns the exit code.
-func Run(ctx context.Context, build Build, args, environ []string, stdout, stderr io.Writer) int {
+func Run(ctx context.Context, build Build, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if len(args) == 2 && args[0] == readDatabaseCommand {
 		return runReadDatabase(args[1], stderr)
 	}
-	in := &invocation{build: build, environ: environ, getenv: config.EnvLookup(environ), readFile: config.ReadFile, stdout: stdout, stderr: stderr}
+	in := &invocation{build: build, environ: environ, getenv: config.EnvLookup(environ), readFile: config.ReadFile, stdin: stdin, stdout: stdout, stderr: stderr}
 	if err := in.parse(args); err != nil {
 		return report(stderr, usageError{err})
 	}

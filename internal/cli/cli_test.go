@@ -93,7 +93,7 @@ func TestMistakesNameTheirRemedy(t *testing.T) {
 		"status -cacert /dev/null":     "-cacert /dev/null: it has no certificate",
 	} {
 		var stdout, stderr strings.Builder
-		code := Run(t.Context(), Build{}, strings.Fields(line), []string{"ESTORAJED_CONFIG=/dev/null"}, &stdout, &stderr)
+		code := Run(t.Context(), Build{}, strings.Fields(line), []string{"ESTORAJED_CONFIG=/dev/null"}, nil, &stdout, &stderr)
 		if code != exitUsage || stdout.Len() > 0 || !strings.Contains(stderr.String(), want) || strings.Count(stderr.String(), "\n") != 1 {
 			t.Errorf("%s: exit code %d, stdout %q, stderr %q; want %d and one line with %q", line, code, stdout.String(), stderr.String(), exitUsage, want)
 		}
@@ -103,7 +103,7 @@ func TestMistakesNameTheirRemedy(t *testing.T) {
 func TestEveryCommandHasItsOwnHelpAndAValidExample(t *testing.T) {
 	for _, c := range commands() {
 		var byCommand, byFlag strings.Builder
-		codes := Run(t.Context(), Build{}, []string{"help", c.name}, nil, &byCommand, io.Discard) + Run(t.Context(), Build{}, []string{c.name, "-help"}, nil, &byFlag, io.Discard)
+		codes := Run(t.Context(), Build{}, []string{"help", c.name}, nil, nil, &byCommand, io.Discard) + Run(t.Context(), Build{}, []string{c.name, "-help"}, nil, nil, &byFlag, io.Discard)
 		text := byCommand.String()
 		if codes != 0 || text != byFlag.String() || !strings.HasPrefix(text, "usage: estorajed "+c.name) || !strings.HasSuffix(text, "estorajed "+c.example+"\n") {
 			t.Errorf("'help %s' prints\n%s\nand -help prints\n%s", c.name, text, byFlag.String())
@@ -166,7 +166,7 @@ func TestStartErrorHasErrorPriorityInTheJournal(t *testing.T) {
 	}
 	sys := info.Sys().(*syscall.Stat_t)
 	t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", sys.Dev, sys.Ino))
-	code := Run(t.Context(), Build{}, strings.Fields("-port 0"), nil, nil, stream)
+	code := Run(t.Context(), Build{}, strings.Fields("-port 0"), nil, nil, nil, stream)
 	out, err := os.ReadFile(stream.Name())
 	if want := "<3>estorajed: -port 0: a port is a number from 1 to 65535\n"; code != exitUsage || err != nil || string(out) != want {
 		t.Errorf("exit code %d, %v, %q; want %q", code, err, out, want)
@@ -193,7 +193,7 @@ func startFakeNode(t *testing.T, responses map[string]string) (port int) {
 func runCommand(t *testing.T, port int, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs strings.Builder
-	code = Run(t.Context(), Build{}, append(args, "-port", fmt.Sprint(port)), nil, &out, &errs)
+	code = Run(t.Context(), Build{}, append(args, "-port", fmt.Sprint(port)), nil, nil, &out, &errs)
 	return code, out.String(), errs.String()
 }
 

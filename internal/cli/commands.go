@@ -10,6 +10,9 @@ import (
 func commandGroups() []commandGroup {
 	asJSON := config.Flag{Name: "json", Description: "print JSON"}
 	yes := config.Flag{Name: "yes", Description: "do it; without this flag the command only says what would be lost"}
+	prefix := config.Flag{Name: "prefix", Placeholder: "PREFIX", Description: "only the keys that begin with this"}
+	into := config.Flag{Name: "into", Placeholder: "PREFIX", Description: "put this in front of each name in the backup, such as photos/"}
+	edited := config.Flag{Name: "edited", Description: "accept files that were changed or removed since 'export -to' wrote the folder"}
 	return []commandGroup{
 		{"Look at the cluster", withTarget(nodeFlags(), []command{
 			{
@@ -25,6 +28,47 @@ func commandGroups() []commandGroup {
 				name: "explain", args: "KEY", run: explain, example: "explain photos/cat.png",
 				summary: "show the replicas of a key and the state of each copy",
 				flags:   []config.Flag{asJSON},
+			},
+		})},
+		{"Work on many keys", withTarget(nodeFlags(), []command{
+			{
+				name: "ls", args: "[PREFIX]", run: ls, example: "ls -l photos/",
+				summary: "list keys, like the files of a folder",
+				details: "A key with unprintable characters is shown in quotes, with backslash escapes.",
+				flags: []config.Flag{
+					{Name: "l", Description: "also show size, time and type"},
+					{Name: "r", Description: "show all keys, instead of folding them at the next slash"},
+				},
+			},
+			{
+				name: "export", run: export, example: "export -prefix photos/ -to backup",
+				summary: "write a backup while the cluster serves: a tar file, or a folder",
+				details: "The tar file goes to standard output: estorajed export > backup.tar. If a node fails, the export goes on at another. " +
+					"The exit code is 0 only if the backup is complete.",
+				flags: []config.Flag{prefix, {Name: "to", Placeholder: "FOLDER", Description: "write a file for each key into this new or empty folder"}},
+			},
+			{
+				name: "import", args: "[BACKUP]", run: importBackup, example: "import backup.tar.gz",
+				summary: "store the keys of a backup, or the files of any folder or tar file",
+				details: "BACKUP is a folder, or a tar file that may be compressed with gzip; the default is standard input. " +
+					"Keys that exist are kept, so running the command again resumes it.",
+				flags: []config.Flag{{Name: "overwrite", Description: "replace the keys that exist"}, prefix, into, edited},
+			},
+			{
+				name: "verify", args: "[BACKUP]", run: verify, example: "verify backup.tar.gz",
+				summary: "compare the cluster with a backup; exit code 0 or 1",
+				details: "BACKUP is what import takes. Each key that differs is printed.",
+				flags:   []config.Flag{{Name: "offline", Description: "ask no cluster; only check that the backup is complete and intact"}, prefix, into, edited},
+			},
+			{
+				name: "delete", run: deletePrefix, example: "delete -prefix tmp/",
+				summary: "delete all keys with a prefix; says how many, and asks first",
+				details: "Keys that are written after the count are kept.",
+				flags: []config.Flag{
+					prefix,
+					{Name: "all", Description: "instead of -prefix: every key of the cluster"},
+					{Name: "yes", Description: "do not ask; a script needs this"},
+				},
 			},
 		})},
 		{"Change the cluster", withTarget(adminFlags(), []command{

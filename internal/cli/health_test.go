@@ -37,7 +37,7 @@ func TestHealthReportsWhetherTheNodeServes(t *testing.T) {
 			defer node.Close()
 			port := node.Listener.Addr().(*net.TCPAddr).Port
 			var stdout, stderr strings.Builder
-			code := Run(t.Context(), Build{}, []string{"health"}, []string{fmt.Sprintf("ESTORAJED_PORT=%d", port)}, &stdout, &stderr)
+			code := Run(t.Context(), Build{}, []string{"health"}, []string{fmt.Sprintf("ESTORAJED_PORT=%d", port)}, nil, &stdout, &stderr)
 			if code != tc.code || stdout.String() != tc.stdout || !strings.HasSuffix(stderr.String(), tc.stderr) {
 				t.Errorf("exit code %d, stdout %q, stderr %q; want %d, %q, %q", code, stdout.String(), stderr.String(), tc.code, tc.stdout, tc.stderr)
 			}
@@ -54,7 +54,7 @@ func TestHealthReportsThatNoNodeRuns(t *testing.T) {
 	l.Close()
 	_, port, _ := net.SplitHostPort(address)
 	var stdout, stderr strings.Builder
-	code := Run(t.Context(), Build{}, []string{"health", "-port", port}, nil, &stdout, &stderr)
+	code := Run(t.Context(), Build{}, []string{"health", "-port", port}, nil, nil, &stdout, &stderr)
 	if want := "estorajed: no node answers on " + address + ": "; code != exitFailure || stdout.Len() > 0 || !strings.HasPrefix(stderr.String(), want) {
 		t.Errorf("exit code %d, stdout %q, stderr %q; want %d and %q", code, stdout.String(), stderr.String(), exitFailure, want)
 	}

@@ -30,7 +30,7 @@ func TestLoadUsesAllMethodsBelowItsPrefix(t *testing.T) {
 	}))
 	defer store.Close()
 	port := store.Listener.Addr().(*net.TCPAddr).Port
-	if code := Run(ctx, Build{}, []string{"load"}, []string{fmt.Sprintf("ESTORAJED_PORT=%d", port)}, io.Discard, io.Discard); code != exitSuccess {
+	if code := Run(ctx, Build{}, []string{"load"}, []string{fmt.Sprintf("ESTORAJED_PORT=%d", port)}, nil, io.Discard, io.Discard); code != exitSuccess {
 		t.Errorf("exit code %d, want 0", code)
 	}
 	mu.Lock()

@@ -162,6 +162,14 @@ Configuration of the service: one flag per line, without dashes, as in
 .TP
 .I /var/lib/estorajed
 Data directory of the service.
+.TP
+.I /etc/estorajed/backup.env
+Settings of the nightly backup, which
+.B systemctl enable \-\-now estorajed\-backup.timer
+turns on.
+.TP
+.I /var/backups/estorajed
+The nightly backups.
 .SH EXIT STATUS
 .TP
 .B 0

@@ -4,8 +4,12 @@ import (
 	"encoding/json"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 	"unicode"
+	"unicode/utf8"
+
+	"github.com/mattn/go-isatty"
 )
 
 func writeJSON(w io.Writer, v any) error {
@@ -15,14 +19,20 @@ func writeJSON(w io.Writer, v any) error {
 	return e.Encode(v)
 }
 
-// isTerminal reports whether w is most likely a terminal.
-func isTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
-	if !ok {
-		return false
+// isTerminal reports whether a reader or a writer is a terminal.
+func isTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	return ok && isatty.IsTerminal(f.Fd())
+}
+
+// showKey returns a key as it is, if that is unambiguous and cannot control a terminal. Otherwise it quotes the key, with
+// backslash escapes.
+func showKey(key string) string {
+	hidden := strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsPrint(r) })
+	if hidden || !utf8.ValidString(key) || strings.HasPrefix(key, `"`) || strings.TrimSpace(key) != key {
+		return strconv.Quote(key)
 	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
+	return key
 }
 
 // printable replaces non-printable characters with spaces, so that text stays on one line and cannot control a

@@ -256,7 +256,7 @@ func route(t apitypes.Transfer) string {
 	return "from " + t.From + " to " + t.To
 }
 
-func countOf(n int, noun string) string {
+func countOf[N int | int64](n N, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

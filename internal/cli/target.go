@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/security"
@@ -224,7 +225,7 @@ func (t *target) connect(u url.URL, token string) client.Client {
 	case t.certificates != nil:
 		tlsConfig = t.certificates.ClientConfig(u.Hostname())
 	}
-	c := client.New(client.Config{URL: u, TLS: tlsConfig, Token: token, Conns: loadClients})
+	c := client.New(client.Config{URL: u, TLS: tlsConfig, Token: token, Conns: archive.Requests})
 	c.Timeout = requestTimeout
 	return c
 }

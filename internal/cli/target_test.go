@@ -110,7 +110,7 @@ func TestCommandsCheckTheNodesCertificate(t *testing.T) {
 		address := startTLSServer(t, filepath.Join(ours, tc.server), tc.mutual, respond(http.StatusOK, `{"status":"ready"}`))
 		args := strings.Fields("health " + strings.NewReplacer("OURS", ours, "THEIRS", theirs, "PORT", address[strings.LastIndex(address, ":")+1:]).Replace(tc.flags))
 		var out strings.Builder
-		code := Run(t.Context(), Build{}, args, []string{"ESTORAJED_URL=" + address}, &out, &out)
+		code := Run(t.Context(), Build{}, args, []string{"ESTORAJED_URL=" + address}, nil, &out, &out)
 		if (code == exitSuccess) != (tc.want == "ready") || !strings.Contains(out.String(), tc.want) {
 			t.Errorf("server %s, %q: exit code %d, %q; want %q", tc.server, tc.flags, code, out.String(), tc.want)
 		}
@@ -157,7 +157,7 @@ func TestUntrustedCertificateEndsCommandsThatRetry(t *testing.T) {
 	for _, line := range []string{"load", "plan stop n -wait"} {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		var out strings.Builder
-		if code := Run(ctx, Build{}, strings.Fields(line+" -url "+address), nil, &out, &out); code != exitFailure || ctx.Err() != nil || !strings.Contains(out.String(), "-cacert") {
+		if code := Run(ctx, Build{}, strings.Fields(line+" -url "+address), nil, nil, &out, &out); code != exitFailure || ctx.Err() != nil || !strings.Contains(out.String(), "-cacert") {
 			t.Errorf("%s: exit code %d, %v, %q; want a prompt failure with advice", line, code, ctx.Err(), out.String())
 		}
 		cancel()

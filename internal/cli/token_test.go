@@ -23,7 +23,7 @@ func TestTokenGetsTheGrantsOfItsFlags(t *testing.T) {
 	} {
 		path := filepath.Join(t.TempDir(), "tokens.yaml")
 		var out strings.Builder
-		Run(t.Context(), Build{}, strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null", "ESTORAJED_TOKEN_FILE=" + path}, &out, io.Discard)
+		Run(t.Context(), Build{}, strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null", "ESTORAJED_TOKEN_FILE=" + path}, nil, &out, io.Discard)
 		tokens, err := security.OpenTokens(path)
 		if err != nil {
 			t.Fatalf("%s: %v", args, err)
@@ -38,7 +38,7 @@ func TestTokenGetsTheGrantsOfItsFlags(t *testing.T) {
 func TestTokenIsPrintedOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	var out, stderr strings.Builder
-	if code := Run(t.Context(), Build{}, []string{"token", "shop", "-read=", "-token-file", path}, nil, &out, &stderr); code != exitSuccess {
+	if code := Run(t.Context(), Build{}, []string{"token", "shop", "-read=", "-token-file", path}, nil, nil, &out, &stderr); code != exitSuccess {
 		t.Fatalf("exit code %d: %s", code, stderr.String())
 	}
 	tokens, err := security.OpenTokens(path)
@@ -51,7 +51,7 @@ func TestTokenIsPrintedOnce(t *testing.T) {
 		"token a -admin -token-file /none/t":    "/none: no such file",
 	} {
 		stderr.Reset()
-		if code := Run(t.Context(), Build{}, strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), want) {
+		if code := Run(t.Context(), Build{}, strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, nil, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), want) {
 			t.Errorf("%s: exit code %d, stderr %q; want %d, %q", args, code, stderr.String(), exitUsage, want)
 		}
 	}
@@ -65,7 +65,7 @@ func TestBrokenTokenFileEndsTheStart(t *testing.T) {
 	for _, command := range []string{"check-config", "-debug"} {
 		var stderr strings.Builder
 		args := []string{command, "-port", "8000", "-dataPath", t.TempDir(), "-token-file", path}
-		if code := Run(t.Context(), Build{}, args, nil, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), "line 2: reed is unknown") {
+		if code := Run(t.Context(), Build{}, args, nil, nil, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), "line 2: reed is unknown") {
 			t.Errorf("%s: exit code %d, stderr %q; want a usage error about line 2", command, code, stderr.String())
 		}
 	}
@@ -100,7 +100,7 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		{"weak", "load", exitFailure, "put another token into ESTORAJED_TOKEN"},
 	} {
 		var out strings.Builder
-		code := Run(t.Context(), Build{}, strings.Fields(fmt.Sprint(tc.command, " -port ", port)), []string{"ESTORAJED_TOKEN=" + tc.token}, io.Discard, &out)
+		code := Run(t.Context(), Build{}, strings.Fields(fmt.Sprint(tc.command, " -port ", port)), []string{"ESTORAJED_TOKEN=" + tc.token}, nil, io.Discard, &out)
 		stderr := out.String()
 		if code != tc.code || !strings.HasSuffix(stderr, tc.want) && tc.command == "explain k" || !strings.Contains(stderr, tc.want) || strings.Count(stderr, "\n") > 1 {
 			t.Errorf("%s with token %q: exit code %d, stderr %q; want %d, %q", tc.command, tc.token, code, stderr, tc.code, tc.want)

@@ -3,7 +3,7 @@
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -max-value-size -partitions -scrub-period -repair-rate -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
-	local i next='health status explain plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version'
+	local i next='health status explain ls export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -24,7 +24,8 @@ _estorajed() {
 	-add) [[ $joined ]] && words='true false' ;;
 	-drain-on-stop) [[ $joined ]] && words='true false' ;;
 	-cacert) compopt -o default; return ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -max-value-size | -partitions | -scrub-period | -repair-rate | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -read | -write) return ;;
+	-to) compopt -o dirnames; return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -max-value-size | -partitions | -scrub-period | -repair-rate | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -prefix | -into | -read | -write) return ;;
 	esac
 	# Flags may stand before the command.
 	for ((i = 1; i < COMP_CWORD; i++)); do
@@ -32,6 +33,11 @@ _estorajed() {
 		health) flags+=' -url -cacert' next='' ;;
 		status) flags+=' -watch -json -url -cacert' next='' ;;
 		explain) flags+=' -json -url -cacert' next='' ;;
+		ls) flags+=' -l -r -url -cacert' next='' ;;
+		export) flags+=' -prefix -to -url -cacert' next='' ;;
+		import) flags+=' -overwrite -prefix -into -edited -url -cacert' next='' ;;
+		verify) flags+=' -offline -prefix -into -edited -url -cacert' next='' ;;
+		delete) flags+=' -prefix -all -yes -url -cacert' next='' ;;
 		plan) flags+=' -wait -url -cacert' next='stop drain undrain remove weight' ;;
 		drain) flags+=' -url -cacert' next='' ;;
 		undrain) flags+=' -url -cacert' next='' ;;
@@ -46,7 +52,7 @@ _estorajed() {
 		token) flags+=' -read -write -metrics -admin' next='' ;;
 		rescue) flags+=' -yes' next='' ;;
 		load) flags+=' -url -cacert' next='' ;;
-		help) flags+='' next='health status explain plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version' ;;
+		help) flags+='' next='health status explain ls export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version' ;;
 		version) flags+='' next='' ;;
 		*) continue ;;
 		esac

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+)
+
+// export writes the keys as an archive to standard output, or as files into a folder.
+func export(ctx context.Context, in *invocation) error {
+	folder := in.args.Last("to")
+	if folder == "" && len(in.args.Own["to"]) > 0 {
+		return usagef("-to needs the name of a folder")
+	}
+	if folder == "" && isTerminal(in.stdout) {
+		return usagef("an archive is not written to a terminal: add '> backup.tar', or -to FOLDER")
+	}
+	j, err := newJob(in)
+	if err != nil {
+		return err
+	}
+	err = j.run(ctx, in, func(ctx context.Context) error {
+		if j.meter.terminal {
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			ctx, cancel := context.WithCancel(ctx)
+			defer cancel()
+			wg.Go(func() { j.Estimate(ctx) })
+		}
+		if folder != "" {
+			return j.ExportFolder(ctx, folder)
+		}
+		if err := j.Export(ctx, in.stdout); err != nil {
+			return err
+		}
+		return syncIfFile(in.stdout)
+	})
+	if err != nil && j.Progress.Keys.Load() > 0 {
+		return fmt.Errorf("the backup is incomplete after %s: %w", countOf(j.Progress.Keys.Load(), "key"), err)
+	} else if err != nil {
+		return err
+	}
+	line := "exported " + j.meter.totals()
+	if j.Within != nil {
+		line += fmt.Sprintf("; the token may read only keys that begin with %q", j.Within)
+	}
+	return j.finish(line, "problem")
+}
+
+// syncIfFile makes a file durable. Some file systems report a full disk only then.
+func syncIfFile(w io.Writer) error {
+	if f, ok := w.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			return f.Sync()
+		}
+	}
+	return nil
+}

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/client"
+)
+
+const (
+	jobPatience = time.Minute      // how long a command on many keys keeps trying without progress
+	jobSilence  = 45 * time.Second // longer than a balancer waits for the answer to a write
+)
+
+// A job is a command that works on many keys.
+type job struct {
+	archive.Job
+	meter    meter
+	problems io.Writer // where keys with trouble are named
+}
+
+// newJob reads the flags that such commands share. It asks no node yet.
+func newJob(in *invocation) (*job, error) {
+	if len(in.args.Own["prefix"]) > 1 {
+		return nil, usagef("-prefix may be given only once; run the command for each prefix")
+	}
+	j := &job{problems: in.stderr}
+	j.Prefix, j.Into = in.args.Last("prefix"), in.args.Last("into")
+	j.meter.out, j.meter.progress, j.meter.began = in.stderr, &j.Progress, time.Now()
+	j.meter.terminal = isTerminal(in.stderr) && in.getenv("TERM") != "dumb"
+	j.Problem = func(name, why string) {
+		if name == "" {
+			j.meter.println(in.stderr, "estorajed: warning: "+printable(why))
+		} else {
+			j.meter.println(j.problems, showKey(name)+": "+printable(why))
+		}
+	}
+	return j, nil
+}
+
+// run connects to the cluster, and does the work while the meter shows its progress.
+func (j *job) run(ctx context.Context, in *invocation, work func(context.Context) error) error {
+	if !in.args.On("offline") {
+		t, err := findTarget(in)
+		if err != nil {
+			return err
+		}
+		j.Pool = t.pool(ctx)
+		defer j.Pool.Close()
+	}
+	defer j.meter.show()()
+	workCtx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	err := work(workCtx)
+	if err != nil && ctx.Err() != nil {
+		return errors.New("interrupted")
+	}
+	return err
+}
+
+// finish prints the job's last line. If there were problems, it adds how many, and the command fails.
+func (j *job) finish(line, problem string) error {
+	problems := j.Progress.Problems.Load()
+	if j.Pool != nil && j.Pool.Retries() > 0 {
+		line += "; repeated " + countOf(j.Pool.Retries(), "request")
+	}
+	if problems == 0 {
+		j.meter.println(j.meter.out, line)
+		return nil
+	}
+	j.meter.println(j.meter.out, line+"; "+countOf(problems, problem)+", see above")
+	return errReported
+}
+
+// pool returns the target together with the other members, which take over if it fails. A balancer names no members;
+// it turns to another node by itself.
+func (t *target) pool(ctx context.Context) *client.Pool {
+	c := client.PoolConfig{Clients: []client.Client{t.node}, Patience: jobPatience}
+	if s, err := t.node.Status(ctx); err == nil {
+		c.Cluster = s.Cluster
+		for _, n := range t.standIns(s) {
+			c.Clients = append(c.Clients, t.member(n))
+		}
+	}
+	for i := range c.Clients {
+		c.Clients[i].Timeout, c.Clients[i].Silence = 0, jobSilence
+	}
+	return client.NewPool(c)
+}
+
+// standIns returns the members that may get the target's requests, and with them the token and the values.
+func (t *target) standIns(s apitypes.Status) (nodes []apitypes.Node) {
+	scheme, address, _ := strings.Cut(t.node.URL(), "://")
+	// A loopback address means the node's machine. That is this machine, unless the URL is remote or a tunnel.
+	sameMachine := isLoopback(address) && (!t.byURL || slices.ContainsFunc(s.Members, func(m apitypes.Member) bool { return m.Address == address }))
+	for _, m := range s.Members {
+		switch {
+		case m.Name == s.Node, m.Address == "":
+		case scheme == "https" && m.Scheme != "https":
+		case isLoopback(m.Address) && !sameMachine:
+		default:
+			nodes = append(nodes, m.Node)
+		}
+	}
+	return nodes
+}
+
+func isLoopback(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	ip, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && ip.IsLoopback()
+}
