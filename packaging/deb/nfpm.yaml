@@ -22,6 +22,10 @@ depends: [systemd]
 contents:
   - {src: bin/deb/estorajed, dst: /usr/bin/estorajed, file_info: {mode: 0755}}
   - {src: estorajed.service, dst: /lib/systemd/system/estorajed.service, file_info: {mode: 0644}}
+  - {src: packaging/deb/estorajed-backup.service, dst: /lib/systemd/system/estorajed-backup.service, file_info: {mode: 0644}}
+  - {src: packaging/deb/estorajed-backup.timer, dst: /lib/systemd/system/estorajed-backup.timer, file_info: {mode: 0644}}
+  - {src: packaging/deb/backup, dst: /usr/libexec/estorajed/backup, file_info: {mode: 0755}}
+  - {src: packaging/deb/backup.env, dst: /usr/share/estorajed/backup.env, file_info: {mode: 0644}}
   - {src: packaging/deb/sysusers.conf, dst: /usr/lib/sysusers.d/estorajed.conf, file_info: {mode: 0644}}
   - {src: packaging/deb/tmpfiles.conf, dst: /usr/lib/tmpfiles.d/estorajed.conf, file_info: {mode: 0644}}
   # tmpfiles.conf copies this file to /etc/estorajed/estorajed.yaml. Everybody edits that copy, so shipping it as a

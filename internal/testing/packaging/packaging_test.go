@@ -55,6 +55,7 @@ func TestPackageLifecycle(t *testing.T) {
 		{"configured nodes form a cluster", c.testFormation},
 		{"the unit is sandboxed, and its metrics are complete", c.testConfinement},
 		{"a reload interrupts no upload", c.testReload},
+		{"the nightly backup is off, and works in its sandbox", c.testBackup},
 		{"systemd restarts a killed or hanging node", c.testAutomaticRestart},
 		{"the cluster survives a power failure of one machine", c.testPowerFailure},
 		{"an upgrade fails no request", c.testUpgrade},
@@ -422,6 +423,7 @@ func (c cluster) testCredentials() {
 			c.t.Errorf("with the authorization %.12q: %s, want %d", auth, response.Status, want)
 		}
 	}
+	c.testBackupWithCredentials(certs, token)
 	m.write(configPath, before)
 	m.run("rm", "-r", dropIn)
 	m.run("systemctl", "daemon-reload")
@@ -430,8 +432,11 @@ func (c cluster) testCredentials() {
 
 func (c cluster) testPurge() {
 	m := c.machines[2]
+	m.run("systemctl", "enable", "--now", "estorajed-backup.timer")
+	backup := m.backUp()
 	m.run("apt-get", "purge", "-q", "-y", "estorajed")
-	for _, path := range []string{"/var/lib/estorajed", "/etc/estorajed", "/usr/share/estorajed", "/etc/systemd/system/multi-user.target.wants/estorajed.service"} {
+	m.run("test", "-s", backup)
+	for _, path := range []string{"/var/lib/estorajed", "/etc/estorajed", "/usr/share/estorajed", "/etc/systemd/system/multi-user.target.wants/estorajed.service", "/etc/systemd/system/timers.target.wants/estorajed-backup.timer"} {
 		if _, err := os.Lstat(filepath.Join(m.rootDir, path)); !errors.Is(err, os.ErrNotExist) {
 			c.t.Errorf("%s still exists after the purge: %v", path, err)
 		}
