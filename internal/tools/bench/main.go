@@ -76,7 +76,7 @@ type bench struct {
 	catchUpKeys       int           // number of keys for the 'repair' benchmark
 	duration          time.Duration // duration of one measurement
 	conns             []int         // numbers of client connections to measure with
-	manyKeysCount     int           // number of keys for the 'keys' benchmark
+	manyKeysCount     int           // number of keys for the 'keys' and 'lists' benchmarks
 	valueSize         int           // value size in bytes
 	manyKeysValueSize int           // value size in bytes for the 'keys' benchmark
 	rebuildCases      []rebuildCase
@@ -97,6 +97,7 @@ func parts() []part {
 		{"keys", "Many keys", (*bench).measureManyKeys},
 		{"repair", "A node that was away", (*bench).measureCatchUp},
 		{"rebuild", "A node that has lost its disk", (*bench).measureRebuild},
+		{"lists", "Lists and exports", (*bench).measureLists},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
@@ -114,7 +115,7 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
@@ -123,7 +124,7 @@ func parseFlags(args []string) (*bench, error) {
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
 	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
 	flags.IntVar(&b.valueSize, "value", 1<<10, "value size in bytes")
-	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys' benchmark")
+	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys' and 'lists' benchmarks")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
 	flags.StringVar(&b.profilePath, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")

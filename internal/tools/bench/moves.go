@@ -1,8 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -211,27 +212,14 @@ func (m mover) checkRemoved() error {
 // checkRebalanced returns nil if all partitions have moved and checkNode returns true. checkNode gets the fourth node's
 // ID and its number of partitions. The ID is 0 if the cluster has no fourth node.
 func (m mover) checkRebalanced(checkNode func(id, partitions int) bool) error {
-	resp, err := probeClient().Get(nodeURL(0, m.targetSettings.Port) + "/_cluster_status")
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	var s struct {
-		Rebalance struct {
-			Left int `json:"partitions_left"`
-		}
-		Members []struct {
-			ID, Partitions int
-			Name           string
-		}
-	}
-	if err := json.NewDecoder(resp.Body).Decode(&s); err != nil {
-		return err
+	s, err := m.status(0)
+	if err != nil || s.Rebalance == nil {
+		return cmp.Or(err, errors.New(s.Waiting))
 	}
 	id, partitions := 0, 0
 	for _, member := range s.Members {
 		if member.Name == nodeName(numNodes) {
-			id, partitions = member.ID, member.Partitions
+			id, partitions = int(member.ID), member.Partitions
 		}
 	}
 	if s.Rebalance.Left > 0 || !checkNode(id, partitions) {

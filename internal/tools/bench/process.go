@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"syscall"
@@ -47,14 +45,8 @@ func (p *process) awaitServing(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	err := harness.Await(ctx, func() error {
-		resp, err := probeClient().Get(url)
-		if err != nil {
-			return err
-		}
-		if resp.StatusCode != http.StatusOK {
-			err = fmt.Errorf("GET %s returned %s", url, resp.Status)
-		}
-		return errors.Join(err, resp.Body.Close())
+		_, err := fetch(ctx, url, nil)
+		return err
 	})
 	if err != nil {
 		return fmt.Errorf("%s did not start: %w\n%s", p.cmd.Args, err, p.logTail())

@@ -64,8 +64,9 @@ func (b *bench) startRefiller(ctx context.Context, c rebuildCase) (r *refiller, 
 	return r, stop, nil
 }
 
+// writeKeys writes the keys that the previous call has left missing.
 func (r *refiller) writeKeys(ctx context.Context) (err error) {
-	l := r.withTarget(load{Method: http.MethodPost, Conns: manyKeysConns, Count: r.keys, ValueSize: r.valueSize})
+	l := r.withTarget(load{Method: http.MethodPost, Conns: manyKeysConns, First: r.written.Requests, Count: r.keys - r.written.Requests, ValueSize: r.valueSize})
 	if r.valueSize >= largeValueSize {
 		l.Conns, l.Plain = largeValueConns, true // the generator's own client needs a request to fit into one write
 	}

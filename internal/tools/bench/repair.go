@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
@@ -172,26 +171,14 @@ type copies struct {
 
 // fetchCopies asks the i-th node what it holds.
 func (s *side) fetchCopies(i int) (copies, error) {
-	url := nodeURL(i, s.targetSettings.Port)
-	resp, err := probeClient().Get(url + "/_cluster_status")
+	status, err := s.status(i)
 	if err != nil {
 		return copies{}, err
 	}
-	defer resp.Body.Close()
-	var status struct {
-		Repair  struct{ Digest string }
-		Members []struct {
-			Ready   bool
-			Storage *struct{ Keys int } // only for the answering node
-		}
-	}
-	if err := json.NewDecoder(resp.Body).Decode(&status); err != nil {
-		return copies{}, err
-	}
 	for _, m := range status.Members {
-		if m.Storage != nil && status.Repair.Digest != "" {
-			return copies{status.Repair.Digest, m.Storage.Keys, m.Ready}, nil
+		if m.Storage != nil && status.Repair != nil {
+			return copies{status.Repair.Digest, int(m.Storage.Keys), m.Ready}, nil
 		}
 	}
-	return copies{}, fmt.Errorf("%s reports no digest", url)
+	return copies{}, fmt.Errorf("%s reports no digest", nodeName(i))
 }

@@ -1,11 +1,16 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/client"
 )
 
 // scrapeMetric scrapes a server and returns the sum of all series that have the given name and label. The label is
@@ -22,21 +27,40 @@ func scrapeMetric(url, name, label string) (float64, error) {
 	return v, err
 }
 
-// probeClient returns the client for status and metrics. Its timeout keeps a stuck server from hanging the bench.
-func probeClient() *http.Client { return &http.Client{Timeout: responseTimeout} }
-
-// scrape reads all metrics of a server, in the text format.
-func scrape(url string) (string, error) {
-	resp, err := probeClient().Get(url)
+// clientFor returns a client for one of the servers' URLs. Its timeout keeps a stuck server from hanging the bench.
+func clientFor(rawURL string) client.Client {
+	u, err := url.Parse(rawURL)
 	if err != nil {
-		return "", err
+		panic(err) // the bench has made the URL itself
+	}
+	c := client.New(client.Config{URL: *u})
+	c.Timeout = responseTimeout
+	return c
+}
+
+// fetch returns the body of a successful GET.
+func fetch(ctx context.Context, rawURL string, header http.Header) ([]byte, error) {
+	c := clientFor(rawURL)
+	defer c.CloseIdleConnections()
+	resp, err := c.Call(ctx, client.Request{Header: header})
+	if err != nil {
+		return nil, fmt.Errorf("GET %s: %w", rawURL, err)
 	}
 	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("GET %s returned %s", url, resp.Status)
-	}
+	return io.ReadAll(resp.Body)
+}
+
+// scrape reads all metrics of a server, in the text format.
+func scrape(rawURL string) (string, error) {
+	text, err := fetch(context.Background(), rawURL, nil)
 	return string(text), err
+}
+
+// status returns the cluster as the i-th node of a side sees it.
+func (s *side) status(i int) (apitypes.Status, error) {
+	c := clientFor(nodeURL(i, s.targetSettings.Port))
+	defer c.CloseIdleConnections()
+	return c.Status(context.Background())
 }
 
 // sumSeries adds up all series of one metric that have the given label; found is false if there are none.

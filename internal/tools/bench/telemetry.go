@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -205,16 +204,6 @@ func (b *bench) measureScrapes(ctx context.Context, s *side) error {
 
 // scrapeSize reads metrics in the given format, uncompressed, and returns their size.
 func scrapeSize(ctx context.Context, url, format string) (size int64, err error) {
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return 0, err
-	}
-	r.Header.Set("Accept", format)
-	r.Header.Set("Accept-Encoding", "identity")
-	resp, err := probeClient().Do(r)
-	if err != nil {
-		return 0, err
-	}
-	defer resp.Body.Close()
-	return io.Copy(io.Discard, resp.Body)
+	body, err := fetch(ctx, url, http.Header{"Accept": {format}})
+	return int64(len(body)), err
 }
