@@ -55,6 +55,7 @@ func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
 			all[i].Flags = append(all[i].Flags, adminFlag)
 			u.runStage("upgrade of "+harness.NodeName(i), func() { u.restartWith(i, binary) })
 		}
+		u.lists = true
 		for i := initialNodes; i < maxNodes; i++ {
 			setSize(i + 1)
 			u.runStage(harness.NodeName(i)+" joins", func() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -44,9 +45,10 @@ func (c testCluster) checkHistoriesUnderFaults(eras int) {
 		clients = append(clients, repeatServer(d, eraClientsPerNode)...)
 	}
 	total, unknown, causes := 0, 0, map[string]int{}
+	lists := !slices.ContainsFunc(c.Nodes, func(d *harness.Daemon) bool { return d.Binary != binary }) // released nodes cannot list
 	const minOpsPerEra = 200
 	for era := 0; era < eras || total < minOpsPerEra*eras && era < 2*eras; era++ {
-		rec := c.runEra(strconv.Itoa(era), clients, rng, nil, func() { c.injectFault(rng, era%2 == 0) })
+		rec := c.runEra(strconv.Itoa(era), lists, clients, rng, nil, func() { c.injectFault(rng, era%2 == 0) })
 		ops, unknownOps := rec.Operations()
 		total, unknown = total+len(ops), unknown+unknownOps
 		for cause, n := range rec.Causes {
@@ -72,9 +74,10 @@ func repeatServer(server harness.Server, n int) (list []harness.Server) {
 
 // runEra runs one client per server for the duration of event(). It then reads all keys at each node and checks that
 // the history is linearizable. Each era uses its own keys, so that histories stay short.
-func (c testCluster) runEra(name string, servers []harness.Server, rng *rand.Rand, onRequest func(harness.Request), event func()) *harness.Recorder {
+func (c testCluster) runEra(name string, lists bool, servers []harness.Server, rng *rand.Rand, onRequest func(harness.Request), event func()) *harness.Recorder {
 	c.t.Helper()
 	rec := harness.NewRecorder(name, eraKeys, harness.RequestTimeout)
+	rec.Lists = lists
 	ctx, cancel := context.WithCancel(c.t.Context())
 	defer cancel()
 	var clients sync.WaitGroup

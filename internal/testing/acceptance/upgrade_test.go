@@ -73,6 +73,7 @@ type upgradeCluster struct {
 	balancer         *harness.Balancer
 	ledgerClients    []*harness.LedgerClient
 	rng              *rand.Rand
+	lists            bool // all nodes can list, so the clients do
 	requests, failed atomic.Int64
 }
 
@@ -102,9 +103,10 @@ func (u *upgradeCluster) runStage(name string, change func()) {
 	defer cancel()
 	var group errgroup.Group
 	for _, lc := range u.ledgerClients {
+		lc.Lists = u.lists
 		group.Go(func() error { return lc.Run(ctx, eraMaxPause, eraMaxPause) })
 	}
-	u.runEra(strings.ReplaceAll(name, " ", "-"), repeatServer(u.balancer, eraBalancerClients), u.rng, u.recordResult, func() {
+	u.runEra(strings.ReplaceAll(name, " ", "-"), u.lists, repeatServer(u.balancer, eraBalancerClients), u.rng, u.recordResult, func() {
 		change()
 		<-time.After(mixedDuration) // deliberate sleep: let the load run
 	})
