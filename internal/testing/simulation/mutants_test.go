@@ -206,6 +206,8 @@ var mutants = []mutant{
 	{name: "bulkAnyClock", desc: "a bulk copy ignores the clock in the fence's answer", changes: oneChange(bulkFile, " || a.Clock < b.evidence", ""), test: "TestBulkCopyRevivesNoPurgedKey"},
 	{name: "bulkNoCeiling", desc: "a fence does not raise the source's ceiling", changes: oneChange(requestFile, "q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):", "false:"), test: "TestBulkCopyRevivesNoPurgedKey"},
 	{name: "bulkPastFloor", desc: "a bulk copy stores a record whatever the receiver's floor", changes: oneChange(requestFile, "if q.Message.Evidence < q.acceptor.floor {", "if false {"), test: "TestBulkCopyRevivesNoPurgedKey"},
+	{name: "listNewest", desc: "a list takes the highest ballot for the key's state", changes: oneChange("listing/merge.go", "if v.Ballot == candidate.Ballot {", "if !candidate.Ballot.Less(v.Ballot) {"), seeds: 1000},
+	{name: "listHighestEnd", desc: "a list decides keys up to the highest end of an answer", changes: oneChange("listing/merge.go", "if endsBefore(a.end, d.end) {", "if a == r.answers[0] || endsBefore(d.end, a.end) {"), seeds: 1000},
 	{name: "bulkAnyBallot", desc: "a bulk copy learns a newer record than the listed one", changes: oneChange(bulkFile, "rec.Ballot != e.Ballot ||", "rec.Ballot.Less(e.Ballot) ||"), test: "TestBulkCopyLearnsNoUnchosenRecord"},
 	{name: "bulkAnyDigest", desc: "a witness counts although its digest is not the hash of the listed entries", changes: oneChange(bulkFile, "leaves[leaf] == b.listed[leaf]", "leaves[leaf] != 0"), profile: "catch-up", seeds: 1000},
 	{name: "bulkSourceAlone", desc: "a bulk copy takes the source for a quorum", changes: oneChange(bulkFile, "return votes.Verdict() != ring.Won", "return false"), profile: "catch-up", seeds: 1000},
