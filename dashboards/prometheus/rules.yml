@@ -400,8 +400,8 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} has had no usable index of keys for an hour.'
-          description: 'It serves keys, but takes no part in lists. Lists and backups fail if too few other nodes answer.'
+          summary: '{{ $labels.instance }} had a usable index of keys for {{ $value | humanizePercentage }} of the last 10 minutes.'
+          description: 'This has lasted an hour. The node serves keys, but takes no part in lists. Lists and backups fail if too few other nodes answer.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedindexunusable
           dashboard: /d/estorajed-store?viewPanel=70
 
