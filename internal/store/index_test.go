@@ -196,6 +196,22 @@ func TestIndexBuildVouchesForNoDamagedOrLostFile(t *testing.T) {
 	}
 }
 
+func TestIndexBuildOutlivesTheRemovalOfItsFolder(t *testing.T) {
+	r := newRig(t)
+	r.save(1, "a")
+	r.s.loseIndex(r.s.m.index.live, errIndexWrong)
+	task := r.MaintainIndex()
+	for r.s.m.index.live == nil {
+		task.Step()
+	}
+	if err := r.disk.Remove(index.Dir); err != nil {
+		t.Fatal(err)
+	}
+	r.runTask(task)
+	r.maintainIndex()
+	r.wantScan("a")
+}
+
 // A lost record that no other node has is given up when its leaf is cleared. Its entry must go, too.
 func TestIndexForgetsRecordsOfAClearedLeaf(t *testing.T) {
 	for _, restart := range []bool{false, true} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 	"time"
@@ -91,7 +92,7 @@ func (ix *indexer) step(ctx context.Context) (more bool, pause time.Duration) {
 	switch {
 	case err == nil:
 		return true, pause
-	case errors.Is(err, index.ErrDamaged) || errors.Is(err, errIndexWrong):
+	case l != nil && (errors.Is(err, index.ErrDamaged) || errors.Is(err, errIndexWrong) || errors.Is(err, fs.ErrNotExist)):
 		s.loseIndex(l, err)
 		return true, 0
 	case ctx.Err() == nil && !errors.Is(err, register.ErrStopped):
