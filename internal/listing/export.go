@@ -14,7 +14,9 @@ import (
 const (
 	// readAhead is how many keys an export reads before their turn. Only values up to register.InlineMax are read ahead,
 	// so that takes at most 4 MiB.
-	readAhead     = 64
+	readAhead = 64
+	// readAheadBusy applies while the node has clients. Their requests would otherwise queue behind a burst of reads.
+	readAheadBusy = 4
 	exportReaders = 16 // reads at a time; they hide the latency of disks and peers
 )
 
@@ -84,7 +86,11 @@ func (e *Export) Values(ctx context.Context, items []Item, yield func(Value) err
 		})
 	}
 	for i, begun := 0, 0; i < len(items); i++ {
-		for ; begun < min(i+len(window), len(items)); begun++ {
+		ahead := readAhead
+		if e.pacer.busy {
+			ahead = readAheadBusy
+		}
+		for ; begun < min(i+ahead, len(items)); begun++ {
 			f := &window[begun%len(window)]
 			if *f = (fetch{item: &items[begun]}); f.item.Length <= register.InlineMax {
 				f.done = make(chan struct{}, 1)

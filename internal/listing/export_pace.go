@@ -22,6 +22,7 @@ type pacer struct {
 	activity func() uint64
 	seen     uint64    // the latest result of activity
 	activeAt time.Time // when that result last changed
+	busy     bool      // the node had clients at the last look
 	resumed  time.Time // when the current stretch of work began
 }
 
@@ -38,7 +39,7 @@ func (p *pacer) pause(ctx context.Context) error {
 	if activity := p.activity(); activity != p.seen {
 		p.seen, p.activeAt = activity, now
 	}
-	if now.Sub(p.activeAt) < idleAfter {
+	if p.busy = now.Sub(p.activeAt) < idleAfter; p.busy {
 		time.Sleep(min(paceRatio*worked, pauseMax))
 	}
 	p.resumed = time.Now()

@@ -83,7 +83,10 @@ func TestExportUsesItsOwnCopyOnlyAtTheListedVersion(t *testing.T) {
 }
 
 func TestExportReadsAheadWithinBounds(t *testing.T) {
-	for _, tc := range []struct{ length, reads int64 }{{1, readAhead}, {register.InlineMax + 1, 1}} {
+	for _, tc := range []struct {
+		length, reads int64
+		busy          bool
+	}{{1, readAhead, false}, {1, readAheadBusy, true}, {register.InlineMax + 1, 1, false}} {
 		synctest.Test(t, func(t *testing.T) {
 			var r exportReads
 			var reads atomic.Int64
@@ -95,6 +98,7 @@ func TestExportReadsAheadWithinBounds(t *testing.T) {
 				reads.Add(1)
 				return r.value(2, strings.Repeat("x", int(tc.length)))
 			}})
+			export.pacer.busy = tc.busy
 			err := export.Values(t.Context(), items, func(Value) error {
 				synctest.Wait()
 				return io.ErrClosedPipe
