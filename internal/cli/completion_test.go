@@ -41,6 +41,8 @@ func (c command) firstWords() []string {
 	return c.choices
 }
 
+func (c command) takesFile() bool { return c.args == "[BACKUP]" }
+
 // bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
 // calls none of that package's functions.
 func bashCompletion(groups []config.FlagGroup) string {
@@ -61,7 +63,11 @@ func bashCompletion(groups []config.FlagGroup) string {
 				all = append(all, f)
 			}
 		}
-		fmt.Fprintf(&commandCases, "\t\t%s) flags+='%s' next='%s' ;;\n", c.name, own, strings.Join(c.firstWords(), " "))
+		files := ""
+		if c.takesFile() {
+			files = "; [[ $words || $word == -* ]] || { compopt -o default; return; }"
+		}
+		fmt.Fprintf(&commandCases, "\t\t%s) flags+='%s' next='%s'%s ;;\n", c.name, own, strings.Join(c.firstWords(), " "), files)
 	}
 	for _, f := range all {
 		action := ""
@@ -130,7 +136,9 @@ func zshCompletion(groups []config.FlagGroup) string {
 		if words := c.firstWords(); words != nil {
 			specs = append(specs, "'1: :("+strings.Join(words, " ")+")'")
 		}
-		if c.args != "" {
+		if c.takesFile() {
+			specs = append(specs, "'1: :_files'")
+		} else if c.args != "" {
 			specs = append(specs, "'*: : '")
 		}
 		if len(specs) > 0 {
@@ -207,7 +215,7 @@ func TestFlagsListTheirChoices(t *testing.T) {
 
 func TestCompletionInBash(t *testing.T) {
 	for _, tc := range []struct{ line, want string }{ // line is the text before the cursor, with a space wherever readline splits words
-		{"", "check-config health status explain drain undrain remove plan forget certs rescue weight pause cancel resume token load help version"},
+		{"", "check-config health status explain ls export import verify delete drain undrain remove plan forget certs rescue weight pause cancel resume token load help version"},
 		{"he", "health help"},
 		{"-port 9 sta", "status"},
 		{"-port 9 status -js", "-json"},
@@ -230,6 +238,8 @@ func TestCompletionInBash(t *testing.T) {
 		{"-dataPath = /v", "compopt -o dirnames"},
 		{"status -w", "-watch -weight"},
 		{"explain -js", "-json"},
+		{"import -overwrite ba", "compopt -o default"},
+		{"import -ov", "-overwrite"},
 		{"-js", ""},
 	} {
 		args := append([]string{"-c", `

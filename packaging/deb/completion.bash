@@ -35,8 +35,8 @@ _estorajed() {
 		explain) flags+=' -json -url -cacert' next='' ;;
 		ls) flags+=' -l -r -url -cacert' next='' ;;
 		export) flags+=' -prefix -to -url -cacert' next='' ;;
-		import) flags+=' -overwrite -prefix -into -edited -url -cacert' next='' ;;
-		verify) flags+=' -offline -prefix -into -edited -url -cacert' next='' ;;
+		import) flags+=' -overwrite -prefix -into -edited -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
+		verify) flags+=' -offline -prefix -into -edited -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
 		delete) flags+=' -prefix -all -yes -url -cacert' next='' ;;
 		plan) flags+=' -wait -url -cacert' next='stop drain undrain remove weight' ;;
 		drain) flags+=' -url -cacert' next='' ;;
