@@ -11,7 +11,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -86,12 +85,6 @@ func sizeOf(e apitypes.ListEntry) int64 {
 		return 0
 	}
 	return *e.Size
-}
-
-// keyOf returns the key for a name in a backup, and whether the job selects it.
-func (j *Job) keyOf(name string) (k string, selected bool) {
-	k = j.Into + name
-	return k, strings.HasPrefix(k, j.Prefix)
 }
 
 // A crew runs up to Requests tasks at a time. Tasks for the same key run one after the other, in their order.

@@ -68,6 +68,9 @@ func TestFileThatCannotBeAKeyIsNamed(t *testing.T) {
 		"_x", "reserved", "metrics", "reserved", deep, "1025 bytes", "large", "too long", "huge", "no value may have",
 		"dir", "symbolic link", "file", "symbolic link", "pipe", "not a regular file")
 	c.expect(t, want)
+	j = c.job(t)
+	j.Prefix = "dir/se"
+	j.expect(t, j.Import(t.Context(), openFolder(t, folder, false), false), "dir", "symbolic link")
 }
 
 func TestChangesToAnExportedFolderNeedTheFlag(t *testing.T) {

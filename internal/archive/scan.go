@@ -66,8 +66,10 @@ func (s *scan) visit(m tarfile.Member, source io.Reader) (err error) {
 	s.members++
 	happened := event{Name: m.Key}
 	e := m.Entry
-	var selected bool
-	if e.Key, selected = s.job.keyOf(m.Key); selected {
+	e.Key = s.job.Into + m.Key
+	// An unreadable folder, or a link to one, may hide the selected keys.
+	hides := m.Unfit != "" && strings.HasPrefix(s.job.Prefix, strings.TrimSuffix(e.Key, "/")+"/")
+	if hides || strings.HasPrefix(e.Key, s.job.Prefix) {
 		s.selected++
 		if err = checkMember(&m, e.Key); err == nil && m.Link == "" {
 			e.Sum, err = s.value(e, source)
