@@ -34,7 +34,7 @@ TOOL      := go tool -modfile=.ci/tools.mod
 PLATFORMS ?= linux/386 linux/arm darwin/arm64 darwin/amd64
 CROSS     := -gcflags='all=-N -l -dwarf=false -c=1'
 # The packages that have a portable way beside Linux's. The build tag 'portable' selects it on Linux.
-PORTABLE  := ./internal/store/disk ./internal/datadir ./internal/exclusive ./internal/socket
+PORTABLE  := ./internal/archive ./internal/store/disk ./internal/datadir ./internal/exclusive ./internal/socket
 # The packages of 'make test'. The bench and the chaos campaign need Linux.
 ANYWHERE   = go list -e ./... | grep -v -e /internal/tools/bench -e /internal/tools/chaos
 TESTED     = $(if $(filter linux,$(shell go env GOOS)),./...,$(shell $(ANYWHERE)))

@@ -92,17 +92,17 @@ func TestAnyKeyArrivesUnchanged(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	pieces := []string{"/", "..", "?", "#", "%", "%2F", " ", "+", "\n", "\x00", "\xff", "é", "a", "*"}
 	for range 500 {
-		key := ""
+		var key strings.Builder
 		for range 1 + rng.IntN(6) {
-			key += pieces[rng.IntN(len(pieces))]
+			key.WriteString(pieces[rng.IntN(len(pieces))])
 		}
-		resp, err := c.Call(t.Context(), Request{Path: KeyPath(key)})
+		resp, err := c.Call(t.Context(), Request{Path: KeyPath(key.String())})
 		if err != nil {
-			t.Fatalf("key %q: %v", key, err)
+			t.Fatalf("key %q: %v", key.String(), err)
 		}
 		got, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if want := "Bearer secret/store/" + key; string(got) != want {
+		if want := "Bearer secret/store/" + key.String(); string(got) != want {
 			t.Errorf("the server saw %q, want %q", got, want)
 		}
 	}

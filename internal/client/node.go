@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
@@ -35,11 +36,12 @@ func (c Client) Locate(ctx context.Context, key string, withCopies bool) (p apit
 // Command sends an admin command, such as "drain", "node_3", and returns the description of its effect. A *StatusError
 // with status 409 or 503 means that nothing was changed; after a 503, a later attempt may succeed.
 func (c Client) Command(ctx context.Context, words []string, query url.Values) (string, error) {
-	path := "/_cluster"
+	var path strings.Builder
+	path.WriteString("/_cluster")
 	for _, word := range words {
-		path += "/" + url.PathEscape(word)
+		path.WriteString("/" + url.PathEscape(word))
 	}
-	result, err := c.result(ctx, Request{Method: http.MethodPost, Path: path, Query: query})
+	result, err := c.result(ctx, Request{Method: http.MethodPost, Path: path.String(), Query: query})
 	return result.Status, err
 }
 

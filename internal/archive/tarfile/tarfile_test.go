@@ -27,11 +27,11 @@ type stored struct {
 func randomKeys(rng *rand.Rand, n int) (keys []string) {
 	pieces := []string{"a", "a", "b", "/", "/", ".", "..", ".txt", "é", " ", "%", "\\", "\x00", "\n", "\xff", strings.Repeat("x", 130)}
 	for range n {
-		k := ""
+		var k strings.Builder
 		for range 1 + rng.IntN(6) {
-			k += pieces[rng.IntN(len(pieces))]
+			k.WriteString(pieces[rng.IntN(len(pieces))])
 		}
-		keys = append(keys, k)
+		keys = append(keys, k.String())
 	}
 	slices.Sort(keys)
 	return slices.Compact(keys)
