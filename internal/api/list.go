@@ -31,7 +31,9 @@ func (x *exchange) sendList(encoding listEncoding) error {
 	}
 	body := encoding.appendStart(nil)
 	err := x.server.config.List(x.ctx, l.query, func(page listing.Page) error {
-		x.notePage(page)
+		if err := x.notePage(page); err != nil {
+			return err
+		}
 		for i := range page.Items {
 			body = encoding.appendItem(body, &page.Items[i])
 		}
@@ -54,9 +56,12 @@ func (x *exchange) sendList(encoding listEncoding) error {
 	return x.sendListPart(encoding.contentType(), body)
 }
 
-// notePage counts a page's items, and sets the warning about lost keys: as a header if there is still time, and
-// otherwise as a trailer.
-func (x *exchange) notePage(page listing.Page) {
+// notePage counts a page's items. A page that may lack lost keys ends the list with an error, unless the client has
+// asked for a warning. That is a header if there is still time, and otherwise a trailer.
+func (x *exchange) notePage(page listing.Page) error {
+	if page.MayLackKeys && !x.listing.incomplete {
+		return &refusal{status: http.StatusServiceUnavailable, text: lostKeysWarning + "; add incomplete=true to list the keys that are known"}
+	}
 	x.listing.listed += int64(len(page.Items))
 	h := x.Header()
 	switch {
@@ -66,6 +71,7 @@ func (x *exchange) notePage(page listing.Page) {
 	default:
 		h.Set(http.TrailerPrefix+apitypes.ListWarningHeader, lostKeysWarning)
 	}
+	return nil
 }
 
 // sendListPart sends the next bytes of a list at once. The first call also sends the headers.

@@ -28,15 +28,17 @@ type listRequest struct {
 	format string
 	// buffered is set for HTTP/1.0. There a streamed body ends when the connection closes, so a cut looks like the end.
 	buffered bool
-	listed   int64 // keys and folders in the response so far
+	// incomplete is set if the client takes a list that may lack lost keys, with a warning in place of an error.
+	incomplete bool
+	listed     int64 // keys and folders in the response so far
 }
 
 func parseListRequest(r *http.Request) (*listRequest, error) {
-	query, err := parseListQuery(r.URL.RawQuery)
+	query, incomplete, err := parseListQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, err
 	}
-	l := &listRequest{query: query, format: listFormat(r.Header["Accept"]), buffered: usesHTTP10(r)}
+	l := &listRequest{query: query, format: listFormat(r.Header["Accept"]), buffered: usesHTTP10(r), incomplete: incomplete}
 	switch {
 	case l.format == FormatTar && query.Delimiter != "":
 		return nil, badListRequest("an archive has no folders: leave out delimiter")
@@ -49,7 +51,7 @@ func parseListRequest(r *http.Request) (*listRequest, error) {
 }
 
 // parseListQuery refuses all that it does not understand. A misspelt prefix must not list, or help to delete, every key.
-func parseListQuery(raw string) (q listing.Query, _ error) {
+func parseListQuery(raw string) (q listing.Query, incomplete bool, _ error) {
 	texts := map[string]*string{"prefix": &q.Prefix, "after": &q.After, "delimiter": &q.Delimiter}
 	seen := map[string]bool{}
 	for pair := range strings.SplitSeq(raw, "&") {
@@ -59,32 +61,36 @@ func parseListQuery(raw string) (q listing.Query, _ error) {
 		name, escaped, hasValue := strings.Cut(pair, "=")
 		value, err := url.QueryUnescape(escaped)
 		switch {
-		case texts[name] == nil && name != "limit":
-			return q, badListRequest("the parameter %.64q is not known: use prefix, after, limit and delimiter", name)
+		case texts[name] == nil && name != "limit" && name != "incomplete":
+			return q, false, badListRequest("the parameter %.64q is not known: use prefix, after, limit, delimiter and incomplete", name)
 		case seen[name]:
-			return q, badListRequest("%s is given twice", name)
+			return q, false, badListRequest("%s is given twice", name)
 		case !hasValue:
-			return q, badListRequest("%s needs a value: write %[1]s=VALUE", name)
+			return q, false, badListRequest("%s needs a value: write %[1]s=VALUE", name)
 		case err != nil:
-			return q, badListRequest("%s is malformed: %v; write %%25 for a percent sign", name, err)
+			return q, false, badListRequest("%s is malformed: %v; write %%25 for a percent sign", name, err)
 		case strings.Contains(escaped, "+"): // in a path it is a plus sign, but most libraries write it for a space
-			return q, badListRequest("the + in %s is ambiguous: write %%2B for a plus sign, or %%20 for a space", name)
+			return q, false, badListRequest("the + in %s is ambiguous: write %%2B for a plus sign, or %%20 for a space", name)
 		case strings.Contains(escaped, ";"): // some proxies take it for a separator
-			return q, badListRequest("the ; in %s is ambiguous: write %%3B for a semicolon, or & between parameters", name)
+			return q, false, badListRequest("the ; in %s is ambiguous: write %%3B for a semicolon, or & between parameters", name)
 		case len(value) > key.Max:
-			return q, badListRequest("%s is %d bytes; at most %d are allowed", name, len(value), key.Max)
+			return q, false, badListRequest("%s is %d bytes; at most %d are allowed", name, len(value), key.Max)
 		case name == "limit":
 			limit, err := strconv.ParseUint(value, 10, 63)
 			if err != nil || limit == 0 {
-				return q, badListRequest("limit is %.64q; it must be a whole number from 1 on, or be left out", value)
+				return q, false, badListRequest("limit is %.64q; it must be a whole number from 1 on, or be left out", value)
 			}
 			q.Limit = int(min(limit, math.MaxInt))
+		case name == "incomplete":
+			if incomplete = value == "true"; !incomplete && value != "false" {
+				return q, false, badListRequest("incomplete is %.64q; it must be true or false", value)
+			}
 		default:
 			*texts[name] = value
 		}
 		seen[name] = true
 	}
-	return q, nil
+	return q, incomplete, nil
 }
 
 func badListRequest(format string, args ...any) error {

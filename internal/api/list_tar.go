@@ -36,7 +36,9 @@ func (x *exchange) sendArchive() error {
 	}
 	mayLackKeys := false
 	err = x.server.config.List(x.ctx, q, func(page listing.Page) error {
-		x.notePage(page)
+		if err := x.notePage(page); err != nil {
+			return err
+		}
 		mayLackKeys = mayLackKeys || page.MayLackKeys
 		err := export.Values(x.ctx, page.Items, func(v listing.Value) error { return w.Add(entryOf(&v), v.Body) })
 		if err == nil && !out.sentAt.IsZero() && time.Since(out.sentAt) >= keepAliveAfter {

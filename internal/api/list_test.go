@@ -80,7 +80,7 @@ func checkLineLeadsBack(t *testing.T, k key.Key) {
 	if got, err := key.FromPath("/" + line); got != k && !isReserved(err) {
 		t.Errorf("as a path, %q is %q, %v; want %q", line, got, err, k)
 	}
-	if q, err := parseListQuery("after=" + line); q.After != string(k) {
+	if q, _, err := parseListQuery("after=" + line); q.After != string(k) {
 		t.Errorf("as a parameter, %q is %q, %v; want %q", line, q.After, err, k)
 	}
 }
@@ -102,7 +102,7 @@ func FuzzListQuery(f *testing.F) {
 		if format := listFormat([]string{accept}); !slices.Contains([]string{FormatText, FormatJSON, FormatTar}, format) {
 			t.Errorf("Accept %q gives the format %q", accept, format)
 		}
-		switch q, err := parseListQuery(query); {
+		switch q, _, err := parseListQuery(query); {
 		case err != nil && responseFor(err).status != 400, err == nil && q.Limit < 0:
 			t.Errorf("%q gives %+v, %v", query, q, err)
 		case err == nil && q.After != "":
@@ -226,10 +226,17 @@ func TestListOverHTTP10IsCompleteOrAnError(t *testing.T) {
 	}
 }
 
+func TestListThatMayLackKeysIsAnError(t *testing.T) {
+	s := newTestServer(t, listConfig(nil, listPages(listing.Page{MayLackKeys: true})))
+	if r := callHandler(s, "GET", "/_keys", nil, nil); r.Code != 503 || !strings.Contains(r.Body.String(), "incomplete=true") {
+		t.Errorf("got %d %s, want a 503 that names the parameter", r.Code, r.Body)
+	}
+}
+
 func TestListWarnsOfLostKeys(t *testing.T) {
 	lacking := listing.Page{MayLackKeys: true}
-	early := doRequest(t, startServer(t, listConfig(nil, listPages(lacking, lacking))), "GET", "/_keys", nil, "")
-	late := doRequest(t, startServer(t, listConfig(nil, listPages(pageOf("a"), lacking))), "GET", "/_keys", nil, "")
+	early := doRequest(t, startServer(t, listConfig(nil, listPages(lacking, lacking))), "GET", "/_keys?incomplete=true", nil, "")
+	late := doRequest(t, startServer(t, listConfig(nil, listPages(pageOf("a"), lacking))), "GET", "/_keys?incomplete=true", nil, "")
 	if early.Header.Get(apitypes.ListWarningHeader) == "" || len(early.Trailer) > 0 || late.Trailer.Get(apitypes.ListWarningHeader) == "" {
 		t.Errorf("early: %v, trailer %v; late: trailer %v", early.Header, early.Trailer, late.Trailer)
 	}

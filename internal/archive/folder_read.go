@@ -38,7 +38,10 @@ func OpenFolder(ctx context.Context, folder string, edited bool) (_ *Folder, err
 	if f.root, err = os.OpenRoot(folder); err != nil {
 		return nil, err
 	}
-	if err = f.readManifest(); err == nil {
+	if err = f.readManifest(); err == nil && !edited && f.has(tarfile.BeginName) && !f.has(tarfile.EndName) {
+		err = fmt.Errorf("the folder lacks %s, so it was unpacked from an archive that is cut off%s", tarfile.EndName, editedAdvice)
+	}
+	if err == nil {
 		err = f.walk(ctx, ".")
 	}
 	if err != nil {
@@ -55,6 +58,11 @@ func (f *Folder) Close() {
 }
 
 func (f *Folder) covers() extent { return f.extent }
+
+func (f *Folder) has(name string) bool {
+	_, err := f.root.Lstat(name)
+	return err == nil
+}
 
 func (f *Folder) readManifest() error {
 	if _, err := f.root.Lstat(manifestName); errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {

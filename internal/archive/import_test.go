@@ -142,6 +142,20 @@ func TestImportNamesWhatItCannotTakeFromATarFile(t *testing.T) {
 	j.expect(t, j.Verify(t.Context(), openTar(t, archive)), "../up", "leads out", "_r", "reserved", "orphan", "hard link")
 }
 
+func TestHardLinkThatALaterFileReplacesIsNamed(t *testing.T) {
+	j := newFakeCluster(t, map[string]value{}).job(t)
+	j.expect(t, j.Import(t.Context(), openTar(t, ordinaryTar(t, "a=old", "l>a", "l=new")), true), "l", "then as a file")
+}
+
+func TestCutBackupIsRefusedAfterTarHasUnpackedIt(t *testing.T) {
+	j := newFakeCluster(t, map[string]value{}).job(t)
+	wantError(t, j.Import(t.Context(), openTar(t, ordinaryTar(t, "a=1", "_estorajed/begin={}")), false), "cut off")
+	dir := t.TempDir()
+	writeFiles(t, dir, map[string]value{"a": {Data: "1"}, "_estorajed/begin": {Data: "{}"}})
+	_, err := OpenFolder(t.Context(), dir, false)
+	wantError(t, err, "cut off")
+}
+
 func TestDamagedGzipFileIsRefusedBeforeAValueIsUsed(t *testing.T) {
 	var b bytes.Buffer
 	w, _ := gzip.NewWriterLevel(&b, gzip.NoCompression)

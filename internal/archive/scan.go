@@ -33,6 +33,8 @@ type event struct {
 	Name  string
 	Entry tarfile.Entry // its Key is the file's key, or the link's; "" if the file was not read
 	Link  bool
+	// IsLink marks a further event under the link's own name, so that a file of that name is noticed.
+	IsLink bool
 }
 
 func (s *scan) run(ctx context.Context, b Backup) error {
@@ -81,6 +83,11 @@ func (s *scan) visit(m tarfile.Member, source io.Reader) (err error) {
 			return err
 		case m.Link != "":
 			happened = event{Name: m.Link, Entry: e, Link: true}
+			if m.Link != m.Key {
+				if err := s.history.add(event{Name: m.Key, Entry: e, IsLink: true}); err != nil {
+					return err
+				}
+			}
 		default:
 			happened.Entry = e
 		}
@@ -121,14 +128,19 @@ func (s *scan) replay(link func(k string, target tarfile.Entry) error, repeated 
 		return nil
 	}
 	var file event
+	linkName := ""
 	return s.history.sorted().each(func(e *event) error {
 		known := file.Name == e.Name && file.Entry.Key != ""
 		switch {
+		case e.IsLink:
+			linkName = e.Name
 		case e.Link && known && e.Entry.Key == file.Entry.Key: // tar stores a file that is named twice as a link to itself
 		case e.Link && known:
 			return link(e.Entry.Key, file.Entry)
 		case e.Link:
 			s.job.problem(e.Entry.Key, fmt.Sprintf("%sit is a hard link to %q, which was left out%s", s.refused, e.Name, linkAdvice))
+		case linkName == e.Name && e.Entry.Key != "": // links are stored last, so the older content would win
+			s.job.problem(e.Entry.Key, "the archive has it as a hard link and then as a file, and the link's content was used"+linkAdvice)
 		default:
 			if known && e.Entry.Key != "" && e.Entry.Sum != file.Entry.Sum {
 				repeated(e.Entry.Key)

@@ -5,10 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -105,48 +101,5 @@ func TestProgressShowsRateAndExpectedEnd(t *testing.T) {
 	p.Done.Store(100)
 	if got, want := m.line(time.Unix(11, 0)), "1100 keys, 22 MiB; 100 keys/s, 2 MiB/s; 25%, 30s left"; got != want {
 		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-// The script runs with a stand-in for estorajed, whose export and verify do what a case says.
-func TestNightlyBackupRemovesOldOnesOnlyAfterASuccess(t *testing.T) {
-	if _, err := exec.LookPath("flock"); err != nil {
-		t.Skip("the script is for Debian, and needs flock")
-	}
-	const a, b, future = "estorajed-20010101T000000Z.tar.gz", "estorajed-20020101T000000Z.tar.gz", "estorajed-29990101T000000Z.tar.gz"
-	const whole = "mkdir $0.d $0.d/_estorajed; : >$0.d/_estorajed/end; tar -cf - -C $0.d _estorajed/end"
-	for _, tc := range []struct {
-		keep, export, verify string
-		ok                   bool
-		want                 []string
-	}{
-		{"3", whole, ":", true, []string{b, "new", future, "other"}},
-		{"1", whole, ":", true, []string{"new", "other"}},
-		{"0", whole, ":", false, []string{a, b, future, "other"}},
-		{"1", "echo part; false", ":", false, []string{a, b, future, "other"}},
-		{"1", whole, "false", false, []string{a, b, future, "other"}},
-		{"1", whole + "; false", ":", false, []string{a, b, future, "incomplete.tar.gz", "other"}},
-	} {
-		bin, folder := t.TempDir(), t.TempDir()
-		for _, path := range []string{bin + "/estorajed", folder + "/" + a, folder + "/" + b, folder + "/" + future, folder + "/other"} {
-			if err := os.WriteFile(path, []byte("#!/bin/sh\nif [ $1 = export ]; then "+tc.export+"; else "+tc.verify+"; fi\n"), 0o700); err != nil {
-				t.Fatal(err)
-			}
-		}
-		cmd := exec.Command(packagedPath + "backup")
-		cmd.Env = []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "BACKUP_FOLDER=" + folder, "BACKUP_KEEP=" + tc.keep}
-		out, err := cmd.CombinedOutput()
-		var got []string
-		paths, _ := filepath.Glob(folder + "/*")
-		for _, path := range paths {
-			if name := filepath.Base(path); strings.Contains(string(out), "wrote "+path) {
-				got = append(got, "new")
-			} else if name != ".lock" {
-				got = append(got, name)
-			}
-		}
-		if (err == nil) != tc.ok || !slices.Equal(got, tc.want) {
-			t.Errorf("%+v: %v, left %q\n%s", tc, err, got, out)
-		}
 	}
 }

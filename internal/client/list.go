@@ -50,7 +50,7 @@ func (c Client) List(ctx context.Context, q ListQuery, yield func(apitypes.ListE
 
 // OpenList asks for a list in the form of the given media type. The caller must close the response's body.
 func (c Client) OpenList(ctx context.Context, q ListQuery, mediaType string) (*http.Response, error) {
-	query := url.Values{}
+	query := url.Values{"incomplete": {"true"}} // the callers report the warning
 	for name, value := range map[string]string{"prefix": q.Prefix, "after": q.After, "delimiter": q.Delimiter} {
 		if value != "" {
 			query.Set(name, value)

@@ -38,7 +38,7 @@ func TestListGoesOnAtAnotherNodeOfTheSameCluster(t *testing.T) {
 	hanging.Silence = 500 * time.Millisecond
 	foreign := listingNode(t, "theirs", func(http.ResponseWriter, *http.Request) { t.Error("another cluster was asked") })
 	healthy := listingNode(t, "ours", func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.RawQuery != "after=a%20%FF" {
+		if r.URL.RawQuery != "after=a%20%FF&incomplete=true" {
 			t.Errorf("the list was resumed with %q", r.URL.RawQuery)
 		}
 		io.WriteString(w, `{"keys":[{"path":"b"}]}`+"\n")

@@ -25,9 +25,10 @@ type ReadFunc func(ctx context.Context, k key.Key) (register.Record, io.ReadSeek
 
 // ExportConfig has the dependencies of an Export. Its functions may run concurrently.
 type ExportConfig struct {
-	Cluster string   // the cluster's id
-	Own     ReadFunc // reads this node's copy, whatever its age; no record if the node holds none
-	Read    ReadFunc // a linearizable read
+	Cluster string                                               // the cluster's id
+	Own     ReadFunc                                             // reads this node's copy, whatever its age; no record if the node holds none
+	Read    ReadFunc                                             // a linearizable read
+	List    func(context.Context, Query, func(Page) error) error // as Lister.List
 	// Activity returns a number that changes whenever the node works for a client. Exports must not change it.
 	Activity func() uint64
 }
@@ -134,7 +135,21 @@ func (e *Export) fetch(ctx context.Context, f *fetch) {
 		f.value = Value{Key: f.item.Key, Damaged: true}
 	} else if err != nil {
 		f.err = readFailure(err)
+	} else if f.value.Record.Kind == register.None {
+		f.value.Damaged, f.err = e.isStillListed(ctx, f.item)
 	}
+}
+
+// isStillListed tells the two ways apart in which a listed key can have no record. It may have been deleted and purged
+// since. Or its files are lost, and no scrub has noticed yet: then the indexes still show it.
+func (e *Export) isStillListed(ctx context.Context, item *Item) (listed bool, _ error) {
+	err := e.config.List(ctx, Query{Prefix: string(item.Key), Limit: 1}, func(p Page) error {
+		for _, now := range p.Items {
+			listed = now.Key == item.Key && (now.Damaged || now.Version == item.Version)
+		}
+		return nil
+	})
+	return listed, err
 }
 
 // load reads a record, and a short value with it. Damage in a short value is thus found while another copy can be used.

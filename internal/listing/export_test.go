@@ -47,6 +47,9 @@ func TestExportUsesItsOwnCopyOnlyAtTheListedVersion(t *testing.T) {
 	var r exportReads
 	export := NewExport(ExportConfig{
 		Activity: func() uint64 { return 0 },
+		List: func(_ context.Context, _ Query, yield func(Page) error) error {
+			return yield(Page{Items: listedAtVersion2("vanished")})
+		},
 		Own: func(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 			if version, has := map[key.Key]register.Time{"listed": 2, "older": 1, "newer": 3}[k]; has {
 				return r.value(version, "own")
@@ -59,6 +62,8 @@ func TestExportUsesItsOwnCopyOnlyAtTheListedVersion(t *testing.T) {
 			switch k {
 			case "deleted":
 				return register.Record{Kind: register.Tombstone}, nil, nil
+			case "purged", "vanished":
+				return register.Record{}, nil, nil
 			case "damaged":
 				return register.Record{}, nil, &register.DamageError{}
 			case "no quorum":
@@ -68,7 +73,7 @@ func TestExportUsesItsOwnCopyOnlyAtTheListedVersion(t *testing.T) {
 		},
 	})
 	var got []string
-	err := export.Values(t.Context(), listedAtVersion2("listed", "older", "newer", "absent", "mended", "deleted", "damaged", "no quorum", "later"), func(v Value) (err error) {
+	err := export.Values(t.Context(), listedAtVersion2("listed", "older", "newer", "absent", "mended", "deleted", "purged", "vanished", "damaged", "no quorum", "later"), func(v Value) (err error) {
 		text := []byte("nothing")
 		if !v.Damaged {
 			text, err = io.ReadAll(v.Body)
@@ -76,7 +81,7 @@ func TestExportUsesItsOwnCopyOnlyAtTheListedVersion(t *testing.T) {
 		got = append(got, fmt.Sprintf("%s=%s", v.Key, text))
 		return err
 	})
-	want := []string{"listed=own", "older=read", "newer=read", "absent=read", "mended=read", "damaged=nothing"}
+	want := []string{"listed=own", "older=read", "newer=read", "absent=read", "mended=read", "vanished=nothing", "damaged=nothing"}
 	if _, unavailable := errors.AsType[*UnavailableError](err); !unavailable || !slices.Equal(got, want) || r.open.Load() != 0 {
 		t.Errorf("got %q, %v, with %d bodies open; want %q and no quorum", got, err, r.open.Load(), want)
 	}

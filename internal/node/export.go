@@ -17,7 +17,7 @@ func (r readiness) Export(ctx context.Context, keyRequests func() uint64) (*list
 		return nil, err
 	}
 	return listing.NewExport(listing.ExportConfig{
-		Cluster: r.view.Load().Settings.Cluster, Own: parts.replica.Read,
+		Cluster: r.view.Load().Settings.Cluster, Own: parts.replica.Read, List: parts.lister.List,
 		Read: func(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 			return r.Read(ctx, k, false)
 		},

@@ -73,6 +73,10 @@ func (ix *indexer) beginBuild() (pause time.Duration, err error) {
 		if err := s.space.refresh(); err != nil {
 			return err
 		}
+		// Without an index, nobody can delete by prefix to make room. So a small one may borrow from the reserve.
+		if usage, _ := s.space.lastUsage(); bytes <= indexBorrowBytes && usage.Free >= 2*indexBorrowBytes {
+			return nil
+		}
 		return s.space.check(bytes, 1)
 	}}
 	if f := s.cfg.Events.IndexBuilding; f != nil {

@@ -259,7 +259,7 @@ func TestIndexOnAFullDiskKeepsFewRuns(t *testing.T) {
 	if err := r.Status().Index.Err; !errors.Is(err, register.ErrFull) {
 		t.Errorf("the build is held up by %v, want the full disk", err)
 	}
-	r.disk.SetUsage(vfs.Usage{Size: 1 << 40, Free: 1 << 39})
+	r.disk.SetUsage(vfs.Usage{Size: 1 << 40, Free: 2 * indexBorrowBytes}) // still within the reserve
 	r.maintainIndex()
 	r.wantScan("a")
 }

@@ -13,6 +13,6 @@ type ListEntry struct {
 	Damaged bool   `json:"damaged,omitempty"` // no intact copy is known
 }
 
-// ListWarningHeader is set on a list if every replica of some keys has lost files, so that keys may be missing. If that
-// is found only after the headers were sent, it is a trailer.
+// ListWarningHeader is set on a list with incomplete=true if every replica of some keys has lost files. If that is
+// found only after the headers were sent, it is a trailer.
 const ListWarningHeader = "Estorajed-Warning"

@@ -39,10 +39,11 @@ type Reader struct {
 	in    *bufio.Reader
 	tar   *tar.Reader
 	first *tar.Header // read by NewReader, and not yet returned
-	empty bool        // NewReader has met the closing blocks
-	value io.Reader
-	tally Tally
-	last  string // the previous key
+	// An ordinary archive may be an unpacked backup that was packed again, in any order.
+	sawBegin, sawEnd bool
+	value            io.Reader
+	tally            Tally
+	last             string // the previous key
 }
 
 // NewReader reads the begin of an archive.
@@ -54,7 +55,7 @@ func NewReader(source io.Reader) (r *Reader, err error) {
 	r.tar = tar.NewReader(endless{r.in})
 	switch r.first, err = r.nextHeader(); {
 	case err == io.EOF:
-		r.empty = true
+		return nil, errors.New("the archive holds nothing: it begins with zeros")
 	case errors.Is(err, tar.ErrHeader):
 		return nil, errors.New("the input is not a tar file, or its first block is damaged")
 	case errors.Is(err, ErrCut):
@@ -85,7 +86,7 @@ func (r *Reader) Next() (Member, error) {
 	for {
 		h, err := r.nextHeader()
 		switch {
-		case err == io.EOF && r.Begin != nil:
+		case err == io.EOF && (r.Begin != nil || r.sawBegin && !r.sawEnd):
 			return Member{}, fmt.Errorf("%w: it lacks %s", ErrCut, EndName)
 		case err == io.EOF:
 			return Member{}, cmp.Or(checkPadding(r.in), io.EOF)
@@ -118,7 +119,7 @@ func (r *Reader) nextHeader() (*tar.Header, error) {
 		r.first = nil
 		return h, nil
 	}
-	for !r.empty {
+	for {
 		h, err := r.tar.Next()
 		if err != nil && err != tar.ErrInsecurePath { // names become keys here, never paths
 			return nil, explain(err)
@@ -127,7 +128,6 @@ func (r *Reader) nextHeader() (*tar.Header, error) {
 			return h, nil
 		}
 	}
-	return nil, io.EOF
 }
 
 // exported returns a member of an archive that a Writer has made.
@@ -176,6 +176,7 @@ func (r *Reader) ordinary(h *tar.Header) (m Member, isFile bool) {
 	if !ok {
 		m.Unfit = "its name leads out of the archive's folder"
 	}
+	r.sawBegin, r.sawEnd = r.sawBegin || key == BeginName, r.sawEnd || key == EndName
 	return m, key != BeginName && key != EndName
 }
 

@@ -188,7 +188,8 @@ func TestOtherInputNamesItsCause(t *testing.T) {
 		"\x28\xb5\x2f\xfd...": "zstd -dc", "\xfd7zXZ\x00...": "xz -dc", "PK\x03\x04...": "zip file", "\xff\xfe_\x00": "PowerShell",
 		string(archive) + string(archive):                        "more data follows",
 		string(archive[:len(archive)-1024]) + string(archive[:]): "added after the end",
-		string(badSum): "damaged: gzip: invalid checksum",
+		strings.Repeat("\x00", 10240):                            "holds nothing",
+		string(badSum):                                           "damaged: gzip: invalid checksum",
 	} {
 		if _, err := read([]byte(input)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %v, want %q", input, err, want)
