@@ -38,7 +38,7 @@ func archiveConfig(list listFunc) Config {
 
 func TestArchiveHasStoredMetadataAndTheWarning(t *testing.T) {
 	s := newTestServer(t, archiveConfig(listPages(pageOf("a.png"), listing.Page{MayLackKeys: true})))
-	r, err := tarfile.NewReader(callHandler(s, "GET", "/_keys?prefix=a", headers("Accept", tarfile.MediaType), nil).Body)
+	r, err := tarfile.NewReader(callHandler(s, "GET", "/_keys?incomplete=true&prefix=a", headers("Accept", tarfile.MediaType), nil).Body)
 	if err != nil || r.Begin.Cluster != "c1" || r.Begin.Prefix != "a" {
 		t.Fatalf("%+v, %v", r, err)
 	}
