@@ -40,7 +40,6 @@ type indexBuild struct {
 	live   *liveIndex
 	to     index.Checkpoint // where the built run ends
 	began  time.Time
-	cause  error // why the index is being built
 	sorter index.Sorter
 	scrub  scrubber // holds the position, and journals the findings
 	files  int64    // in the finished slices
@@ -65,9 +64,9 @@ func (ix *indexer) beginBuild() (pause time.Duration, err error) {
 	ix.waited, ix.builtAt = false, now
 	s.mu.Lock()
 	x := &s.m.index
-	x.live = newLiveIndex(x.latest.Segment)
+	x.live, x.delay = newLiveIndex(x.latest.Segment), nil
 	ix.build = &indexBuild{live: x.live, to: x.latest, began: now, scrub: scrubber{s: s}}
-	ix.build.cause = x.err
+	cause := x.err
 	s.mu.Unlock()
 	ix.build.sorter = index.Sorter{Folder: s.indexFolder(), Discarded: s.isEndedGeneration, TableBytes: ix.limits.tableBytes, Reserve: func(bytes int64) error {
 		if err := s.space.refresh(); err != nil {
@@ -80,7 +79,7 @@ func (ix *indexer) beginBuild() (pause time.Duration, err error) {
 		return s.space.check(bytes, 1)
 	}}
 	if f := s.cfg.Events.IndexBuilding; f != nil {
-		f(ix.build.cause)
+		f(cause)
 	}
 	return 0, nil
 }
@@ -105,7 +104,7 @@ func (ix *indexer) continueBuild(ctx context.Context) error {
 	_, total := s.totals()
 	s.mu.Lock()
 	if s.m.index.live == b.live {
-		s.m.index.err = b.cause
+		s.m.index.delay = nil
 		s.m.index.done = max(s.m.index.done, min(float64(b.files)/float64(max(total, 1)), 0.99))
 	}
 	s.mu.Unlock()
@@ -236,7 +235,8 @@ func (ix *indexer) finishBuild() error {
 	ix.endBuild()
 	ix.builtAt = s.cfg.Clock()
 	installed := s.installRun(l, run, func() {
-		l.runs, l.complete, s.m.index.err = slices.Concat(index.Runs{run}, l.runs), true, nil
+		l.runs, l.complete = slices.Concat(index.Runs{run}, l.runs), true
+		s.m.index.err, s.m.index.delay = nil, nil
 	})
 	if f := s.cfg.Events.IndexBuilt; f != nil && installed {
 		entries, _ := index.Runs{run}.Size()

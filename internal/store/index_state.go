@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -32,7 +33,8 @@ type indexState struct {
 	live   *liveIndex       // nil from the loss of an index until the next build begins
 	latest index.Checkpoint // of the latest switch to a new segment
 	saved  uint64           // the first segment of the latest checkpoint that is saved completely
-	err    error            // why the index was lost, or why its build does not advance; nil while it is complete
+	err    error            // why the index was lost; nil while it is complete
+	delay  error            // why the build does not advance, or nil
 	losses int64
 	done   float64 // fraction of the build that is done
 	closed bool
@@ -190,7 +192,7 @@ func (s *Store) loseIndex(l *liveIndex, cause error) {
 		s.mu.Unlock()
 		return
 	}
-	x.live, x.err, x.done = nil, cause, 0
+	x.live, x.err, x.delay, x.done = nil, cause, nil, 0
 	x.losses++
 	s.mu.Unlock()
 	l.runs.Release()
@@ -223,7 +225,7 @@ type IndexStatus struct {
 }
 
 func (x *indexState) status() IndexStatus {
-	st := IndexStatus{Done: x.done, Err: x.err, Losses: x.losses}
+	st := IndexStatus{Done: x.done, Err: cmp.Or(x.delay, x.err), Losses: x.losses}
 	if l := x.live; l != nil {
 		st.Ready, st.Runs = l.complete, len(l.runs)
 		st.Entries, st.Bytes = l.runs.Size()

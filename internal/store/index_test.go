@@ -261,7 +261,9 @@ func TestIndexOnAFullDiskKeepsFewRuns(t *testing.T) {
 	}
 	r.disk.SetUsage(vfs.Usage{Size: 1 << 40, Free: 2 * indexBorrowBytes}) // still within the reserve
 	r.maintainIndex()
-	r.wantScan("a")
+	if r.wantScan("a"); r.Status().Index.Err != nil {
+		t.Errorf("the complete index still reports %v", r.Status().Index.Err)
+	}
 }
 
 func TestIndexTableStartsACheckpointWhenItIsLarge(t *testing.T) {

@@ -106,7 +106,7 @@ func (s *Store) reportIndexDelay(err error) {
 	now := s.cfg.Clock()
 	s.mu.Lock()
 	if x := &s.m.index; x.live == nil || !x.live.complete {
-		x.err = err
+		x.delay = err
 	}
 	report := now.Sub(s.indexDelayedAt) >= indexCalmPeriod
 	if report {
