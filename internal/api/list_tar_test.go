@@ -49,7 +49,7 @@ func TestArchiveHasStoredMetadataAndTheWarning(t *testing.T) {
 	if _, err := r.Next(); err != io.EOF || !r.End.MayLackKeys {
 		t.Errorf("the archive ends with %+v, %v", r.End, err)
 	}
-	if head := callHandler(s, "HEAD", "/_keys", headers("Accept", tarfile.MediaType), nil); head.Header().Get("Content-Type") != tarfile.MediaType || head.Body.Len() > 0 {
+	if head := callHandler(s, "HEAD", "/_keys?incomplete=true", headers("Accept", tarfile.MediaType), nil); head.Header().Get("Content-Type") != tarfile.MediaType || head.Body.Len() > 0 {
 		t.Errorf("HEAD: %v, %d bytes", head.Header(), head.Body.Len())
 	}
 	if paged := callHandler(s, "GET", "/_keys?limit=1", headers("Accept", tarfile.MediaType), nil); paged.Code != 400 {
