@@ -53,7 +53,7 @@ func lookupCommand(name string) (command, error) {
 		return commands()[i], nil
 	}
 	if nearest := config.Nearest(name, commandNames()); nearest != "" {
-		return command{}, fmt.Errorf("%s is not a command; did you mean %s?", config.Quote(name), nearest) //lint:ignore ST1005 it is a question to the user
+		return command{}, fmt.Errorf("%s is not a command; did you mean %s?", config.Quote(name), nearest)
 	}
 	return command{}, fmt.Errorf("%s is not a command ('estorajed help' lists them); to run a node, give only flags, written -name value", config.Quote(name))
 }
