@@ -49,9 +49,10 @@ type liveIndex struct {
 	frozen   *index.Table
 	table    *index.Table
 
-	unverified map[inventory.LeafID]uint64 // the value tells a leaf's additions apart
-	additions  uint64
-	checkDue   bool
+	unverified   map[inventory.LeafID]uint64 // the value tells a leaf's additions apart
+	additions    uint64
+	checkDue     bool
+	fullMergeDue bool
 }
 
 func newLiveIndex(end uint64) *liveIndex {

@@ -124,6 +124,11 @@ func (s *Store) mergeIndex(l *liveIndex, pace func() error) (due bool, err error
 	usage, _ := s.space.lastUsage()
 	room := usage.Free - usage.ReserveBytes
 	_, live := s.totals()
+	s.mu.Lock()
+	if l.fullMergeDue {
+		l.fullMergeDue, live = false, 0 // as if all entries were dead
+	}
+	s.mu.Unlock()
 	s.mu.RLock()
 	runs := l.runs
 	if len(runs) >= indexRunsCrowded {
@@ -158,11 +163,12 @@ func (s *Store) mergeIndex(l *liveIndex, pace func() error) (due bool, err error
 
 var errIndexWrong = errors.New("the index does not match the digest of the key files")
 
-// requestIndexCheck makes the indexer call checkIndex.
+// requestIndexCheck makes the indexer call checkIndex, and merge all runs. That merge takes the names of purged keys off
+// the disk, however few they are.
 func (s *Store) requestIndexCheck() {
 	s.mu.Lock()
 	if l := s.m.index.live; l != nil {
-		l.checkDue = true
+		l.checkDue, l.fullMergeDue = true, true
 	}
 	s.mu.Unlock()
 	notify(s.indexWork)

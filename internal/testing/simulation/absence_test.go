@@ -280,6 +280,10 @@ func (s *script) findRemains() (problem string) {
 	for _, n := range s.nodes {
 		n.store.RequestCheckpoint()
 		s.world.scheduleBackground(n)
+		if !n.scrubbing {
+			s.scrub(n) // after its pass, the index drops the names of purged keys
+		}
+		s.maintainIndex(n)
 		for key, c := range s.checkers {
 			if path := s.findFile(n, ".", string(c.key)); path != "" && s.want[key] == 0 {
 				return fmt.Sprintf("%v has a trace of %s in %s", n.id, c.key, path)
