@@ -19,7 +19,7 @@ const (
 	listsOneIn        = 3 // of the runs have a client that lists
 	listClient        = 49
 	listRoundTimeout  = 300 * time.Millisecond
-	listClientTimeout = 3 * time.Second // the client then goes on; the list may still finish
+	listClientTimeout = 3 * time.Second // the client then gives up; overlapping lists would slow porcupine down
 )
 
 // runLists makes one list after the other, for as long as other clients work.
@@ -53,7 +53,7 @@ func (w *world) runLists() {
 		w.list(n, listing.NewCursor(query), func(p listing.Page) {
 			all.Items, all.MayLackKeys = append(all.Items, p.Items...), all.MayLackKeys || p.MayLackKeys
 		}, func(ok bool) {
-			if ok {
+			if ok && !next {
 				w.finishList(ops, all)
 			}
 			goOn()
