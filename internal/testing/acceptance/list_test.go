@@ -192,8 +192,11 @@ func TestListShowsADamagedKeyAndCrossesNodesInOneTrace(t *testing.T) {
 		}
 	}
 	c.start(nil)
-	eventually(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "", "rotten sound") })
-	got := requireStatus(t, http.StatusOK)(getList(t, c.Nodes[0], "", "Accept", "application/json"))
+	eventually(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "incomplete=true", "rotten sound") })
+	if err := checkListRefused(t, c.Nodes[0], "incomplete=true"); err != nil { // no node can vouch for that key's leaf
+		t.Error(err)
+	}
+	got := requireStatus(t, http.StatusOK)(getList(t, c.Nodes[0], "incomplete=true", "Accept", "application/json"))
 	if !strings.Contains(string(got.Body), `"path":"rotten","damaged":true`) {
 		t.Errorf("the damage is not shown: %s", got.Body)
 	}

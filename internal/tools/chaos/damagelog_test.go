@@ -36,6 +36,7 @@ func newMemberWithRecord(t *testing.T, number int, f testRecord, suspects *int) 
 	t.Cleanup(metrics.Close)
 	addr := metrics.Listener.Addr().(*net.TCPAddr)
 	m := &member{index: number, Daemon: &harness.Daemon{DataPath: t.TempDir(), Host: addr.IP.String(), Ports: harness.Ports{API: addr.Port}}}
+	m.client = harness.NewClient(m, 1)
 	m.writeRecord(t, f)
 	return m
 }
