@@ -8,6 +8,7 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -139,6 +140,7 @@ func (c *testCluster) scan(ctx context.Context, id ring.NodeID, epoch uint64, r 
 	c.mu.Lock()
 	c.scans++
 	c.mu.Unlock()
+	time.Sleep(time.Duration(id)) // answers arrive in the order of the names, so that a bug shows in every run
 	n := c.nodes[id]
 	if n.hangs {
 		<-ctx.Done()
