@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -41,6 +42,7 @@ func (r *Round) Failure(name func(ring.NodeID) string) error {
 			failure.Upgrade = append(failure.Upgrade, name(node))
 		}
 	}
+	slices.Sort(failure.Upgrade) // the nodes' numbers depend on the order in which they joined
 	return failure
 }
 
