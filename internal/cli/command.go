@@ -62,11 +62,12 @@ func (c command) allFlags() []config.Flag { return slices.Concat(c.flags, c.targ
 
 // synopsis returns the command's name, arguments and own flags, such as "explain KEY [-json]".
 func (c command) synopsis() string {
-	text := strings.TrimSpace(c.name + " " + c.args)
+	var text strings.Builder
+	text.WriteString(strings.TrimSpace(c.name + " " + c.args))
 	for _, f := range c.flags {
-		text += " [" + flagSynopsis(f) + "]"
+		text.WriteString(" [" + flagSynopsis(f) + "]")
 	}
-	return text
+	return text.String()
 }
 
 // checkWords returns an error unless words fit the command's arguments.

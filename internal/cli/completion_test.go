@@ -56,9 +56,9 @@ func bashCompletion(groups []config.FlagGroup) string {
 	}
 	var commandCases, valueCases strings.Builder
 	for _, c := range commands() {
-		own := ""
+		var own strings.Builder
 		for _, f := range c.ownFlags() {
-			own += " -" + f.Name
+			own.WriteString(" -" + f.Name)
 			if f.Placeholder != "" && !slices.ContainsFunc(all, func(other config.Flag) bool { return other.Name == f.Name }) {
 				all = append(all, f)
 			}
@@ -67,7 +67,7 @@ func bashCompletion(groups []config.FlagGroup) string {
 		if c.takesFile() {
 			files = "; [[ $words || $word == -* ]] || { compopt -o default; return; }"
 		}
-		fmt.Fprintf(&commandCases, "\t\t%s) flags+='%s' next='%s'%s ;;\n", c.name, own, strings.Join(c.firstWords(), " "), files)
+		fmt.Fprintf(&commandCases, "\t\t%s) flags+='%s' next='%s'%s ;;\n", c.name, own.String(), strings.Join(c.firstWords(), " "), files)
 	}
 	for _, f := range all {
 		action := ""
