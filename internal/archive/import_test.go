@@ -92,14 +92,15 @@ func TestImportTakesWhatTarProgramsWrite(t *testing.T) {
 		os.Truncate(dir+"/sparse", 2<<20), os.Link(dir+"/"+long, dir+"/hard"), os.Symlink("BZh", dir+"/soft"), os.Mkdir(dir+"/no files", 0o700)))
 	want["sparse"], want["hard"] = value{Data: "head" + strings.Repeat("\x00", 2<<20-4)}, want[long]
 	for _, line := range []string{
-		"tar -c", "tar -cz", "tar -cj", "tar -cS --format=gnu -V label", "tar -cS --format=posix", "tar -c --format=oldgnu -g /dev/null",
+		"tar -c", "tar -cz", "tar -cj", "tar -cS --format=gnu -V label", "tar -cS --format=posix", "tar -c --format=oldgnu -g SNAPSHOT",
 		"bsdtar -c", "bsdtar -cj", "bsdtar -cz --format=pax", "busybox tar -c",
 	} {
 		t.Run(line, func(t *testing.T) {
-			args := append(strings.Fields(line), "-f", "-", "-C", dir, ".")
+			args := append(strings.Fields(strings.ReplaceAll(line, "SNAPSHOT", t.TempDir()+"/snapshot")), "-f", "-", "-C", dir, ".")
 			archive, err := exec.Command(args[0], args[1:]...).Output()
-			if err != nil && line != "tar -c" {
-				t.Skipf("this machine cannot make such an archive: %v", err)
+			_, noBzip2 := exec.LookPath("bzip2")
+			if errors.Is(err, exec.ErrNotFound) || line == "tar -cj" && noBzip2 != nil {
+				t.Skip("the program is not installed; 'make test' needs no extra packages, and .ci/run installs it")
 			}
 			must(t, err)
 			c := newFakeCluster(t, nil)
