@@ -3,6 +3,7 @@ package api
 import (
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -11,8 +12,15 @@ import (
 
 const lostKeysWarning = "keys may be missing from this list: too many of their replicas have lost files"
 
+// keepAliveAfter is how long a list may stay silent while it passes deleted keys. Clients and proxies take a much longer
+// silence for a dead node.
+const keepAliveAfter = 5 * time.Second
+
 // list answers GET and HEAD of /_keys.
 func (x *exchange) list() error {
+	if narrowedTo(x.listing.query) != nil {
+		x.Header().Set(apitypes.ListNarrowedHeader, "by the token")
+	}
 	switch x.listing.format {
 	case FormatJSON:
 		return x.sendList(&jsonList{})
@@ -20,6 +28,19 @@ func (x *exchange) list() error {
 		return x.sendArchive()
 	}
 	return x.sendList(textList{})
+}
+
+// narrowedTo returns the prefixes to which the token confines the query, or nil if it may read all that was asked for.
+func narrowedTo(q listing.Query) (prefixes []string) {
+	for _, prefix := range q.Within {
+		if strings.HasPrefix(q.Prefix, prefix) {
+			return nil
+		}
+		if strings.HasPrefix(prefix, q.Prefix) {
+			prefixes = append(prefixes, prefix)
+		}
+	}
+	return prefixes
 }
 
 // sendList sends the status when the first round is decided, and then each page as it comes. After a later error,
@@ -39,6 +60,9 @@ func (x *exchange) sendList(encoding listEncoding) error {
 		}
 		if l.buffered || x.request.Method == http.MethodHead {
 			return nil
+		}
+		if len(body) == 0 && l.isSilent() {
+			body = encoding.appendKeepAlive(body)
 		}
 		if err := x.sendListPart(encoding.contentType(), body); err != nil {
 			return err
@@ -91,6 +115,9 @@ func (x *exchange) sendListPart(contentType string, part []byte) error {
 		err = x.conn.Flush()
 	}
 	x.body.waited += time.Since(began)
+	if len(part) > 0 {
+		x.listing.sentAt = time.Now()
+	}
 	if err != nil {
 		return &clientGoneError{err}
 	}

@@ -14,6 +14,7 @@ type listEncoding interface {
 	contentType() string
 	appendStart(b []byte) []byte
 	appendItem(b []byte, item *listing.Item) []byte
+	appendKeepAlive(b []byte) []byte
 	appendEnd(b []byte) []byte
 }
 
@@ -23,6 +24,9 @@ type textList struct{}
 func (textList) contentType() string         { return "text/plain; charset=utf-8" }
 func (textList) appendStart(b []byte) []byte { return b }
 func (textList) appendEnd(b []byte) []byte   { return b }
+
+// appendKeepAlive adds nothing: a script would take any byte for a part of a key.
+func (textList) appendKeepAlive(b []byte) []byte { return b }
 
 func (textList) appendItem(b []byte, item *listing.Item) []byte {
 	return append(appendEscaped(b, item.Key), '\n')
@@ -36,6 +40,8 @@ type jsonList struct {
 func (*jsonList) contentType() string         { return "application/json" }
 func (*jsonList) appendStart(b []byte) []byte { return append(b, `{"keys":[`...) }
 func (*jsonList) appendEnd(b []byte) []byte   { return append(b, "\n]}\n"...) }
+
+func (*jsonList) appendKeepAlive(b []byte) []byte { return append(b, ' ') }
 
 func (l *jsonList) appendItem(b []byte, item *listing.Item) []byte {
 	entry := apitypes.ListEntry{Key: string(item.Key), Path: string(appendEscaped(nil, item.Key)), Folder: item.Folder, Damaged: item.Damaged}

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
@@ -30,7 +31,12 @@ type listRequest struct {
 	buffered bool
 	// incomplete is set if the client takes a list that may lack lost keys, with a warning in place of an error.
 	incomplete bool
-	listed     int64 // keys and folders in the response so far
+	listed     int64     // keys and folders in the response so far
+	sentAt     time.Time // of the last bytes of the body
+}
+
+func (l *listRequest) isSilent() bool {
+	return !l.sentAt.IsZero() && time.Since(l.sentAt) >= keepAliveAfter
 }
 
 func parseListRequest(r *http.Request) (*listRequest, error) {

@@ -2,16 +2,11 @@ package api
 
 import (
 	"net/http"
-	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/listing"
 )
-
-// keepAliveAfter is how long an archive may stay silent while its list passes deleted keys. Clients and proxies take a
-// much longer silence for a dead node.
-const keepAliveAfter = 5 * time.Second
 
 // sendArchive sends the listed keys with their values, as a tar file. After an error, the archive lacks its end, and
 // exchange.fail cuts the connection.
@@ -29,8 +24,7 @@ func (x *exchange) sendArchive() error {
 	if err != nil {
 		return err
 	}
-	out := &archiveBody{x: x}
-	w, err := tarfile.NewWriter(out, beginOf(q, export.Cluster()))
+	w, err := tarfile.NewWriter(archiveBody{x}, beginOf(q, export.Cluster()))
 	if err != nil {
 		return err
 	}
@@ -41,7 +35,7 @@ func (x *exchange) sendArchive() error {
 		}
 		mayLackKeys = mayLackKeys || page.MayLackKeys
 		err := export.Values(x.ctx, page.Items, func(v listing.Value) error { return w.Add(entryOf(&v), v.Body) })
-		if err == nil && !out.sentAt.IsZero() && time.Since(out.sentAt) >= keepAliveAfter {
+		if err == nil && x.listing.isSilent() {
 			err = w.KeepAlive()
 		}
 		if err != nil {
@@ -57,14 +51,8 @@ func (x *exchange) sendArchive() error {
 
 func beginOf(q listing.Query, cluster string) tarfile.Begin {
 	b := tarfile.Begin{Cluster: cluster, Prefix: tarfile.Text(q.Prefix), After: tarfile.Text(q.After), Time: time.Now()}
-	for _, prefix := range q.Within {
-		if strings.HasPrefix(q.Prefix, prefix) { // the token may read all that was asked for
-			b.Within = nil
-			break
-		}
-		if strings.HasPrefix(prefix, q.Prefix) {
-			b.Within = append(b.Within, tarfile.Text(prefix))
-		}
+	for _, prefix := range narrowedTo(q) {
+		b.Within = append(b.Within, tarfile.Text(prefix))
 	}
 	return b
 }
@@ -86,16 +74,12 @@ func entryOf(v *listing.Value) tarfile.Entry {
 }
 
 // An archiveBody is the response's body. The status is sent with the first bytes.
-type archiveBody struct {
-	x      *exchange
-	sentAt time.Time
-}
+type archiveBody struct{ x *exchange }
 
-func (b *archiveBody) Write(p []byte) (int, error) {
+func (b archiveBody) Write(p []byte) (int, error) {
 	if err := b.x.sendListPart(tarfile.MediaType, p); err != nil {
 		return 0, err
 	}
-	b.sentAt = time.Now()
 	return len(p), nil
 }
 

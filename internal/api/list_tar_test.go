@@ -73,7 +73,7 @@ func TestFailedArchiveIsAnErrorOrIsCutOff(t *testing.T) {
 	}
 }
 
-func TestArchiveIsNotSilentWhileItPassesDeletedKeys(t *testing.T) {
+func TestArchiveAndJSONAreNotSilentWhileTheyPassDeletedKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestServer(t, archiveConfig(func(_ context.Context, _ listing.Query, yield func(listing.Page) error) (err error) {
 			for i := 0; i < 3 && err == nil; i++ {
@@ -84,6 +84,11 @@ func TestArchiveIsNotSilentWhileItPassesDeletedKeys(t *testing.T) {
 		}))
 		if n := strings.Count(callHandler(s, "GET", "/_keys", headers("Accept", tarfile.MediaType), nil).Body.String(), "keep-alive"); n != 2 {
 			t.Errorf("%d keep-alives, want 2", n)
+		}
+		for accept, want := range map[string]string{"application/json": "{\"keys\":[  \n]}\n", "text/plain": ""} {
+			if got := callHandler(s, "GET", "/_keys", headers("Accept", accept), nil).Body.String(); got != want {
+				t.Errorf("%s: %q, want %q", accept, got, want)
+			}
 		}
 	})
 }

@@ -179,6 +179,9 @@ func TestListIsConfinedToWhatTheTokenMayRead(t *testing.T) {
 	} {
 		within = nil
 		r := callHandler(s, "GET", "/_keys?"+tc.query, bearer[tc.token], nil)
+		if narrowed := r.Header().Get(apitypes.ListNarrowedHeader) != ""; narrowed != (tc.status == 200 && tc.query != "prefix=photos/a") {
+			t.Errorf("%+v: narrowed is %t", tc, narrowed)
+		}
 		if confined := slices.Equal(within, []string{"photos/", "thumbs/"}); r.Code != tc.status || confined != (tc.status == 200) {
 			t.Errorf("%+v: %d %s, listed within %q", tc, r.Code, r.Body, within)
 		}

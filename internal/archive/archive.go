@@ -33,7 +33,7 @@ type Job struct {
 	// whole. Calls do not overlap.
 	Problem  func(name, why string)
 	Progress Progress
-	// Within is set by an export whose token may read only some of the selected keys. It has their prefixes.
+	// Within is set if the backup's export had a token that could read only some of the keys. It has their prefixes.
 	Within []tarfile.Text
 
 	mu sync.Mutex // serializes Problem

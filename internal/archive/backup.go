@@ -5,6 +5,8 @@ import (
 	"errors"
 	"io"
 	"os"
+	"slices"
+	"strings"
 
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 )
@@ -24,14 +26,20 @@ type visitor func(m tarfile.Member, value io.Reader) error
 type extent struct {
 	exported      bool // false for a folder or an archive of ordinary files
 	prefix, after string
+	within        []tarfile.Text // see Job.Within
 	mayLackKeys   bool
+}
+
+// isWithin reports whether a token that is confined to the prefixes may read k. Without prefixes it is not confined.
+func isWithin(prefixes []tarfile.Text, k string) bool {
+	return prefixes == nil || slices.ContainsFunc(prefixes, func(p tarfile.Text) bool { return strings.HasPrefix(k, string(p)) })
 }
 
 func extentOf(begin *tarfile.Begin, end tarfile.End) extent {
 	if begin == nil {
 		return extent{}
 	}
-	return extent{exported: true, prefix: string(begin.Prefix), after: string(begin.After), mayLackKeys: end.MayLackKeys}
+	return extent{exported: true, prefix: string(begin.Prefix), after: string(begin.After), within: begin.Within, mayLackKeys: end.MayLackKeys}
 }
 
 // An unfitError says why one member cannot be a key. The other members are not affected.

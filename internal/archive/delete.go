@@ -22,7 +22,7 @@ func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error)
 	plan := newSorter(func(d *doomed) string { return d.Key })
 	defer plan.close()
 	var keys, bytes int64
-	mayLackKeys, err := j.Pool.List(ctx, client.ListQuery{Prefix: j.Prefix}, func(e apitypes.ListEntry) error {
+	notes, err := j.Pool.List(ctx, client.ListQuery{Prefix: j.Prefix}, func(e apitypes.ListEntry) error {
 		if !strings.HasPrefix(e.Key, j.Prefix) { // a proxy may have dropped the query
 			return fmt.Errorf("the server listed %.200q, which lacks the prefix; nothing was deleted", e.Key)
 		}
@@ -32,8 +32,11 @@ func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error)
 	if err != nil {
 		return err
 	}
-	if mayLackKeys {
+	if notes.MayLackKeys {
 		j.problem("", ListWarning)
+	}
+	if notes.Narrowed {
+		j.problem("", "the token may read only some of these keys, so the others are neither counted nor deleted")
 	}
 	if keys == 0 {
 		return nil

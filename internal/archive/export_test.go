@@ -94,6 +94,25 @@ func TestVerifyNamesEachDifferenceWithinTheExportedPrefix(t *testing.T) {
 	wantError(t, j.Verify(t.Context(), openTar(t, b.Bytes())), `only keys that begin with "p/"`)
 }
 
+func TestJobsSayWhenATokenSawOnlySomeKeys(t *testing.T) {
+	c := newFakeCluster(t, map[string]value{"a/1": {}, "b/1": {}})
+	whole := c.export(t)
+	c.change(func() { c.within = []tarfile.Text{"a/"} })
+	part := c.export(t)
+	j := c.job(t)
+	j.expect(t, j.Verify(t.Context(), openTar(t, whole)), "b/1", "the token may not read it")
+	j = c.job(t)
+	j.expect(t, j.Delete(t.Context(), func(int64, int64) error { return nil }), "", "neither counted nor deleted")
+
+	c.change(func() { c.within = nil })
+	importer, verifier := c.job(t), c.job(t)
+	importer.expect(t, importer.Import(t.Context(), openTar(t, part), false))
+	verifier.expect(t, verifier.Verify(t.Context(), openTar(t, part)))
+	if want := []tarfile.Text{"a/"}; !slices.Equal(importer.Within, want) || !slices.Equal(verifier.Within, want) {
+		t.Errorf("import knows the prefixes %q and verify %q, want %q", importer.Within, verifier.Within, want)
+	}
+}
+
 func TestDeleteTouchesOnlyWhatWasCounted(t *testing.T) {
 	c := newFakeCluster(t, map[string]value{"p/\xff": {Data: "12"}, "p/changed": {}, "p/gone": {}, "p/lost answer": {}, "q": {}})
 	j := c.job(t)

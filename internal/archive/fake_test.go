@@ -38,6 +38,7 @@ type fakeCluster struct {
 	id          string
 	keys        map[string]value
 	mayLackKeys bool
+	within      []tarfile.Text // what the token may read; nil for all keys
 	// fault is called when a request has taken effect. It returns after how many bytes the response is cut, or -1.
 	fault func(r *http.Request, length int) int
 }
@@ -68,6 +69,9 @@ func (c *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	status := http.StatusOK
 	if r.URL.Path == "/_keys" {
 		w.Header().Set("Content-Type", r.Header.Get("Accept"))
+		if c.within != nil {
+			w.Header().Set(apitypes.ListNarrowedHeader, "by the token")
+		}
 		c.list(&out, r)
 	} else {
 		status = c.serveKey(&out, r, string(body))
@@ -108,7 +112,9 @@ func (c *fakeCluster) serveKey(out io.Writer, r *http.Request, body string) int 
 
 func (c *fakeCluster) list(out io.Writer, r *http.Request) {
 	prefix, after := r.URL.Query().Get("prefix"), r.URL.Query().Get("after")
-	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(c.keys)), func(k string) bool { return k <= after || !strings.HasPrefix(k, prefix) })
+	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(c.keys)), func(k string) bool {
+		return k <= after || !strings.HasPrefix(k, prefix) || !isWithin(c.within, k)
+	})
 	if r.Header.Get("Accept") != tarfile.MediaType {
 		entries := []apitypes.ListEntry{}
 		for _, k := range keys {
@@ -117,7 +123,7 @@ func (c *fakeCluster) list(out io.Writer, r *http.Request) {
 		_ = json.NewEncoder(out).Encode(map[string]any{"keys": entries})
 		return
 	}
-	w, _ := tarfile.NewWriter(out, tarfile.Begin{Cluster: c.id, Prefix: tarfile.Text(prefix), After: tarfile.Text(after), Time: time.Unix(1e9, 0)})
+	w, _ := tarfile.NewWriter(out, tarfile.Begin{Cluster: c.id, Prefix: tarfile.Text(prefix), After: tarfile.Text(after), Within: c.within, Time: time.Unix(1e9, 0)})
 	for _, k := range keys {
 		v := c.keys[k]
 		_ = w.Add(tarfile.Entry{ // a buffer does not fail

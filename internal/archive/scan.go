@@ -38,6 +38,7 @@ type event struct {
 }
 
 func (s *scan) run(ctx context.Context, b Backup) error {
+	s.job.Within = b.covers().within
 	if _, isTar := b.(*Tar); isTar && !b.covers().exported {
 		s.history = newSorter(func(e *event) string { return e.Name })
 	}

@@ -60,7 +60,7 @@ func (j *Job) Verify(ctx context.Context, b Backup) error {
 	j.Progress.Done.Store(0)
 	j.Progress.Total.Store(work)
 	c := &comparison{Job: j, backup: entries.sorted()}
-	d := download{query: q, begin: func(tarfile.Begin) error { return c.advance() }, value: c.compare}
+	d := download{query: q, begin: c.begin, value: c.compare}
 	if err := d.run(ctx, j.Pool); err != nil {
 		return err
 	}
@@ -86,6 +86,13 @@ type comparison struct {
 	backup *cursor[tarfile.Entry]
 	head   *tarfile.Entry // the backup's next key; nil at its end
 	ahead  *tarfile.Entry // the entry after head
+	// readable has the prefixes to which the comparison's own token is confined.
+	readable []tarfile.Text
+}
+
+func (c *comparison) begin(b tarfile.Begin) error {
+	c.readable = b.Within
+	return c.advance()
 }
 
 // advance moves to the backup's next key. If an archive has a name twice, the last one counts, as with tar.
@@ -104,7 +111,11 @@ func (c *comparison) advance() (err error) {
 
 func (c *comparison) passMissing(passed func(k string) bool) error {
 	for c.head != nil && passed(c.head.Key) {
-		c.problem(c.head.Key, "only in the backup")
+		if isWithin(c.readable, c.head.Key) {
+			c.problem(c.head.Key, "only in the backup")
+		} else {
+			c.problem(c.head.Key, "not compared: the token may not read it")
+		}
 		if err := c.advance(); err != nil {
 			return err
 		}
@@ -121,7 +132,9 @@ func (c *comparison) compare(stored tarfile.Entry, value io.Reader) error {
 	}
 	saved := c.head
 	if saved == nil || saved.Key != stored.Key {
-		c.problem(stored.Key, "only in the cluster")
+		if isWithin(c.Within, strings.TrimPrefix(stored.Key, c.Into)) {
+			c.problem(stored.Key, "only in the cluster")
+		}
 		return nil
 	}
 	switch {

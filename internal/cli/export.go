@@ -42,11 +42,7 @@ func export(ctx context.Context, in *invocation) error {
 	} else if err != nil {
 		return err
 	}
-	line := "exported " + j.meter.totals()
-	if j.Within != nil {
-		line += fmt.Sprintf("; the token may read only keys that begin with %q", j.Within)
-	}
-	return j.finish(line, "problem")
+	return j.finish("exported "+j.meter.totals(), "problem")
 }
 
 // syncIfFile makes a file durable. Some file systems report a full disk only then.

@@ -31,7 +31,7 @@ func ls(ctx context.Context, in *invocation) error {
 	pool := t.pool(ctx)
 	defer pool.Close()
 	out, long, terminal := bufio.NewWriter(in.stdout), in.args.On("l"), isTerminal(in.stdout)
-	mayLackKeys, err := pool.List(ctx, q, func(e apitypes.ListEntry) error {
+	notes, err := pool.List(ctx, q, func(e apitypes.ListEntry) error {
 		if long {
 			out.WriteString(details(e))
 		}
@@ -45,7 +45,7 @@ func ls(ctx context.Context, in *invocation) error {
 		return nil
 	case err != nil && ctx.Err() != nil:
 		return errors.New("interrupted")
-	case err == nil && mayLackKeys:
+	case err == nil && notes.MayLackKeys:
 		return errors.New("warning: " + archive.ListWarning)
 	}
 	return err

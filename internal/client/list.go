@@ -16,18 +16,25 @@ import (
 // A ListQuery selects keys. The zero value selects all.
 type ListQuery struct{ Prefix, After, Delimiter string }
 
+// ListNotes say why a list may not have all keys.
+type ListNotes struct {
+	MayLackKeys bool // see apitypes.ListWarningHeader
+	Narrowed    bool // see apitypes.ListNarrowedHeader
+}
+
 // List calls yield for each key or folder, in order. The entry's Key holds the exact bytes. An error of yield ends the
-// list and is returned unchanged. mayLackKeys reports the warning of apitypes.ListWarningHeader.
-func (c Client) List(ctx context.Context, q ListQuery, yield func(apitypes.ListEntry) error) (mayLackKeys bool, err error) {
+// list and is returned unchanged.
+func (c Client) List(ctx context.Context, q ListQuery, yield func(apitypes.ListEntry) error) (notes ListNotes, err error) {
 	resp, err := c.OpenList(ctx, q, "application/json")
 	if err != nil {
-		return false, err
+		return notes, err
 	}
 	defer resp.Body.Close()
-	mayLackKeys = resp.Header.Get(apitypes.ListWarningHeader) != ""
+	notes.MayLackKeys = resp.Header.Get(apitypes.ListWarningHeader) != ""
+	notes.Narrowed = resp.Header.Get(apitypes.ListNarrowedHeader) != ""
 	d := json.NewDecoder(resp.Body)
 	if err := c.expect(d, json.Delim('{'), "keys", json.Delim('[')); err != nil {
-		return mayLackKeys, err
+		return notes, err
 	}
 	for d.More() {
 		var e apitypes.ListEntry
@@ -35,17 +42,18 @@ func (c Client) List(ctx context.Context, q ListQuery, yield func(apitypes.ListE
 			e.Key, err = url.PathUnescape(e.Path)
 		}
 		if err != nil || e.Key == "" {
-			return mayLackKeys, c.listError(err)
+			return notes, c.listError(err)
 		}
 		if err := yield(e); err != nil {
-			return mayLackKeys, err
+			return notes, err
 		}
 	}
 	if err := c.expect(d, json.Delim(']'), json.Delim('}')); err != nil {
-		return mayLackKeys, err
+		return notes, err
 	}
 	_, err = io.Copy(io.Discard, io.LimitReader(resp.Body, maxErrorSize)) // the trailer follows the body
-	return mayLackKeys || resp.Trailer.Get(apitypes.ListWarningHeader) != "", err
+	notes.MayLackKeys = notes.MayLackKeys || resp.Trailer.Get(apitypes.ListWarningHeader) != ""
+	return notes, err
 }
 
 // OpenList asks for a list in the form of the given media type. The caller must close the response's body.
@@ -96,15 +104,15 @@ func (c Client) CutShort(cause error) error {
 }
 
 // List is like Client.List, but goes on after the last entry if the list is cut.
-func (p *Pool) List(ctx context.Context, q ListQuery, yield func(apitypes.ListEntry) error) (mayLackKeys bool, err error) {
+func (p *Pool) List(ctx context.Context, q ListQuery, yield func(apitypes.ListEntry) error) (notes ListNotes, err error) {
 	err = p.Retry(ctx, func(c Client, progressed func()) error {
-		warned, err := c.List(ctx, q, func(e apitypes.ListEntry) error {
+		part, err := c.List(ctx, q, func(e apitypes.ListEntry) error {
 			q.After = e.Key
 			progressed()
 			return yield(e)
 		})
-		mayLackKeys = mayLackKeys || warned
+		notes = ListNotes{MayLackKeys: notes.MayLackKeys || part.MayLackKeys, Narrowed: notes.Narrowed || part.Narrowed}
 		return err
 	})
-	return mayLackKeys, err
+	return notes, err
 }

@@ -48,9 +48,9 @@ func TestListGoesOnAtAnotherNodeOfTheSameCluster(t *testing.T) {
 	pool := NewPool(PoolConfig{Clients: []Client{hanging, foreign, healthy}, Cluster: "ours", Patience: time.Minute})
 	defer pool.Close()
 	var keys []string
-	warned, err := pool.List(t.Context(), ListQuery{}, func(e apitypes.ListEntry) error { keys = append(keys, e.Key); return nil })
-	if err != nil || !warned || !slices.Equal(keys, []string{"a \xff", "b"}) {
-		t.Errorf("got %q, warning %v, %v", keys, warned, err)
+	notes, err := pool.List(t.Context(), ListQuery{}, func(e apitypes.ListEntry) error { keys = append(keys, e.Key); return nil })
+	if err != nil || !notes.MayLackKeys || !slices.Equal(keys, []string{"a \xff", "b"}) {
+		t.Errorf("got %q, warning %v, %v", keys, notes.MayLackKeys, err)
 	}
 }
 

@@ -16,3 +16,6 @@ type ListEntry struct {
 // ListWarningHeader is set on a list with incomplete=true if every replica of some keys has lost files. If that is
 // found only after the headers were sent, it is a trailer.
 const ListWarningHeader = "Estorajed-Warning"
+
+// ListNarrowedHeader is set on a list whose token may read only some of the keys with the prefix.
+const ListNarrowedHeader = "Estorajed-Narrowed"
