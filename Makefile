@@ -121,7 +121,16 @@ test: caddy ## all tests that need neither root nor Debian packages
 	go vet $(TESTED)
 	go test -vet=off -timeout 20m -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1)) ./internal/testing/acceptance $(TESTED)
 
-test-rules: prometheus ## the rules of Prometheus: each alert fires when it should, and stays silent in a similar but harmless situation
+# Debian's promtool, unpacked but not installed, because its package would start a Prometheus.
+bin/promtool-debian:
+	@mkdir -p bin; tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && chmod 777 "$$tmp" && cd "$$tmp" && \
+		apt-get download -qq $$(apt-cache show promtool >/dev/null 2>&1 && echo promtool || echo prometheus) && \
+		dpkg-deb --fsys-tarfile *.deb | tar -x ./usr/bin/promtool && mv usr/bin/promtool '$(CURDIR)/$@'
+
+test-rules: prometheus bin/promtool-debian ## each alert fires when it should, and stays silent in a similar but harmless situation; Debian's Prometheus accepts the shipped files (needs Debian's mirror)
+	for promtool in bin/promtool bin/promtool-debian; do \
+		$$promtool check config dashboards/prometheus/prometheus.yml && $$promtool check config --syntax-only packaging/deb/prometheus.yml || exit; \
+	done
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
 	bin/promtool test rules dashboards/prometheus/rules_test.yml
 

@@ -92,7 +92,7 @@ services:
 
   jaeger:
     <<: *service
-    image: jaegertracing/jaeger:2.23.0
+    image: jaegertracing/jaeger:2.12.0
     ports: ["127.0.0.1:${JAEGER_PORT:-16686}:16686"]
     environment: *direct
     # Traces are kept in memory. At this limit they take about 200 MB.

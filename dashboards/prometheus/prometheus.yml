@@ -4,10 +4,6 @@
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
-  # The dashboards use classic buckets. Without the second setting, Prometheus would drop those buckets from any metric
-  # that also has a native histogram.
-  scrape_native_histograms: true
-  always_scrape_classic_histograms: true
 
 rule_files: [rules.yml]
 

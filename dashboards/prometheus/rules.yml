@@ -7,8 +7,9 @@
 # excludes cases that another alert reports for the same node. Alertmanager suppresses the remaining duplicates, using
 # the inhibit_rules in the runbook.
 #
-# These rules expect scrape jobs whose names begin with 'estorajed' for the nodes, and with 'caddy' for the balancer.
-# The label 'instance' must be the node's name.
+# Each cluster is one scrape job, whose name begins with 'estorajed'. Its balancers are the job with 'caddy' in place of
+# that word: 'estorajed' and 'caddy', or 'estorajed-shop' and 'caddy-shop'. Every expression keeps the label 'job', so
+# that clusters stay apart. The label 'instance' must be the node's name.
 groups:
   # Availability: over 30 days, 99.9 % of the requests on keys get no 5xx. Status 501 does not count as an error,
   # because it answers a request that no server could serve.
@@ -113,7 +114,7 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the requests of the last hours failed; the target is at most 0.1%.'
           description: 'At this rate the errors that are allowed in 30 days are used up within days.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajederrorshigh
-          dashboard: /d/estorajed-overview?viewPanel=33
+          dashboard: '/d/estorajed-overview?viewPanel=33&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedErrorsAboveTarget
         expr: |
@@ -128,7 +129,7 @@ groups:
           summary: 'Over the last day or longer {{ $value | humanizePercentage }} of the requests failed; the target is at most 0.1%.'
           description: 'If it goes on, the service misses its target of 99.9% over 30 days.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajederrorsabovetarget
-          dashboard: /d/estorajed-overview?viewPanel=33
+          dashboard: '/d/estorajed-overview?viewPanel=33&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedLatencyHigh
         expr: |
@@ -144,7 +145,7 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the reads and writes of the last hours took more than 250 ms; the target is at most 1%.'
           description: 'Time spent waiting for slow clients is not counted: the disks, the network or the processors of the nodes are slow.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedlatencyhigh
-          dashboard: /d/estorajed-latency?viewPanel=21
+          dashboard: '/d/estorajed-latency?viewPanel=21&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedLatencyAboveTarget
         expr: |
@@ -159,7 +160,7 @@ groups:
           summary: 'Over the last day or longer {{ $value | humanizePercentage }} of the reads and writes took more than 250 ms; the target is at most 1%.'
           description: 'If it goes on, the service misses its target of 99% within 250 ms over 30 days.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedlatencyabovetarget
-          dashboard: /d/estorajed-latency?viewPanel=21
+          dashboard: '/d/estorajed-latency?viewPanel=21&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedOverloaded
         expr: sum by (job) (rate(estorajed_http_requests_total{route="/{key}",code="429"}[5m])) / (estorajed:slo_requests:rate5m > 0) > 0.01
@@ -169,7 +170,7 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the requests are turned away with 429.'
           description: 'The load on the cluster, or on a few keys, exceeds its capacity.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedoverloaded
-          dashboard: /d/estorajed-latency?viewPanel=6
+          dashboard: '/d/estorajed-latency?viewPanel=6&var-job={{ $labels.job | urlquery }}'
 
   # A node counts as down if the other nodes report it as down. Prometheus's own 'up' metric is not enough, because a
   # stopped node's scrape target may disappear.
@@ -187,7 +188,7 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the keys cannot be served, as too many of their copies are missing.'
           description: 'Too many copies are unreachable, lost, or on disks that take no writes. Writes fail, and reads may fail, too.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedkeysunavailable
-          dashboard: /d/estorajed-ring?viewPanel=22
+          dashboard: '/d/estorajed-ring?viewPanel=22&var-job={{ $labels.job | urlquery }}'
 
       # The epoch check keeps the alert silent while a new cluster is forming, because its ring epoch is still 0.
       - alert: EstorajedNoNodeReady
@@ -198,17 +199,20 @@ groups:
           summary: 'The balancer has no node to send requests to. Nodes that are ready: {{ $value }}.'
           description: 'The nodes run, but /_ready answers 503 at each of them.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednonodeready
-          dashboard: /d/estorajed-cluster?viewPanel=10
+          dashboard: '/d/estorajed-cluster?viewPanel=10&var-job={{ $labels.job | urlquery }}'
 
+      # Targets from service discovery vanish when their nodes stop, so the rule considers all jobs seen in the last day.
       - alert: EstorajedNothingScraped
-        expr: sum by (job) (up{job=~"estorajed.*"}) == 0 or absent(up{job=~"estorajed.*"}) - 1
+        expr: |
+          (sum by (job) (up{job=~"estorajed.*"}) or 0 * sum by (job) (last_over_time(up{job=~"estorajed.*"}[1d]))) == 0
+            or absent(last_over_time(up{job=~"estorajed.*"}[1d])) - 1
         for: 5m
         labels: {severity: page}
         annotations:
           summary: 'Prometheus gets metrics from {{ $value }} nodes: all are down, or it does not reach them.'
           description: 'No other alert of the cluster can fire meanwhile.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednothingscraped
-          dashboard: /d/estorajed-cluster?viewPanel=10
+          dashboard: '/d/estorajed-cluster?viewPanel=10&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedNodeDown
         expr: estorajed:node_up:max == 0
@@ -218,7 +222,7 @@ groups:
           summary: '{{ $labels.instance }} is down. Nodes that reach it: {{ $value }}.'
           description: 'Keys are served from the other copies. One more node down may make keys unavailable.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodedown
-          dashboard: /d/estorajed-cluster?viewPanel=11
+          dashboard: '/d/estorajed-cluster?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedNodeCutOff
         expr: avg by (job, peer) (estorajed_peer_up unless on (job, instance) estorajed:node_up:max == 0) < 1 > 0
@@ -228,7 +232,7 @@ groups:
           summary: '{{ $labels.peer }} is reached by only {{ $value | humanizePercentage }} of the other nodes.'
           description: 'The network between some of the nodes is broken. Requests that enter at these nodes may fail.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodecutoff
-          dashboard: /d/estorajed-cluster?viewPanel=11
+          dashboard: '/d/estorajed-cluster?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedCopiesMissing
         expr: |
@@ -242,7 +246,7 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the keys are missing a copy.'
           description: 'A copy is unreachable, lost, damaged or still being filled. One more failure may make the keys unavailable.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesmissing
-          dashboard: /d/estorajed-ring?viewPanel=22
+          dashboard: '/d/estorajed-ring?viewPanel=22&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedNodeNotReady
         expr: |
@@ -255,7 +259,7 @@ groups:
           summary: '{{ $labels.instance }} runs, but does not serve; it was started {{ $value | humanizeDuration }} ago.'
           description: 'Its /_ready says what it waits for. The other nodes serve its keys.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednodenotready
-          dashboard: /d/estorajed-cluster?viewPanel=10
+          dashboard: '/d/estorajed-cluster?viewPanel=10&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedNodeRestarts
         expr: changes(estorajed_start_timestamp_seconds[30m]) > 3
@@ -264,7 +268,7 @@ groups:
           summary: '{{ $labels.instance }} was started {{ $value }} times within 30 minutes.'
           description: 'The node keeps crashing or being stopped.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednoderestarts
-          dashboard: /d/estorajed-runtime?viewPanel=13
+          dashboard: '/d/estorajed-runtime?viewPanel=13&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedMetricsMissing
         expr: |
@@ -276,7 +280,7 @@ groups:
           summary: 'Nodes that run, but give Prometheus no metrics: {{ $value }}.'
           description: 'Alerts about these nodes cannot fire.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedmetricsmissing
-          dashboard: /d/estorajed-cluster?viewPanel=1
+          dashboard: '/d/estorajed-cluster?viewPanel=1&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedVersionsDiffer
         expr: count by (job) (count by (job, version) (estorajed_build_info)) > 1
@@ -286,7 +290,7 @@ groups:
           summary: '{{ $value }} versions have run side by side for 6 hours.'
           description: 'An upgrade got stuck.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedversionsdiffer
-          dashboard: /d/estorajed-runtime?viewPanel=4
+          dashboard: '/d/estorajed-runtime?viewPanel=4&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedClocksDiffer
         expr: max by (job) (estorajed_replica_clock_ahead_seconds) > 30
@@ -296,7 +300,7 @@ groups:
           summary: 'The clocks of the nodes are {{ $value | humanizeDuration }} apart.'
           description: 'No guarantee depends on clocks, but deleted keys keep their files longer. If the skew exceeds a day, nodes refuse each other.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclocksdiffer
-          dashboard: /d/estorajed-cluster?viewPanel=50
+          dashboard: '/d/estorajed-cluster?viewPanel=50&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedCertificateExpires
         expr: (estorajed_tls_expiry_timestamp_seconds > 0) - time() < 30 * 86400
@@ -306,7 +310,7 @@ groups:
           summary: 'The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
           description: 'After that, clients, load balancers and other nodes refuse it.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcertificateexpires
-          dashboard: /d/estorajed-runtime?viewPanel=16
+          dashboard: '/d/estorajed-runtime?viewPanel=16&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedFileDescriptorsLow
         expr: process_open_fds{job=~"estorajed.*"} / process_max_fds > 0.8
@@ -316,7 +320,7 @@ groups:
           summary: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors.'
           description: 'Without free ones it refuses connections and cannot open files.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedfiledescriptorslow
-          dashboard: /d/estorajed-runtime?viewPanel=15
+          dashboard: '/d/estorajed-runtime?viewPanel=15&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedTokensRefused
         expr: sum by (job) (estorajed_http_token_file_refused) > 0
@@ -326,7 +330,7 @@ groups:
           summary: 'The token file is broken on {{ $value }} nodes.'
           description: 'They keep using the previous version, so revoked tokens may still work.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedtokensrefused
-          dashboard: /d/estorajed-latency?viewPanel=36
+          dashboard: '/d/estorajed-latency?viewPanel=36&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedPanic
         expr: round(sum by (job, instance) (increase(estorajed_http_panics_total[1h]))) > 0
@@ -335,7 +339,7 @@ groups:
           summary: 'Requests that hit a bug at {{ $labels.instance }} and got 500: {{ $value }}.'
           description: 'The log has the stack. The node goes on.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedpanic
-          dashboard: /d/estorajed-runtime?viewPanel=5
+          dashboard: '/d/estorajed-runtime?viewPanel=5&var-job={{ $labels.job | urlquery }}'
 
   # Copies that are damaged, or differ.
   - name: estorajed-alerts-data
@@ -349,7 +353,7 @@ groups:
           summary: 'Damaged files on {{ $labels.instance }}, found within an hour or still there: {{ $value }}.'
           description: 'They are repaired automatically from the other copies. The disk may be failing.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesdamaged
-          dashboard: /d/estorajed-repair?viewPanel=30
+          dashboard: '/d/estorajed-repair?viewPanel=30&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedFilesVanished
         expr: |
@@ -360,7 +364,7 @@ groups:
           summary: 'Files vanished from {{ $labels.instance }}. Parts of folders affected: {{ $value }}.'
           description: 'Somebody, or something, changed the data directory.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedfilesvanished
-          dashboard: /d/estorajed-repair?viewPanel=32
+          dashboard: '/d/estorajed-repair?viewPanel=32&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedRepairBlocked
         expr: estorajed_repair_blocked_keys > 0
@@ -370,7 +374,7 @@ groups:
           summary: 'Damaged keys on {{ $labels.instance }} that cannot be repaired, as other copies are {{ $labels.cause }}: {{ $value }}.'
           description: 'Most likely these keys answer 503.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedrepairblocked
-          dashboard: /d/estorajed-repair?viewPanel=31
+          dashboard: '/d/estorajed-repair?viewPanel=31&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedCopiesDiffer
         expr: |
@@ -382,7 +386,7 @@ groups:
           summary: 'Copies have differed for 2 hours. Partitions that differ: {{ $value }}.'
           description: 'Reads are correct, as a majority answers them. But some copies are out of date.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesdiffer
-          dashboard: /d/estorajed-repair?viewPanel=11
+          dashboard: '/d/estorajed-repair?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedScrubOverdue
         expr: time() - (estorajed_store_scrub_due_timestamp_seconds != 0) > 86400
@@ -392,7 +396,7 @@ groups:
           summary: 'The scrub of {{ $labels.instance }} is {{ $value | humanizeDuration }} late.'
           description: 'Damage to files that nobody reads is found late, or not at all.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedscruboverdue
-          dashboard: /d/estorajed-store?viewPanel=40
+          dashboard: '/d/estorajed-store?viewPanel=40&var-job={{ $labels.job | urlquery }}'
 
       # The average also catches an index that is lost again soon after each build.
       - alert: EstorajedIndexUnusable
@@ -403,7 +407,7 @@ groups:
           summary: '{{ $labels.instance }} had a usable index of keys for {{ $value | humanizePercentage }} of the last 10 minutes.'
           description: 'This has lasted an hour. The node serves keys, but takes no part in lists. Lists and backups fail if too few other nodes answer.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedindexunusable
-          dashboard: /d/estorajed-store?viewPanel=70
+          dashboard: '/d/estorajed-store?viewPanel=70&var-job={{ $labels.job | urlquery }}'
 
   # The disk under the data directory.
   - name: estorajed-alerts-disk
@@ -415,7 +419,7 @@ groups:
           summary: '{{ $labels.instance }} takes no more writes, as its disk failed; it holds {{ $value }} keys.'
           description: 'The other nodes serve these keys. This node does not recover by itself.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedsyncfailed
-          dashboard: /d/estorajed-store?viewPanel=4
+          dashboard: '/d/estorajed-store?viewPanel=4&var-job={{ $labels.job | urlquery }}'
 
       # One full disk makes no request fail. This alert still pages: nodes hold equal shares of the data, so other disks
       # will soon be full too.
@@ -427,7 +431,7 @@ groups:
           summary: '{{ $labels.instance }} refuses writes, as its disk is full: {{ $value | humanize1024 }}B are left for deletes.'
           description: 'Once a majority of a key''s nodes is full, its writes answer 507. Reads and deletes go on.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajeddiskfull
-          dashboard: /d/estorajed-store?viewPanel=4
+          dashboard: '/d/estorajed-store?viewPanel=4&var-job={{ $labels.job | urlquery }}'
 
       # A few minutes of samples are too few for a prediction, so the rule requires a sample from an hour ago.
       - alert: EstorajedDiskLow
@@ -447,7 +451,7 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is left.'
           description: 'It is nearly full, or will be within a day. Then writes are refused.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajeddisklow
-          dashboard: /d/estorajed-store?viewPanel=10
+          dashboard: '/d/estorajed-store?viewPanel=10&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedInodesLow
         expr: |
@@ -466,7 +470,7 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the inodes of {{ $labels.instance }} are left.'
           description: 'Each key takes one. They are nearly used up, or will be within a day. Then writes are refused.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedinodeslow
-          dashboard: /d/estorajed-store?viewPanel=11
+          dashboard: '/d/estorajed-store?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedDiskSlow
         expr: |
@@ -478,7 +482,7 @@ groups:
           summary: 'One in a hundred syncs of the disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} or more.'
           description: 'Each write waits for such a sync at a majority of its nodes.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajeddiskslow
-          dashboard: /d/estorajed-store?viewPanel=20
+          dashboard: '/d/estorajed-store?viewPanel=20&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedJournalFull
         expr: estorajed_journal_size_bytes / estorajed_journal_limit_bytes > 0.95
@@ -488,7 +492,7 @@ groups:
           summary: 'The journal of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit; writes wait at the limit.'
           description: 'The disk does not keep up with the writes, or checkpoints fail.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedjournalfull
-          dashboard: /d/estorajed-store?viewPanel=22
+          dashboard: '/d/estorajed-store?viewPanel=22&var-job={{ $labels.job | urlquery }}'
 
   # etcd, membership and the ring. Keys are still served during these alerts.
   - name: estorajed-alerts-cluster
@@ -501,7 +505,7 @@ groups:
           summary: 'etcd has no quorum among its {{ $value }} voters.'
           description: 'Members and ring cannot change. Keys are served.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedetcdnoquorum
-          dashboard: /d/estorajed-cluster?viewPanel=20
+          dashboard: '/d/estorajed-cluster?viewPanel=20&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedEtcdFailed
         expr: estorajed_cluster_etcd_tries_total and on (job, instance) estorajed_cluster_etcd_failed == 1
@@ -511,7 +515,7 @@ groups:
           summary: 'The etcd of {{ $labels.instance }} does not run. Restart attempts: {{ $value }}.'
           description: 'The node serves keys and asks the other voters. One fewer voter is available for the quorum.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedetcdfailed
-          dashboard: /d/estorajed-cluster?viewPanel=30
+          dashboard: '/d/estorajed-cluster?viewPanel=30&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedEtcdFull
         expr: max by (job) (etcd_mvcc_db_total_size_in_bytes) and on (job) max by (job) (estorajed_cluster_etcd_full) == 1
@@ -521,7 +525,7 @@ groups:
           summary: 'etcd takes no changes, as its file of {{ $value | humanize1024 }}B reached the quota.'
           description: 'Members and ring cannot change. Keys are served. The leader''s node should have made room within seconds.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedetcdfull
-          dashboard: /d/estorajed-cluster?viewPanel=24
+          dashboard: '/d/estorajed-cluster?viewPanel=24&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedClusterNotFollowed
         expr: |
@@ -535,7 +539,7 @@ groups:
           summary: '{{ $labels.instance }} is cut off from etcd and uses epoch {{ $value }} of the ring.'
           description: 'It receives no membership or ring updates. Keys are served.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclusternotfollowed
-          dashboard: /d/estorajed-cluster?viewPanel=5
+          dashboard: '/d/estorajed-cluster?viewPanel=5&var-job={{ $labels.job | urlquery }}'
 
       # While partitions move, the ring epoch grows every few seconds. Nodes are scraped at different moments, so even
       # healthy nodes show different epochs. A node therefore counts as behind only if its epoch is lower than another
@@ -550,7 +554,7 @@ groups:
           summary: '{{ $labels.instance }} uses an older ring than others. Epochs behind: {{ $value }}.'
           description: 'It refuses to work with the other nodes on partitions that have moved since.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedepochsdiffer
-          dashboard: /d/estorajed-ring?viewPanel=23
+          dashboard: '/d/estorajed-ring?viewPanel=23&var-job={{ $labels.job | urlquery }}'
 
       # A move that is still copying data is not stuck: large partitions take hours, and longer under client load. Nodes
       # that are cut off from etcd are ignored, because they do not see moves finish.
@@ -566,7 +570,7 @@ groups:
           summary: 'A partition has been moving for {{ $value | humanizeDuration }}, and almost nothing is being copied.'
           description: 'Keys are served. Writes to partitions that move need a majority of the old and of the new nodes.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedmovestuck
-          dashboard: /d/estorajed-ring?viewPanel=38
+          dashboard: '/d/estorajed-ring?viewPanel=38&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedMovesHeld
         expr: |
@@ -581,7 +585,7 @@ groups:
           summary: 'Moves have been held for 2 hours. Partitions that wait for them: {{ $value }}.'
           description: 'Somebody paused or canceled all moves, and may have forgotten it. Keys are served.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedmovesheld
-          dashboard: /d/estorajed-ring?viewPanel=36
+          dashboard: '/d/estorajed-ring?viewPanel=36&var-job={{ $labels.job | urlquery }}'
 
       # Imbalance is expected while partitions move, so the alert stays silent then.
       - alert: EstorajedRingImbalanced
@@ -595,11 +599,22 @@ groups:
           summary: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the partitions that it should.'
           description: 'Partitions are not moving to match the weights and zones of the nodes.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedringimbalanced
-          dashboard: /d/estorajed-ring?viewPanel=10
+          dashboard: '/d/estorajed-ring?viewPanel=10&var-job={{ $labels.job | urlquery }}'
 
   # The trace collector and the load balancers.
   - name: estorajed-alerts-around
     rules:
+      # The value is 1 if a Caddy job belongs to a cluster, which the label cluster_job names. It is 0 for a Caddy that
+      # serves something else.
+      - record: estorajed:balancer_has_cluster:bool
+        expr: |
+          label_replace(
+            label_replace(group by (job) (last_over_time(up{job=~"estorajed.*"}[1d])), "job", "caddy$1", "job", "estorajed(.*)")
+              * on (job) group by (job) (last_over_time(up{job=~"caddy.*"}[1d]))
+              or 0 * group by (job) (last_over_time(up{job=~"caddy.*"}[1d])),
+            "cluster_job", "estorajed$1", "job", "caddy(.*)"
+          )
+
       - alert: EstorajedTracesLost
         expr: |
           sum by (job) (rate(estorajed_telemetry_spans_total{result=~"failed|dropped"}[15m]))
@@ -610,25 +625,28 @@ groups:
           summary: '{{ $value | humanizePercentage }} of the traces'' spans are lost.'
           description: 'The collector is unreachable or too slow. Requests are not affected.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedtraceslost
-          dashboard: /d/estorajed-runtime?viewPanel=21
+          dashboard: '/d/estorajed-runtime?viewPanel=21&var-job={{ $labels.job | urlquery }}'
 
       # A target discovered by DNS disappears when its balancer stops, so the rule considers all balancers seen in the
       # last day. A standalone node needs no balancer.
       - alert: EstorajedBalancerDown
         expr: |
-          sum by (job) (up{job=~"caddy.*"}) == 0
-            or (
-              0 * sum by (job) (last_over_time(up{job=~"caddy.*"}[1d]))
-                and on () max(estorajed_cluster_members) > 1
-                unless on (job) up{job=~"caddy.*"}
-            )
+          (
+            sum by (job) (up{job=~"caddy.*"}) == 0
+              or (
+                0 * sum by (job) (last_over_time(up{job=~"caddy.*"}[1d]))
+                  and on (job) label_replace(max by (job) (estorajed_cluster_members), "job", "caddy$1", "job", "estorajed(.*)") > 1
+                  unless on (job) up{job=~"caddy.*"}
+              )
+          )
+            unless on (job) estorajed:balancer_has_cluster:bool == 0
         for: 2m
         labels: {severity: page}
         annotations:
           summary: 'Clients get no connection. Balancers that answer: {{ $value }}.'
           description: 'The nodes may be healthy.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancerdown
-          dashboard: /d/estorajed-caddy?viewPanel=1
+          dashboard: '/d/estorajed-caddy?viewPanel=1&var-job={{ $labels.job | reReplaceAll "^caddy" "estorajed" | urlquery }}'
 
       # Fires for each balancer that was seen in the last day but does not answer now. The value is the number of
       # balancers that still answer. If none does, EstorajedBalancerDown fires.
@@ -637,48 +655,57 @@ groups:
           0 * sum by (job, instance) (last_over_time(up{job=~"caddy.*"}[1d]))
             + on (job) group_left () count by (job) (up{job=~"caddy.*"} == 1)
             unless on (job, instance) up{job=~"caddy.*"} == 1
+            unless on (job) estorajed:balancer_has_cluster:bool == 0
         for: 5m
         labels: {severity: ticket}
         annotations:
           summary: 'The balancer {{ $labels.instance }} is down. Balancers that still answer: {{ $value }}.'
           description: 'Clients that are sent to it get no connection. The others carry its load.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancermissing
-          dashboard: /d/estorajed-caddy?viewPanel=20
+          dashboard: '/d/estorajed-caddy?viewPanel=20&var-job={{ $labels.job | reReplaceAll "^caddy" "estorajed" | urlquery }}'
 
       - alert: EstorajedBalancerWithoutNodes
-        expr: sum by (job, instance) (caddy_reverse_proxy_upstreams_healthy) == 0
+        expr: |
+          sum by (job, instance) (caddy_reverse_proxy_upstreams_healthy{job=~"caddy.*"}) == 0
+            unless on (job) estorajed:balancer_has_cluster:bool == 0
         for: 1m
         labels: {severity: page}
         annotations:
           summary: 'The balancer {{ $labels.instance }} has {{ $value }} nodes to send requests to.'
           description: 'Clients get 503.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancerwithoutnodes
-          dashboard: /d/estorajed-caddy?viewPanel=12
+          dashboard: '/d/estorajed-caddy?viewPanel=12&var-job={{ $labels.job | reReplaceAll "^caddy" "estorajed" | urlquery }}'
 
       # The service level is measured at the nodes. If a node hangs, drops a connection or is unreachable, only the
       # balancer sees the failure. The nodes' own errors are subtracted, because EstorajedErrorsHigh reports those.
       - alert: EstorajedBalancerErrors
         expr: |
           (
-            sum by (job) (rate(caddy_http_request_duration_seconds_count{handler=~"subroute|reverse_proxy",code=~"5..",code!="501"}[5m]))
-              / (sum by (job) (rate(caddy_http_request_duration_seconds_count{handler=~"subroute|reverse_proxy"}[5m])) > 0)
-              - on () group_left () (max(estorajed:slo_errors:ratio_rate5m) or vector(0))
+            sum by (job) (rate(caddy_http_request_duration_seconds_count{job=~"caddy.*",handler=~"subroute|reverse_proxy",code=~"5..",code!="501"}[5m]))
+              / (sum by (job) (rate(caddy_http_request_duration_seconds_count{job=~"caddy.*",handler=~"subroute|reverse_proxy"}[5m])) > 0)
+              - on (job) (
+                label_replace(estorajed:slo_errors:ratio_rate5m{job=~"estorajed.*"}, "job", "caddy$1", "job", "estorajed(.*)")
+                  or 0 * group by (job) (caddy_http_request_duration_seconds_count{job=~"caddy.*"})
+              )
           ) > 0.0144
-            and sum by (job) (increase(caddy_http_request_duration_seconds_count{handler=~"subroute|reverse_proxy",code=~"5..",code!="501"}[5m])) > 10
+            and sum by (job) (increase(caddy_http_request_duration_seconds_count{job=~"caddy.*",handler=~"subroute|reverse_proxy",code=~"5..",code!="501"}[5m])) > 10
+            unless on (job) estorajed:balancer_has_cluster:bool == 0
         for: 5m
         labels: {severity: page}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests fail at the balancer, and not at the nodes.'
           description: 'Clients get 502, 503 or 504, as nodes hang, drop connections or cannot be reached.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancererrors
-          dashboard: /d/estorajed-caddy?viewPanel=10
+          dashboard: '/d/estorajed-caddy?viewPanel=10&var-job={{ $labels.job | reReplaceAll "^caddy" "estorajed" | urlquery }}'
 
       - alert: EstorajedBalancerLeavesOutNodes
-        expr: sum(estorajed_ready{job=~"estorajed.*"}) - count(max by (upstream) (caddy_reverse_proxy_upstreams_healthy) == 1) > 0
+        expr: |
+          label_replace(sum by (job) (estorajed_ready), "job", "caddy$1", "job", "estorajed(.*)")
+            - count by (job) (max by (job, upstream) (caddy_reverse_proxy_upstreams_healthy{job=~"caddy.*"}) == 1) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
           summary: 'Nodes that are ready, but get nothing from the balancer: {{ $value }}.'
           description: 'They are missing in its list, or it does not reach them.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancerleavesoutnodes
-          dashboard: /d/estorajed-caddy?viewPanel=2
+          dashboard: '/d/estorajed-caddy?viewPanel=2&var-job={{ $labels.job | reReplaceAll "^caddy" "estorajed" | urlquery }}'

@@ -1034,4 +1034,70 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 40m
         exp_samples:
-          - {labels: 'ALERTS{alertname="EstorajedBalancerLeavesOutNodes",alertstate="firing",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedBalancerLeavesOutNodes",alertstate="firing",job="caddy",severity="ticket"}', value: 1}
+
+  - name: "Of two healthy clusters, only one has a balancer."
+    interval: 1m
+    input_series:
+      - {series: 'up{job="estorajed-a",instance="node_1"}', values: '1x30'}
+      - {series: 'up{job="estorajed-b",instance="node_1"}', values: '1x30'}
+      - {series: 'up{job="caddy-a",instance="balancer"}', values: '1x30'}
+      - {series: 'estorajed_ready{job="estorajed-a",instance="node_1"}', values: '1x30'}
+      - {series: 'estorajed_ready{job="estorajed-b",instance="node_1"}', values: '1x30'}
+      - {series: 'caddy_reverse_proxy_upstreams_healthy{job="caddy-a",instance="balancer",upstream="10.0.0.1:8000"}', values: '1x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 25m, exp_samples: []}
+
+  - name: "Caddies that serve something else fail, whatever their jobs are called."
+    interval: 1m
+    input_series:
+      - {series: 'up{job="estorajed-a",instance="node_1"}', values: '1x30'}
+      - {series: 'estorajed_cluster_members{job="estorajed-a",instance="node_1"}', values: '3x30'}
+      - {series: 'up{job="caddy",instance="www_1"}', values: '1x30'}
+      - {series: 'up{job="caddy",instance="www_2"}', values: '0x30'}
+      - {series: 'up{job="caddy-blog",instance="blog"}', values: '0x30'}
+      - {series: 'up{job="caddy-wiki",instance="wiki"}', values: '1x5 stale'}
+      - {series: 'up{job="website",instance="www"}', values: '1x30'}
+      - {series: 'caddy_reverse_proxy_upstreams_healthy{job="caddy",instance="www_1",upstream="php:9000"}', values: '0x30'}
+      - {series: 'caddy_reverse_proxy_upstreams_healthy{job="website",instance="www",upstream="php:9000"}', values: '0x30'}
+      - {series: 'caddy_http_request_duration_seconds_count{job="caddy",instance="www_1",handler="subroute",code="502"}', values: '0+60x30'}
+      - {series: 'caddy_http_request_duration_seconds_count{job="website",instance="www",handler="subroute",code="502"}', values: '0+60x30'}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 25m, exp_samples: []}
+
+  - name: "The targets of one of two clusters vanish."
+    interval: 1m
+    input_series:
+      - {series: 'up{job="estorajed-a",instance="node_1"}', values: '1x40'}
+      - {series: 'up{job="estorajed-b",instance="node_1"}', values: '1x10 stale'}
+    alert_rule_test:
+      - eval_time: 35m
+        alertname: EstorajedNothingScraped
+        exp_alerts:
+          - exp_labels: {job: estorajed-b, severity: page}
+            exp_annotations:
+              summary: 'Prometheus gets metrics from 0 nodes: all are down, or it does not reach them.'
+              description: 'No other alert of the cluster can fire meanwhile.'
+              runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednothingscraped
+              dashboard: /d/estorajed-cluster?viewPanel=10&var-job=estorajed-b
+
+  - name: "The balancer of one cluster fails 10 % of the requests, while the nodes of another fail 20 %."
+    interval: 1m
+    input_series:
+      - {series: 'up{job="estorajed-a",instance="node_1"}', values: '1x30'}
+      - {series: 'up{job="estorajed-b",instance="node_1"}', values: '1x30'}
+      - {series: 'up{job="caddy-a",instance="balancer"}', values: '1x30'}
+      - {series: 'caddy_http_request_duration_seconds_count{job="caddy-a",instance="balancer",handler="subroute",code="502"}', values: '0+100x30'}
+      - {series: 'caddy_http_request_duration_seconds_count{job="caddy-a",instance="balancer",handler="subroute",code="200"}', values: '0+900x30'}
+      - {series: 'estorajed_http_requests_total{job="estorajed-b",instance="node_1",route="/{key}",code="503"}', values: '0+2x30'}
+      - {series: 'estorajed_http_requests_total{job="estorajed-b",instance="node_1",route="/{key}",code="200"}', values: '0+8x30'}
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: EstorajedBalancerErrors
+        exp_alerts:
+          - exp_labels: {job: caddy-a, severity: page}
+            exp_annotations:
+              summary: '10% of the requests fail at the balancer, and not at the nodes.'
+              description: 'Clients get 502, 503 or 504, as nodes hang, drop connections or cannot be reached.'
+              runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancererrors
+              dashboard: /d/estorajed-caddy?viewPanel=10&var-job=estorajed-a

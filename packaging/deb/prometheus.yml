@@ -2,8 +2,6 @@
 # names of the jobs, and on 'instance' being the node's name, which other nodes report in the label 'peer'.
 global:
   scrape_interval: 15s
-  # Only Prometheus 3 has this setting. Dashboards read the classic buckets, which native histograms would replace.
-  always_scrape_classic_histograms: true
 
 rule_files: [/usr/share/estorajed/prometheus/rules.yml]
 
@@ -19,7 +17,8 @@ scrape_configs:
       - {targets: ["10.0.0.2:8000"], labels: {instance: node_2}}
       - {targets: ["10.0.0.3:8000"], labels: {instance: node_3}}
 
-  # Caddy serves metrics only if BALANCER_ADMIN is set.
+  # Caddy serves metrics only if BALANCER_ADMIN is set. The two jobs belong together by their names: for a second
+  # cluster, or beside another Caddy, use names such as estorajed-shop and caddy-shop.
   - job_name: caddy
     static_configs:
       - {targets: ["10.0.0.9:2019"], labels: {instance: caddy}}

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -158,5 +159,22 @@ func TestPrometheusAndCaddyListTheSameNodes(t *testing.T) {
 	}
 	if !maps.Equal(scraped, balanced) {
 		t.Errorf("Prometheus scrapes %v, Caddy uses %v; want the same nodes", scraped, balanced)
+	}
+}
+
+// The tests run the programs that the Makefile builds, so only those versions are known to work together.
+func TestImagesHaveTheVersionsThatTheTestsRun(t *testing.T) {
+	makefile, err := os.ReadFile(filepath.Join(repoRoot, "Makefile"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, pattern := range map[string]string{
+		"caddy": `CADDY +:= v([\d.]+)`, "prometheus": `version\.Version=([\d.]+)`, "jaeger": `latestVersion=v([\d.]+)`,
+	} {
+		built := regexp.MustCompile(pattern).FindSubmatch(makefile)
+		_, tag, _ := strings.Cut(services(t)[name].Image, ":")
+		if built == nil || strings.TrimPrefix(tag, "v") != string(built[1]) {
+			t.Errorf("docker-compose.yml pins %s %s, but the Makefile has %q", name, tag, built)
+		}
 	}
 }

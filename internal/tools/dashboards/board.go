@@ -131,6 +131,8 @@ func sharedVariables() []cog.Builder[dashboard.VariableModel] {
 		dashboard.NewDatasourceVariableBuilder("datasource").Label("Prometheus").Type("prometheus"),
 		labelValuesVariable("job", "Cluster", "estorajed_build_info", "job").
 			Description("The job under which Prometheus scrapes the nodes of one cluster."),
+		labelValuesVariable("balancer_job", "Balancer job", `estorajed:balancer_has_cluster:bool{cluster_job=~"$job"}`, "job").
+			Description("The job under which Prometheus scrapes the balancers of this cluster.").Hide(dashboard.VariableHideHideVariable),
 		labelValuesVariable("instance", "Node", `estorajed_build_info{job=~"$job"}`, "instance").
 			Description("The nodes to compare. Panels about the whole cluster ignore this selection.").
 			Multi(true).IncludeAll(true).
@@ -151,10 +153,13 @@ func stringArray(values ...string) dashboard.StringOrArrayOfString {
 	return dashboard.StringOrArrayOfString{ArrayOfString: values}
 }
 
-// restarted selects the nodes that started within the last minute. The changes() term works even if the node's clock is
-// wrong, but needs a sample from before the restart. The time() term catches a node that was down so long that the
-// last minute has no such sample.
-const restarted = `changes(estorajed_start_timestamp_seconds{$cluster}[1m]) > 0 or time() - estorajed_start_timestamp_seconds{$cluster} < 60`
+// restarted selects the nodes that started within the last minute. The first term works even if the node's clock is
+// wrong, but needs a sample from before the restart. The time() term catches a node that has no such sample.
+const restarted = `estorajed_start_timestamp_seconds{$cluster} != last_over_time(estorajed_start_timestamp_seconds{$cluster}[1h] offset 1m) ` +
+	`or time() - estorajed_start_timestamp_seconds{$cluster} < 60`
+
+// ringChanged has a value for a minute after the ring has changed. changes() would need two samples within that minute.
+const ringChanged = `max(estorajed_ring_epoch{$cluster}) > max(estorajed_ring_epoch{$cluster} offset 1m)`
 
 // newVersion selects the nodes whose version has appeared within the last minute. A version also reappears when a node
 // returns from an outage. The second "unless" excludes this case: it drops a node that was seen earlier in the last 24
@@ -171,7 +176,7 @@ func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 	return []cog.Builder[dashboard.AnnotationQuery]{
 		annotation("Alerts", "red", "{{alertname}} {{instance}}", firingAlerts),
 		annotation("Restarts", "orange", "{{instance}} was started", restarted),
-		annotation("Ring changes", "blue", "the ring changed", `max(changes(estorajed_ring_epoch{$cluster}[1m])) > 0`),
+		annotation("Ring changes", "blue", "the ring changed", ringChanged),
 		annotation("Versions", "purple", "{{instance}} runs {{version}}", newVersion),
 	}
 }

@@ -8,7 +8,7 @@ import (
 
 func caddyBoard() board {
 	const (
-		instanceMatcher = `instance=~"$balancer"`
+		instanceMatcher = `job=~"$balancer_job",instance=~"$balancer"`
 		// Caddy counts a request once in each nested handler. To count it only once, select the outermost handler,
 		// which is subroute or reverse_proxy.
 		requestMatchers = instanceMatcher + `,handler=~"subroute|reverse_proxy"`
@@ -18,14 +18,14 @@ func caddyBoard() board {
 		title:       "Caddy",
 		description: "How the load balancer answers clients, and which nodes it uses.",
 		variables: []cog.Builder[dashboard.VariableModel]{
-			labelValuesVariable("balancer", "Balancer", "caddy_http_requests_in_flight", "instance").Description("The Caddy instances to compare.").
+			labelValuesVariable("balancer", "Balancer", `caddy_http_requests_in_flight{job=~"$balancer_job"}`, "instance").Description("The Caddy instances to compare.").
 				Multi(true).IncludeAll(true).Current(dashboard.VariableOption{Text: stringArray("All"), Value: stringArray("$__all")}),
 		},
 		sections: []section{
 			{panels: panels{
 				statPanel(1, "Nodes in use", units.Short,
 					"Nodes that the balancer sends requests to. Normal: all ready nodes. If not, the balancer cannot reach some nodes, or their /_ready returns 503. See EstorajedBalancerLeavesOutNodes in the runbook.",
-					instantQuery("", `min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`}))`)).Thresholds(baseColour("red", threshold{1, "transparent"})),
+					instantQuery("", `min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`}))`)).Thresholds(colourBelow("red", threshold{1, "transparent"})),
 				statPanel(2, "Ready, but not in use", units.Short,
 					"Ready nodes that the balancer does not use. Normal: 0. Any nodes counted here are missing from the balancer's list, or the balancer cannot reach them. See EstorajedBalancerLeavesOutNodes in the runbook.",
 					instantQuery("", `clamp_min(sum(estorajed_ready{$cluster}) - min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`})), 0)`)).Thresholds(warnAt(threshold{1, "orange"})),

@@ -139,9 +139,9 @@ func TestExpressionsAreWellFormed(t *testing.T) {
 				if isCounter && !hasRange {
 					fail(s.Name + " is a counter, but is used without a range function such as rate")
 				}
-				hasTargetMatcher := slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == "job" || m.Name == "instance" })
-				if !hasTargetMatcher && s.Name != "ALERTS" && !strings.HasPrefix(panel.Title, "variable ") {
-					fail(s.Name + " has no job or instance matcher, so it selects all clusters")
+				hasTargetMatcher := slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == "job" })
+				if !hasTargetMatcher && !strings.HasPrefix(panel.Title, "variable ") {
+					fail(s.Name + " has no job matcher, so it selects all clusters")
 				}
 				return nil
 			})
@@ -163,7 +163,7 @@ func TestRatesUseTheIntervalOfTheGraph(t *testing.T) {
 }
 
 func TestVariablesAreDefined(t *testing.T) {
-	builtIn := []string{"__rate_interval", "__interval", "__range", "__value", "__url_time_range"}
+	builtIn := []string{"__rate_interval", "__interval", "__range", "__value", "__field", "__url_time_range"}
 	for _, d := range All() {
 		text, err := JSON(d)
 		if err != nil {

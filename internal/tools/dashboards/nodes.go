@@ -61,16 +61,27 @@ type column struct {
 	states            *dashboard.ValueMapping // maps values to the coloured text that the cell shows
 }
 
+// orNaN gives a column a value for each node. Grafana would drop the column of a query without any data.
+const orNaN = ` or NaN * max by (instance) (up{$nodes})`
+
+// nanMapping shows the values from orNaN like missing ones.
+func nanMapping() dashboard.ValueMapping {
+	m := dashboard.NewSpecialValueMap()
+	m.Options.Match = dashboard.SpecialValueMatchNullAndNan
+	m.Options.Result = dashboard.ValueMappingResult{Text: new("no data"), Color: new("transparent")}
+	return dashboard.ValueMapping{SpecialValueMap: m}
+}
+
 // nodeTable returns a table with one row for each node. Each expression must return one value per instance.
 func nodeTable(id uint32, title, description string, cols ...column) *table.PanelBuilder {
 	p := table.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(gridColumns).Height(7).
 		Thresholds(warnAt()).
-		NoValue("no data").
+		NoValue("no data").Mappings([]dashboard.ValueMapping{nanMapping()}).
 		SortBy([]cog.Builder[common.TableSortByFieldState]{common.NewTableSortByFieldStateBuilder().DisplayName("Node")})
 	names, order := map[string]string{"instance": "Node"}, map[string]int{"instance": 0}
 	for i, c := range cols {
-		p.WithTarget(instantQuery("", c.expr).Format(prometheus.PromQueryFormatTable))
+		p.WithTarget(instantQuery("", c.expr+orNaN).Format(prometheus.PromQueryFormatTable))
 		value := "Value #" + refID(i)
 		names[value], order[value] = c.title, i+1
 		properties := []dashboard.DynamicConfigValue{{Id: "unit", Value: c.unit}, {Id: "decimals", Value: 1}}
@@ -83,7 +94,7 @@ func nodeTable(id uint32, title, description string, cols ...column) *table.Pane
 				dashboard.DynamicConfigValue{Id: "thresholds", Value: must(warnAt(c.thresholds...).Build())})
 		}
 		if c.states != nil {
-			properties = append(properties, dashboard.DynamicConfigValue{Id: "mappings", Value: []dashboard.ValueMapping{*c.states}})
+			properties = append(properties, dashboard.DynamicConfigValue{Id: "mappings", Value: []dashboard.ValueMapping{*c.states, nanMapping()}})
 		}
 		p.OverrideByName(c.title, properties)
 	}

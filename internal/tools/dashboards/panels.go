@@ -36,9 +36,9 @@ const byNode = "{{instance}}"
 // metrics, because the true value is then unknown.
 const orZero = ` or 0 * max(estorajed_ready{$cluster})`
 
-// firingAlerts selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus
-// server may also have unrelated alerts.
-const firingAlerts = `ALERTS{alertstate="firing",alertname=~"Estorajed.+"}`
+// firingAlerts selects the firing alerts of the cluster and its balancers. It filters by name, because the Prometheus
+// server may also have unrelated alerts. The alert that Prometheus knows no cluster at all has no job.
+const firingAlerts = `ALERTS{alertstate="firing",alertname=~"Estorajed.+",job=~"$job|$balancer_job|"}`
 
 // query returns a range query, evaluated over the dashboard's time range. The legend may contain labels, such as
 // {{instance}}.
@@ -47,6 +47,7 @@ func query(legend, expr string) target {
 }
 
 // exemplarQuery returns a range query that also shows exemplars, which are dots that link to traces in Jaeger.
+// Grafana fetches them only for a panel's first query on a histogram.
 func exemplarQuery(legend, expr string) target { return query(legend, expr).Exemplar(true) }
 
 // instantQuery returns a query that is evaluated only once, at the end of the dashboard's time range.
@@ -123,7 +124,14 @@ func barGauge(id uint32, title, unit, description string, targets ...target) *ba
 		ReduceOptions(common.NewReduceDataOptionsBuilder().Calcs([]string{"lastNotNull"})).
 		Thresholds(baseColour("blue")).
 		NoValue("no data")
-	for _, t := range targets {
+	for i, t := range targets {
+		// Grafana hides the name of a single bar, unless it has a display name.
+		name := strings.NewReplacer("{{", "${__field.labels.", "}}", "}").Replace(*must(t.Build()).LegendFormat)
+		if len(targets) == 1 {
+			p.DisplayName(name)
+		} else {
+			p.OverrideByQuery(refID(i), []dashboard.DynamicConfigValue{{Id: "displayName", Value: name}})
+		}
 		p.WithTarget(t)
 	}
 	return p
@@ -168,6 +176,7 @@ func timeline(id uint32, title, description string, states dashboard.ValueMappin
 	p := statetimeline.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(half).Height(8).
 		Mappings([]dashboard.ValueMapping{states}).
+		ColorScheme(dashboard.NewFieldColorBuilder().Mode(dashboard.FieldColorModeIdFixed).FixedColor("gray")). // colours by thresholds would override the mappings
 		Thresholds(warnAt()).
 		ShowValue(common.VisibilityModeNever).
 		Legend(common.NewVizLegendOptionsBuilder().ShowLegend(true).DisplayMode(common.LegendDisplayModeList).Placement(common.LegendPlacementBottom)).
@@ -187,6 +196,15 @@ type threshold struct {
 // warnAt returns thresholds with no colour below the first step, so that colour appears only when action is needed.
 func warnAt(steps ...threshold) cog.Builder[dashboard.ThresholdsConfig] {
 	return baseColour("transparent", steps...)
+}
+
+// lowestValue is below every value that a panel shows.
+const lowestValue = -1e6
+
+// colourBelow returns thresholds with the given colour below the first step. "No data" takes the base colour, so the
+// base stays transparent.
+func colourBelow(colour string, steps ...threshold) cog.Builder[dashboard.ThresholdsConfig] {
+	return warnAt(append([]threshold{{lowestValue, colour}}, steps...)...)
 }
 
 func baseColour(base string, steps ...threshold) cog.Builder[dashboard.ThresholdsConfig] {

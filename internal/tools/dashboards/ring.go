@@ -56,7 +56,7 @@ func ringBoard() board {
 			{title: "Node comparison", panels: panels{
 				barGauge(10, "Partitions, % of target", units.PercentUnit,
 					"Partitions that a node holds, relative to its target share, which depends on its weight and zone. Normal: 90 to 110 %. If not, partitions have yet to move; the section 'Rebalancing' shows the progress.",
-					instantQuery(byNode, held+" / "+expected)).Max(1.5).Thresholds(baseColour("orange", threshold{0.9, "blue"}, threshold{1.1, "orange"})),
+					instantQuery(byNode, held+" / "+expected)).Max(1.5).Thresholds(colourBelow("orange", threshold{0.9, "blue"}, threshold{1.1, "orange"})),
 				barGauge(11, "Store operations", units.OpsPerSecond,
 					"Reads and writes of copies at each node. Normal: proportional to the nodes' weights. If not, a few keys receive most of the requests. If requests are slow, change the clients to spread them over more keys.",
 					instantQuery(byNode, rate("estorajed_store_ops_total", "$nodes", "instance"))),

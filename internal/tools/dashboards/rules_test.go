@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/prometheus/promql/parser"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/estorajed/estorajed/internal/tools/promql"
@@ -102,7 +103,10 @@ func TestAlertsLinkToTheRunbook(t *testing.T) {
 		if section, _, _ = strings.Cut(section, "\n##"); !strings.Contains(section, "\n\n    ") {
 			t.Errorf("%s has no command to paste in its section of the runbook", a.Name)
 		}
-		link := a.Annotations["dashboard"]
+		link, job, _ := strings.Cut(a.Annotations["dashboard"], "&var-job=")
+		if !strings.HasPrefix(job, "{{ $labels.job ") {
+			t.Errorf("%s: the link to the dashboard does not select the alert's cluster", a.Name)
+		}
 		if !slices.ContainsFunc(Panels(), func(p Panel) bool { return p.ID > 0 && link == fmt.Sprintf("/d/%s?viewPanel=%d", p.Dashboard, p.ID) }) {
 			t.Errorf("%s: there is no panel %s", a.Name, link)
 		}
@@ -160,6 +164,44 @@ func TestRulesUseExistingMetrics(t *testing.T) {
 			if err := promql.Check(in.Series); err != nil {
 				t.Errorf("the test %q: %v", s.Name, err)
 			}
+		}
+	}
+}
+
+func TestRulesKeepClustersApart(t *testing.T) {
+	all, _ := loadRules(t)
+	for _, expr := range all {
+		tree, err := promql.Parse(expr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		parser.Inspect(tree, func(node parser.Node, _ []parser.Node) error {
+			keepsJob := true
+			switch node := node.(type) {
+			case *parser.AggregateExpr:
+				keepsJob = slices.Contains(node.Grouping, "job") != node.Without
+			case *parser.BinaryExpr:
+				m := node.VectorMatching
+				keepsJob = m == nil || slices.Contains(m.MatchingLabels, "job") == m.On
+			case *parser.VectorSelector:
+				keepsJob = !strings.HasPrefix(node.Name, "caddy_") || strings.Contains(node.String(), `job=~"caddy.*"`)
+			}
+			if !keepsJob {
+				t.Errorf("%s mixes jobs, in %s", node, expr)
+			}
+			return nil
+		})
+	}
+}
+
+func TestInhibitRulesKeepClustersApart(t *testing.T) {
+	text, err := os.ReadFile(runbookPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, rule := range strings.Split(string(text), "- source_matchers:")[1:] {
+		if !strings.Contains(rule, "equal: [job") && strings.Count(rule, `job="`) < 2 {
+			t.Errorf("this rule lets one cluster suppress the alerts of another:%s", rule)
 		}
 	}
 }

@@ -12,11 +12,11 @@ func storeBoard() board {
 				namedStatPanel(1, "Lowest free disk space", units.PercentUnit,
 					"Space left on the fullest node before it refuses writes. Normal: above 10 %. If not, delete keys, or grow the disk.",
 					instantQuery(byNode, `bottomk(1, clamp_min(estorajed_disk_free_bytes{$nodes} - estorajed_disk_reserve_bytes{$nodes}, 0) / estorajed_disk_size_bytes{$nodes})`)).
-					Decimals(0).Thresholds(baseColour("red", threshold{0.05, "orange"}, threshold{0.1, "transparent"})),
+					Decimals(0).Thresholds(colourBelow("red", threshold{0.05, "orange"}, threshold{0.1, "transparent"})),
 				namedStatPanel(2, "Lowest free inodes", units.PercentUnit,
 					"Each key uses one inode, so with small values a disk runs out of inodes before it runs out of space. Normal: above 10 %. If not, delete keys, or recreate the file system with more inodes.",
 					instantQuery(byNode, `bottomk(1, clamp_min(estorajed_disk_free_inodes{$nodes} - estorajed_disk_reserve_inodes{$nodes}, 0) / (estorajed_disk_inodes{$nodes} > 0))`)).
-					Decimals(0).Thresholds(baseColour("red", threshold{0.05, "orange"}, threshold{0.1, "transparent"})).NoValue("no limit"),
+					Decimals(0).Thresholds(colourBelow("red", threshold{0.05, "orange"}, threshold{0.1, "transparent"})).NoValue("no limit"),
 				namedStatPanel(3, "Slowest disk", units.Seconds,
 					"The p99 of journal sync time on the slowest node. Every write waits for a sync on a majority of its replicas. Normal: below 100 ms. If not, the disk is too slow, too busy, or dying. See EstorajedDiskSlow in the runbook.",
 					instantQuery(byNode, `topk(1, histogram_quantile(0.99, sum by (instance, le) (rate(estorajed_journal_sync_duration_seconds_bucket{$nodes}[5m]))) > 0)`)).
