@@ -40,8 +40,9 @@ func layers() map[string][]string {
 		"cluster":       {"exclusive", "ring", "security"},
 		"datadir":       {"exclusive", "ring"},
 		"exclusive":     {},
-		"security":      {"socket"},
+		"security":      {"socket", "textfile"},
 		"socket":        {},
+		"textfile":      {},
 		// services: the logic; each service reaches the mechanisms only through interfaces of its own
 		"replica":     {"key", "ring", "register", "inventory"},
 		"listing":     {"key", "ring", "register", "inventory"},
@@ -58,8 +59,8 @@ func layers() map[string][]string {
 		// entry: the command line
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "key"},
-		"config":  {"ring"},
-		"cli":     {"archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
+		"config":  {"ring", "textfile"},
+		"cli":     {"archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry", "textfile"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

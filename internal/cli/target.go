@@ -20,6 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // addressSettings are the settings that say where a node listens.
@@ -192,7 +193,7 @@ func readCAs(path string) (*x509.CertPool, error) {
 	}
 	cas := x509.NewCertPool()
 	text, err := config.ReadFile(path)
-	if err == nil && !cas.AppendCertsFromPEM([]byte(config.DecodeText(text))) {
+	if err == nil && !cas.AppendCertsFromPEM([]byte(textfile.Decode(text))) {
 		err = errors.New("it has no certificate in PEM format; give the cluster's ca.crt")
 	}
 	if err != nil {

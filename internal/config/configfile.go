@@ -1,8 +1,6 @@
 package config
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,10 +10,11 @@ import (
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // fromFile reads the YAML file that -config names. Each line sets one flag, written without its leading dash.
@@ -34,7 +33,7 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 	if err != nil {
 		return nil, path.WrapError(err)
 	}
-	text := DecodeText(b)
+	text := textfile.Decode(b)
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	var document, extra yaml.Node
 	syntaxError := func(err error) error { // replaces err with findMistake's clearer message, if there is one
@@ -83,30 +82,6 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 		found[name] = Setting{Name: name, Text: pair[1].Value, From: location, rank: rankFile}
 	}
 	return found, nil
-}
-
-// DecodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and
-// any line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
-func DecodeText(b []byte) string {
-	littleEndian, bigEndian := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
-	// Detect UTF-16 without a byte-order mark. Settings are ASCII text, so in UTF-16 every second byte is zero.
-	if len(b) >= 2 && !littleEndian && !bigEndian {
-		littleEndian, bigEndian = b[0] != 0 && b[1] == 0, b[0] == 0 && b[1] != 0
-	}
-	text := string(b)
-	if littleEndian || bigEndian {
-		var units []uint16
-		for pair := range slices.Chunk(b[:len(b)/2*2], 2) {
-			if littleEndian {
-				units = append(units, binary.LittleEndian.Uint16(pair))
-			} else {
-				units = append(units, binary.BigEndian.Uint16(pair))
-			}
-		}
-		text = string(utf16.Decode(units))
-	}
-	text = strings.ToValidUTF8(text, string(utf8.RuneError))
-	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
 }
 
 // findMistake looks for common typing and copy-paste mistakes. It returns the first line with such a mistake, and says
