@@ -240,13 +240,13 @@ func (m *machine) eventually(check func() error) {
 	}
 }
 
-// waitForState waits until systemd reports the given state for the unit.
-func (m *machine) waitForState(state string) {
+// waitUntilServing waits until the node tells systemd that it serves. A node that waits for others is active, too.
+func (m *machine) waitUntilServing() {
 	m.t.Helper()
 	m.eventually(func() error {
-		if got, _ := m.tryRun("systemctl", "is-active", "estorajed"); got != state {
+		if m.property("ActiveState") != "active" || !strings.HasPrefix(m.property("StatusText"), "serving") {
 			status, _ := m.tryRun("systemctl", "status", "--no-pager", "--full", "estorajed")
-			return fmt.Errorf("%s is %s, want %s:\n%s", m.name(), got, state, status)
+			return fmt.Errorf("%s does not serve:\n%s", m.name(), status)
 		}
 		return nil
 	})

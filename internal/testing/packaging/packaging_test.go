@@ -59,7 +59,8 @@ func TestPackageLifecycle(t *testing.T) {
 		{"systemd restarts a killed or hanging node", c.testAutomaticRestart},
 		{"the cluster survives a power failure of one machine", c.testPowerFailure},
 		{"an upgrade fails no request", c.testUpgrade},
-		{"apt waits at most a minute for a node without a majority", c.testUpgradeWithoutMajority},
+		{"apt does not wait long for a node without a majority", c.testUpgradeWithoutMajority},
+		{"the package respects the administrator's choices", c.testLocalPolicy},
 		{"certificates and tokens can be passed as systemd credentials", c.testCredentials},
 		{"only a purge removes data and configuration", c.testPurge},
 	} {
@@ -105,7 +106,7 @@ func (c cluster) testInstall() {
 }
 
 // enable enables and starts a node's unit. The command runs in the background, because without --no-block it returns
-// only when the node is ready.
+// only when the node serves, or has waited for some seconds.
 func (m *machine) enable() {
 	m.background.Go(func() {
 		if out, err := m.tryRun("systemctl", "enable", "--now", "estorajed"); err != nil {
@@ -128,7 +129,8 @@ func (c cluster) testFormation() {
 	first.enable()
 	second.testFailedStart(func() { second.configure("port", "none") }, func() { second.configure("port", "8000") })
 	first.waitForStatusNaming(last.name())
-	if out := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(out, "not ready yet: ") { // dpkg does not wait for a node that was already unready
+	first.run("systemctl", "start", "estorajed") // it returns although the node still waits, as a boot must
+	if out := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(out, "not ready yet: ") {
 		c.t.Errorf("dpkg does not report that the node is not ready:\n%s", out)
 	}
 	first.waitForStatusNaming(last.name())
@@ -139,7 +141,7 @@ func (c cluster) testFormation() {
 	}
 	last.testFailedStart(changeAddress("delete"), changeAddress("add"))
 	for _, m := range c.machines {
-		m.waitForState("active")
+		m.waitUntilServing()
 	}
 	if err := first.put("greeting", "hello"); err != nil {
 		c.t.Fatal(err)
@@ -168,7 +170,7 @@ func (m *machine) testFailedStart(breakIt, repair func()) {
 func (m *machine) waitForStatusNaming(other string) {
 	m.t.Helper()
 	m.eventually(func() error {
-		status, _ := m.tryRun("systemctl", "status", "--no-pager", "--full", "estorajed") // its exit code is 3 until the node is ready
+		status, _ := m.tryRun("systemctl", "status", "--no-pager", "--full", "estorajed") // its exit code is 3 during the start
 		if !regexp.MustCompile(`(?m)^\s*Status: .*` + other).MatchString(status) {
 			return fmt.Errorf("the status of %s does not name the missing node %s:\n%s", m.name(), other, status)
 		}
@@ -254,7 +256,7 @@ func (c cluster) testAutomaticRestart() {
 			}
 			return nil
 		})
-		m.waitForState("active")
+		m.waitUntilServing()
 	}
 	m.run("rm", "/run/systemd/system/estorajed.service.d/short.conf")
 	m.run("systemctl", "daemon-reload")
@@ -273,7 +275,7 @@ func (c cluster) testPowerFailure() {
 		}
 	}
 	victim.boot()
-	victim.waitForState("active")
+	victim.waitUntilServing()
 	if err := victim.expect("without-node_3/0", "there"); err != nil {
 		c.t.Error(err)
 	}
@@ -319,9 +321,8 @@ func (c cluster) testUpgrade() {
 	}
 }
 
-// testUpgradeWithoutMajority upgrades a node that cannot reach a majority, so apt waits a minute for it to become
-// ready. The test uses that minute for two more checks. On the second machine, systemd's watchdog must restart a node
-// that hangs. On the third machine, the removed package is installed again.
+// testUpgradeWithoutMajority upgrades a node that cannot reach a majority. On the second machine, systemd's watchdog must
+// restart a node that hangs. On the third machine, the package is removed, and installed again afterwards.
 func (c cluster) testUpgradeWithoutMajority() {
 	upgraded, hanging, removed := c.machines[0], c.machines[1], c.machines[2]
 	removed.run("apt-get", "remove", "-q", "-y", "estorajed")
@@ -334,7 +335,6 @@ func (c cluster) testUpgradeWithoutMajority() {
 	var err error
 	began, command := time.Now(), upgraded.prepareInstall(newVersion)
 	upgraded.background.Go(func() { out, err = upgraded.tryRun(command...) })
-	c.testReinstall(removed)
 	hanging.eventually(func() error {
 		if got := hanging.property("NRestarts"); got == restarts {
 			return errors.New("the watchdog has not restarted the hanging node")
@@ -346,9 +346,9 @@ func (c cluster) testUpgradeWithoutMajority() {
 		c.t.Errorf("apt returned after %v with error %v; want it to succeed within 90s and name the missing nodes\n%s", took, err, out)
 	}
 	mustRun(c.t, "ip", "link", "set", hanging.interfaceName(), "up")
-	removed.enable()
+	c.testReinstall(removed)
 	for _, m := range c.machines {
-		m.waitForState("active")
+		m.waitUntilServing()
 		if err := m.expect("greeting", "hello"); err != nil {
 			c.t.Error(err)
 		}
@@ -371,7 +371,7 @@ func (m *machine) testTraceOfFailedRequest() {
 	})
 }
 
-// testReinstall installs a removed package again. Data and configuration must be as before, and nothing must start.
+// testReinstall installs a removed package again. Data and configuration must be as before, and the node must run.
 func (c cluster) testReinstall(m *machine) {
 	c.t.Helper()
 	before := m.read(configPath)
@@ -379,11 +379,27 @@ func (c cluster) testReinstall(m *machine) {
 		c.t.Error("apt remove has deleted the data")
 	}
 	m.install(newVersion)
-	if state := m.property("ActiveState"); state != "inactive" {
-		c.t.Errorf("the node is %s after the reinstall, want inactive", state)
+	if state := m.property("ActiveState"); state != "active" || m.property("UnitFileState") != "enabled" {
+		c.t.Errorf("the node is %s and %s after the reinstall, want active and enabled", state, m.property("UnitFileState"))
 	}
 	if after := m.read(configPath); after != before {
 		c.t.Errorf("remove and install have changed the configuration to:\n%s", after)
+	}
+}
+
+func (c cluster) testLocalPolicy() {
+	m := c.machines[0]
+	const tokens, policy = "/etc/estorajed/tokens.yaml", "/usr/sbin/policy-rc.d"
+	m.run("sh", "-c", "chown root "+tokens+" && chmod 640 "+tokens+" && printf '#!/bin/sh\\nexit 101\\n' >"+policy+" && chmod +x "+policy)
+	pid := m.property("MainPID")
+	m.run("dpkg", "--install", "/root/estorajed.deb")
+	m.run("rm", policy)
+	if got := m.property("MainPID"); got != pid {
+		c.t.Errorf("the node was restarted as process %s, although policy-rc.d forbids it", got)
+	}
+	m.run("systemd-tmpfiles", "--create", "estorajed.conf") // as at each boot
+	if got := m.run("stat", "-c", "%U %a", tokens); got != "root 640" {
+		c.t.Errorf("the token file has become %q, want root 640", got)
 	}
 }
 
