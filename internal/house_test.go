@@ -60,7 +60,7 @@ func layers() map[string][]string {
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "key"},
 		"config":  {"ring", "textfile"},
-		"cli":     {"archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry", "textfile"},
+		"cli":     {"archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

@@ -307,7 +307,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: 'The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.'
+          summary: 'The certificate of {{ $labels.instance }}, or its CA, expires in {{ $value | humanizeDuration }}.'
           description: 'After that, clients, load balancers and other nodes refuse it.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcertificateexpires
           dashboard: '/d/estorajed-runtime?viewPanel=16&var-job={{ $labels.job | urlquery }}'

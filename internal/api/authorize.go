@@ -113,7 +113,7 @@ func (x *exchange) checkToken(check func(*security.Token) error) error {
 		x.conn.Authenticated()
 		return check(t)
 	}
-	return x.refuseWrongToken()
+	return x.refuseWrongToken(secret)
 }
 
 func unauthorized(text string) *refusal {
@@ -126,8 +126,11 @@ func unauthorized(text string) *refusal {
 // refuseWrongToken delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are
 // delayed at a time, so that attackers cannot occupy all connections. At the limit, refuseWrongToken answers at once
 // and closes the connection.
-func (x *exchange) refuseWrongToken() error {
+func (x *exchange) refuseWrongToken(token string) error {
 	r := unauthorized("this token is not known here; it may have been revoked")
+	if !security.LooksLikeToken(token) {
+		r = unauthorized("this token is not known here, and is incomplete or no token at all: a token is esto_NAME_ and 64 hexadecimal digits")
+	}
 	select {
 	case x.server.wrongTokens <- struct{}{}:
 	default:

@@ -69,6 +69,14 @@ func TestMalformedRequestsAreReportedButNotRewritten(t *testing.T) {
 	}
 }
 
+func TestCarriageReturnAfterATokenIsNamed(t *testing.T) {
+	addr := startServer(t, testConfig(&memKeys{}, nil))
+	r := sendRaw(t, addr, "GET", "GET /k HTTP/1.1\r\nHost: h\r\nAuthorization: Bearer x\r\r\n\r\n")
+	if r.StatusCode != 400 || !strings.Contains(r.body, "carriage return") {
+		t.Errorf("got %d %q, want a 400 that names the carriage return", r.StatusCode, r.body)
+	}
+}
+
 func TestValueThatLooksLikeAnErrorResponseIsServedUnchanged(t *testing.T) {
 	canned := "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
 	// The value repeats one of net/http's built-in error responses. The loop tries every offset, so some write to the
@@ -206,7 +214,7 @@ func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
 		{"GET", 400, "400 Bad Request"},
 	} {
 		r := readResponse(t, reader, want.method)
-		if r.StatusCode != want.status || want.body != "*" && r.body != want.body {
+		if r.StatusCode != want.status || want.body != "*" && strings.Split(r.body, ": ")[0] != want.body {
 			t.Errorf("response %d is %d %q, want %d %q", i, r.StatusCode, r.body, want.status, want.body)
 		}
 		if want.body == "*" {

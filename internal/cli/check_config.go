@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,12 +11,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/datadir"
 )
 
 // checkConfig prints the settings that a node would use, or the first mistake in them.
 func checkConfig(_ context.Context, in *invocation) error {
 	c := in.config
-	if err := checkSecrets(c, in.stdout); err != nil {
+	if err := checkFiles(c, in.stdout); err != nil {
 		return usageError{err}
 	}
 	if _, err := os.Stat(config.InstalledFile); c.File == "" && err == nil {
@@ -30,18 +32,34 @@ func checkConfig(_ context.Context, in *invocation) error {
 	return nil
 }
 
-// checkSecrets reads the tokens and the certificates as the node would. If the user running the command has no
-// permission to read a file, checkSecrets prints a note and skips that file.
-func checkSecrets(c config.Config, stdout io.Writer) error {
+// checkFiles reads the data directory, the tokens and the certificates as the node would. Root reads them as the
+// service's user. Other users may lack a permission that the service has, so for them such a file is skipped with a note.
+func checkFiles(c config.Config, stdout io.Writer) error {
+	owner := becomeOwner(c.DataPath)
+	storedName, directoryErr := datadir.Inspect(c.DataPath)
 	_, tokensErr := openTokens(c)
-	_, certsErr := openCertificates(c)
-	for path, err := range map[string]error{c.TokenFile: tokensErr, filepath.Join(c.Certificates, "tls.key"): certsErr} {
+	certificates, certsErr := openCertificates(c)
+	hostname, _ := os.Hostname()
+	if named, err := c.WithName(storedName, hostname); err != nil {
+		directoryErr = cmp.Or(directoryErr, err)
+	} else if certsErr == nil {
+		certsErr = checkCertificates(named, certificates)
+	}
+	uid, _ := datadir.Owner(c.DataPath)
+	isService := uid != 0 && uid == os.Geteuid()
+	for _, file := range []struct {
+		path string
+		err  error
+	}{{c.TokenFile, tokensErr}, {filepath.Join(c.Certificates, "tls.key"), certsErr}, {c.DataPath, directoryErr}} {
+		denied := unix.Access(file.path, unix.R_OK) == unix.EACCES
 		switch {
-		case err == nil:
-		case unix.Access(path, unix.R_OK) == unix.EACCES:
-			fmt.Fprintf(stdout, "# not checked, because you have no permission to read the file: %s\n", printable(path))
+		case file.err == nil:
+		case denied && owner != "":
+			return fmt.Errorf("as the user %s, who owns the data directory: %w", owner, file.err)
+		case denied && !isService:
+			fmt.Fprintf(stdout, "# not checked, because you have no permission to read the file: %s\n", printable(file.path))
 		default:
-			return err
+			return file.err
 		}
 	}
 	return nil

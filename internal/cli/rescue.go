@@ -33,6 +33,7 @@ func rescueDirectory(ctx context.Context, in *invocation) (fmt.Stringer, error) 
 	if _, err := os.Stat(c.DataPath); err != nil {
 		return nil, fmt.Errorf("the data directory %s: %w", c.DataPath, err)
 	}
+	becomeOwner(c.DataPath)
 	directory, err := datadir.Open(c.DataPath)
 	if err != nil {
 		return nil, err

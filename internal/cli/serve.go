@@ -35,6 +35,9 @@ func serve(ctx context.Context, in *invocation) error {
 	if err != nil {
 		return usageError{err}
 	}
+	if owner := becomeOwner(c.DataPath); owner != "" {
+		logger.Info("started as root; running as the owner of the data directory", "user", owner)
+	}
 	certificates, err := openCertificates(c)
 	if err != nil {
 		return usageError{err}
@@ -60,18 +63,18 @@ func serve(ctx context.Context, in *invocation) error {
 	nc := nodeConfig(c, build)
 	nc.Directory, nc.Metrics, nc.Logger, nc.Getenv, nc.Tokens = directory, metrics, logger, getenv, tokens
 	nc.Certificates, nc.PlainText, nc.Mutual = certificates, c.TLS == config.TLSOptional, c.TLS == config.TLSMutual
+	if err := checkCertificates(c, certificates); err != nil {
+		directory.Close()
+		return usageError{err}
+	}
 	if c.UsesPeerTLS() {
-		if err := certificates.CheckNode(c.Host, c.Self().Host); err != nil {
-			directory.Close()
-			return usageError{c.Setting("certs").WrapError(err)}
-		}
 		nc.Network = security.NewNetwork(certificates, nc.PlainText, func(address string, err error) {
 			logger.Warn("a connection to a node-to-node port was refused", "address", address, "error", err)
 		})
 	}
 	nc.Serving = func() {
 		daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS="+printable(n.Condition()))
-		printGreeting(in.stdout, n.Address(), c)
+		printGreeting(in.stdout, n.Address(), c, certificates)
 	}
 	if n, err = node.Open(ctx, nc); err != nil {
 		return usageError{err}
@@ -99,7 +102,7 @@ func serve(ctx context.Context, in *invocation) error {
 	}
 	reportCtx, stopReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown
 	defer stopReports()
-	go reportToSystemd(reportCtx, n, c.DrainDelay)
+	go reportToSystemd(reportCtx, ctx, n, c.DrainDelay)
 	defer context.AfterFunc(ctx, func() { daemon.SdNotify(false, stoppingMessage(c.DrainDelay)) })()
 	if err := n.Run(ctx); err != nil {
 		if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok {
@@ -166,10 +169,13 @@ func logWarnings(c config.Config, logger hclog.Logger, getenv func(string) strin
 }
 
 // printGreeting prints the node's address and a few curl commands to try.
-func printGreeting(stdout io.Writer, address string, c config.Config) {
+func printGreeting(stdout io.Writer, address string, c config.Config, certificates *security.Certificates) {
 	curl, url := "curl", "http://"+address
-	if c.Certificates != "" {
-		curl, url = curl+" --cacert "+filepath.Join(c.Certificates, "ca.crt"), "https://"+address
+	if certificates != nil {
+		url = "https://" + address
+		if certificates.HasCA() {
+			curl += " --cacert " + filepath.Join(c.Certificates, "ca.crt")
+		}
 		if c.TLS == config.TLSMutual {
 			curl += " --cert " + filepath.Join(c.Certificates, "tls.crt") + " --key " + filepath.Join(c.Certificates, "tls.key")
 		}
@@ -199,6 +205,21 @@ func openCertificates(c config.Config) (*security.Certificates, error) {
 		return nil, c.Setting("certs").WrapError(err)
 	}
 	return loaded, nil
+}
+
+// checkCertificates checks that the node with these settings can use its certificates, if it has any.
+func checkCertificates(c config.Config, certificates *security.Certificates) error {
+	if certificates == nil {
+		return nil
+	}
+	use := security.Use{ChecksClients: c.TLS == config.TLSMutual}
+	if c.UsesPeerTLS() {
+		use.PeerHosts = []string{c.Host, c.Self().Host}
+	}
+	if err := certificates.CheckNode(use); err != nil {
+		return c.Setting("certs").WrapError(err)
+	}
+	return nil
 }
 
 // openTokens opens the token file. It returns nil if -token-file is not set.

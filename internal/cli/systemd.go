@@ -14,6 +14,10 @@ import (
 // instead.
 const reportInterval = time.Second
 
+// readyDelayMax is how long a start waits for the node to serve. After that, systemd is told that the node is ready
+// anyway: it may wait for other machines indefinitely, and must not hold up the boot of this one.
+const readyDelayMax = 10 * time.Second
+
 // handoverExtension is the extra time to request from systemd while a stopping node hands over its partitions. It is
 // long enough for one partition to move and for the node to shut down afterwards. reportToSystemd requests this time
 // plus the drain delay (-drain-delay). During that delay, the node reports itself not ready but keeps serving.
@@ -23,8 +27,8 @@ const handoverExtension = 3 * time.Minute
 // If the node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node.
 //
 // Handing over partitions before a stop can take a long time. During the handover, every report extends systemd's
-// timeout.
-func reportToSystemd(ctx context.Context, n *node.Node, drainDelay time.Duration) {
+// timeout. The context stopping ends when the shutdown begins.
+func reportToSystemd(ctx, stopping context.Context, n *node.Node, drainDelay time.Duration) {
 	if sent, _ := daemon.SdNotify(false, "STATUS="+printable(n.Condition())); !sent {
 		return
 	}
@@ -34,8 +38,12 @@ func reportToSystemd(ctx context.Context, n *node.Node, drainDelay time.Duration
 	}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
-	for {
+	readyAt := time.Now().Add(readyDelayMax)
+	for announced := false; ; {
 		state := daemon.SdNotifyWatchdog + "\nSTATUS=" + printable(n.Condition())
+		if !announced && time.Now().After(readyAt) && stopping.Err() == nil {
+			state, announced = state+"\n"+daemon.SdNotifyReady, true
+		}
 		if n.Leaving() {
 			state += extendTimeoutLine(drainDelay + handoverExtension)
 		}

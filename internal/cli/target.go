@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"net"
 	"net/netip"
 	"net/url"
@@ -20,7 +19,6 @@ import (
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/security"
-	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // addressSettings are the settings that say where a node listens.
@@ -110,6 +108,7 @@ func selectTarget(in *invocation) (t *target, err error) {
 	}
 	t = &target{config: in.config, byURL: in.givenURL() != "", members: map[apitypes.Node]client.Client{}}
 	t.token = strings.Join(strings.Fields(in.getenv(config.TokenVariable)), "") // a copy from a terminal may have line breaks
+	t.token = security.CleanToken(strings.TrimPrefix(security.CleanToken(t.token), "Bearer"))
 	if t.certificates, err = openCertificates(in.config); err != nil {
 		return nil, err
 	}
@@ -191,13 +190,17 @@ func readCAs(path string) (*x509.CertPool, error) {
 	if path == "" {
 		return nil, nil
 	}
-	cas := x509.NewCertPool()
 	text, err := config.ReadFile(path)
-	if err == nil && !cas.AppendCertsFromPEM([]byte(textfile.Decode(text))) {
-		err = errors.New("it has no certificate in PEM format; give the cluster's ca.crt")
-	}
 	if err != nil {
 		return nil, usagef("-cacert %s: %w", config.Quote(path), err)
+	}
+	list, err := security.ParseCertificates(text)
+	if err != nil {
+		return nil, usagef("-cacert %s: it %w; give the cluster's ca.crt", config.Quote(path), err)
+	}
+	cas := x509.NewCertPool()
+	for _, ca := range list {
+		cas.AddCert(ca)
 	}
 	return cas, nil
 }

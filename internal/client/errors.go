@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"time"
 )
 
@@ -30,7 +31,7 @@ func (e *ConnectionError) Error() string {
 	case untrusted:
 		return fmt.Sprintf("the server on %s is not trusted: %v", e.Address, e.Err)
 	case plain:
-		return fmt.Sprintf("the server on %s does not speak TLS", e.Address)
+		return fmt.Sprintf("the server on %s does not speak TLS: write http:// instead of https://, and give no certificates", e.Address)
 	case errors.Is(e.Err, context.DeadlineExceeded) && e.timeout > 0:
 		return fmt.Sprintf("no answer from %s within %v", e.Address, e.timeout)
 	}
@@ -56,10 +57,16 @@ type StatusError struct {
 
 const maxErrorSize = 64 << 10 // bytes that are read of an error's body
 
+// plainTextRefusal matches what Caddy and nginx answer to plain text at a port with TLS.
+var plainTextRefusal = regexp.MustCompile(`HTTP request (was sent )?to (an )?HTTPS`)
+
 func newStatusError(address string, resp *http.Response) *StatusError {
 	var body struct{ Error string }
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorSize))
 	_ = json.Unmarshal(text, &body) // the status stands without a message, too
+	if resp.StatusCode == http.StatusBadRequest && plainTextRefusal.Match(text) {
+		body.Error = "this port speaks TLS: write https:// instead of http://"
+	}
 	return &StatusError{Address: address, Status: resp.StatusCode, Message: body.Error}
 }
 

@@ -95,7 +95,11 @@ func parseAnswer(body []byte) (a voterAnswer, err error) {
 // about to close its bootstrap server and start etcd on the same port.
 func (c Config) newVoterClient() *http.Client {
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return c.Network.Dial(ctx, address) }
-	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
+	var transport http.RoundTripper = &http.Transport{DisableKeepAlives: true, DialContext: dial}
+	if c.Network == nil {
+		transport = plainTransport{transport}
+	}
+	return &http.Client{Transport: transport}
 }
 
 // A bootstrap is a temporary HTTP server that serves this voter's introduction. It uses etcd's peer port until etcd

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/estorajed/estorajed/internal/security"
 )
 
 // With TLS between nodes, etcd listens on two unix sockets. A tlsProxy forwards connections from
@@ -103,4 +106,15 @@ type writeTimeoutConn struct{ net.Conn }
 func (c writeTimeoutConn) Write(p []byte) (int, error) {
 	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
 	return c.Conn.Write(p)
+}
+
+// A plainTransport is that of a node without TLS. It names the cause if a voter hangs up because it speaks only TLS.
+type plainTransport struct{ http.RoundTripper }
+
+func (t plainTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if op, _ := errors.AsType[*net.OpError](err); err != nil && (op == nil || op.Op != "dial") && security.SpeaksTLS(r.Context(), r.URL.Host) {
+		return nil, security.ErrSpeaksTLS
+	}
+	return resp, err
 }

@@ -58,7 +58,7 @@ func Open(path string) (*Dir, error) {
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, d.Errorf("cannot be used: %v: give a directory that is readable and writable by the user running estorajed", err)
+		return nil, d.Errorf("cannot be used: %v: give a directory that is readable and writable by the user running estorajed; chown -R hands one over", err)
 	}
 	if err := exclusive.Lock(lock); err != nil {
 		lock.Close()
@@ -84,19 +84,10 @@ func Open(path string) (*Dir, error) {
 func (d *Dir) Close() { d.lock.Close() }
 
 // checkEmpty returns an error unless the directory is empty. It is called when the identity file is missing, to check
-// that the directory really is new. It ignores lost+found, which belongs to the file system.
+// that the directory really is new.
 func (d *Dir) checkEmpty() error {
-	entries, err := os.ReadDir(d.Path)
-	if err != nil {
-		return d.readError(err)
-	}
-	for _, e := range entries {
-		if name := e.Name(); name != lockName && name != "lost+found" && name != identityName+newSuffix && name != identityName+copySuffix {
-			if d.hasCopy(identityName) {
-				return d.missingFileError(identityName)
-			}
-			return d.Errorf("holds %q but no file %q, so it is not an estorajed data directory: give an empty directory", name, identityName)
-		}
+	if err := d.findForeignFile(); err != nil {
+		return err
 	}
 	d.removeStaleCopy(identityName)
 	return nil

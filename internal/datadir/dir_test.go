@@ -36,6 +36,22 @@ func openWithStarts(t *testing.T, path string, starts int) *Dir {
 	return d
 }
 
+func TestNewVolumeMayHoldTheFoldersOfItsStorage(t *testing.T) {
+	path := t.TempDir()
+	for _, name := range []string{"lost+found", ".snapshot", ".zfs", ".Trash-1000", "@eaDir", "#recycle"} {
+		if err := os.Mkdir(filepath.Join(path, name), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if name, err := Inspect(path); name != "" || err != nil {
+		t.Errorf("Inspect before the first start = %q, %v", name, err)
+	}
+	openWithStarts(t, path, 1)
+	if name, err := Inspect(path); name != "n1" || err != nil {
+		t.Errorf("Inspect while the node runs = %q, %v", name, err)
+	}
+}
+
 func TestOpenRefusesUnfitDirectories(t *testing.T) {
 	joinedDir := func(t *testing.T, s Settings) string {
 		d := mustOpen(t, t.TempDir())

@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -227,6 +228,8 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 			reason := "its port is open, but it does not answer yet"
 			if dialErr != nil {
 				reason = address + ": " + cluster.ExplainUnreachable(dialErr)
+			} else if err != nil && !starting && m.TLS && n.config.Network == nil && security.SpeaksTLS(ctx, address) {
+				reason = address + ": " + security.ErrSpeaksTLS.Error()
 			}
 			s.reason.Store(&reason)
 			host, _, _ := net.SplitHostPort(address)

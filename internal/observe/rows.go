@@ -358,7 +358,7 @@ func (f *families) node(build Build) []telemetry.Metric {
 		},
 		{
 			Name: "tls_expiry_timestamp_seconds", Unit: "seconds", Target: &f.TLSExpiry,
-			Help: "Unix time at which the node's certificate expires; 0 without TLS.",
+			Help: "Unix time at which the node's certificate, or a CA on which it depends, expires; 0 without TLS.",
 			Use:  "Put a new certificate into the -certs directory before then. The node loads it automatically.",
 		},
 		{

@@ -2,7 +2,7 @@
 //
 // Certificates are files in one folder, named as in Kubernetes and cert-manager: ca.crt, tls.crt and tls.key. The
 // function [Issue] creates such folders. OpenCertificates loads a folder, and Watch reloads it when the files change.
-// network.go implements TLS between nodes.
+// credentials.go checks the files, and pem.go reads their formats. network.go implements TLS between nodes.
 //
 // The token file holds each token's hash and permissions, never its secret (token_format.go). Tokens.Find looks up a
 // client's token (token_lookup.go), and package api enforces the permissions. limiter.go keeps unauthenticated clients
@@ -46,7 +46,7 @@ var ErrEtcdCopy = errors.New("cannot copy the certificates for etcd")
 type Certificates struct {
 	folder   string
 	current  atomic.Pointer[credentials] // the certificate and CAs in use; never nil
-	hosts    []string                    // hosts that the certificate must cover; nil until CheckNode is called
+	use      *Use                        // nil until CheckNode is called
 	etcdCopy atomic.Pointer[etcdCopy]
 }
 
@@ -54,14 +54,7 @@ type Certificates struct {
 // itself. It gets a copy, updated only with validated files, so that it never sees rejected ones.
 type etcdCopy struct {
 	folder string
-	cas    []byte // the contents of ca.crt at the time Copy was called
-}
-
-// A credentials value holds a certificate and its private key, along with the trusted CAs.
-type credentials struct {
-	files [3][]byte
-	cert  tls.Certificate // its Leaf field is always set
-	cas   *x509.CertPool
+	cas    []byte // the CAs at the time Copy was called
 }
 
 // OpenCertificates reads the certificates in a folder. Errors are one-line messages that name the file and the problem.
@@ -83,74 +76,6 @@ func OpenCertificates(folder string) (*Certificates, error) {
 	c := &Certificates{folder: folder}
 	c.current.Store(creds)
 	return c, nil
-}
-
-func readFolder(folder string) (files [3][]byte, err error) {
-	for i, name := range []string{caFile, certificateFile, keyFile} {
-		path := filepath.Join(folder, name)
-		info, err := os.Stat(path)
-		if err == nil && name == keyFile && info.Mode()&0o007 != 0 {
-			return files, fmt.Errorf("every user of this machine has access to %s: remove that permission with chmod o= %s", name, path)
-		}
-		if err == nil {
-			files[i], err = os.ReadFile(path)
-		}
-		switch {
-		case errors.Is(err, fs.ErrNotExist):
-			return files, fmt.Errorf("%s is missing; the folder must contain %s, %s and %s", name, caFile, certificateFile, keyFile)
-		case errors.Is(err, fs.ErrPermission):
-			return files, fmt.Errorf("%s cannot be read by the user that runs this process: change the file's owner with chown", name)
-		case err != nil:
-			return files, fmt.Errorf("%s: %w", name, stripPath(err))
-		}
-	}
-	return files, nil
-}
-
-// stripPath removes the path from an error of package os.
-func stripPath(err error) error {
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		return pathErr.Err
-	}
-	return err
-}
-
-// parseCredentials parses the contents of ca.crt, tls.crt and tls.key. It checks that they match each other and are
-// valid at the given time.
-func parseCredentials(files [3][]byte, now time.Time) (*credentials, error) {
-	creds := &credentials{files: files, cas: x509.NewCertPool()}
-	if !creds.cas.AppendCertsFromPEM(files[0]) {
-		return nil, fmt.Errorf("%s has no certificate in PEM format", caFile)
-	}
-	var err error
-	if creds.cert, err = tls.X509KeyPair(files[1], files[2]); err != nil {
-		return nil, fmt.Errorf("%s and %s do not match: %w", certificateFile, keyFile, err)
-	}
-	leaf := creds.cert.Leaf
-	switch {
-	case now.After(leaf.NotAfter):
-		return nil, fmt.Errorf("%s expired on %s: make a new one", certificateFile, formatTime(leaf.NotAfter))
-	case now.Before(leaf.NotBefore):
-		return nil, fmt.Errorf("%s is not valid before %s, but this machine's clock says %s", certificateFile, formatTime(leaf.NotBefore), formatTime(now))
-	}
-	if err := creds.verify(leaf, creds.cert.Certificate[1:], x509.ExtKeyUsageAny, now); err != nil {
-		return nil, fmt.Errorf("%s is not signed by the CA in %s: %w", certificateFile, caFile, err)
-	}
-	return creds, nil
-}
-
-func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
-
-// verify checks that a certificate was signed by a trusted CA. chainDER holds the intermediate certificates.
-func (creds *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
-	intermediates := x509.NewCertPool()
-	for _, der := range chainDER {
-		if c, err := x509.ParseCertificate(der); err == nil {
-			intermediates.AddCert(c)
-		}
-	}
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: creds.cas, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}})
-	return err
 }
 
 // Watch reloads the files when they change, until ctx ends. It calls onChange after each change, with one of these:
@@ -204,8 +129,8 @@ func (c *Certificates) reload(s snapshot) error {
 		return s.err
 	}
 	creds, err := parseCredentials(s.files, time.Now())
-	if err == nil && c.hosts != nil {
-		err = creds.checkNode(c.hosts)
+	if err == nil && c.use != nil {
+		err = creds.check(*c.use)
 	}
 	if err != nil {
 		return err
@@ -234,34 +159,22 @@ func (s snapshot) equal(other snapshot) bool {
 	return (s.err == nil) == (other.err == nil)
 }
 
-// Expires returns the time at which the certificate in use expires.
-func (c *Certificates) Expires() time.Time { return c.current.Load().cert.Leaf.NotAfter }
+// Expires returns the time at which the certificate in use expires, or a CA on which it depends.
+func (c *Certificates) Expires() time.Time { return c.current.Load().expires }
+
+// HasCA reports whether the folder has a ca.crt.
+func (c *Certificates) HasCA() bool { return c.current.Load().caPEM != nil }
 
 // VerifyHostname returns nil if the certificate is valid for host.
 func (c *Certificates) VerifyHostname(host string) error {
 	return c.current.Load().cert.Leaf.VerifyHostname(host)
 }
 
-// CheckNode checks that other nodes would accept the certificate. The certificate must cover the given hosts, and allow
-// both server and client authentication. Call CheckNode before Watch, which then applies the same check to reloaded
-// certificates.
-func (c *Certificates) CheckNode(hosts ...string) error {
-	c.hosts = hosts
-	return c.current.Load().checkNode(hosts)
-}
-
-func (creds *credentials) checkNode(hosts []string) error {
-	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		if err := creds.verify(creds.cert.Leaf, creds.cert.Certificate[1:], usage, time.Now()); err != nil {
-			return fmt.Errorf("%s must be valid for servers and for clients, as a node acts as both: %w", certificateFile, err)
-		}
-	}
-	for _, host := range hosts {
-		if err := creds.cert.Leaf.VerifyHostname(host); err != nil {
-			return fmt.Errorf("%s is not valid for %s, the host that other nodes use to reach this node: %w", certificateFile, host, err)
-		}
-	}
-	return nil
+// CheckNode checks that a node can use the certificate in that way. Call CheckNode before Watch, which then applies the
+// same check to reloaded certificates.
+func (c *Certificates) CheckNode(use Use) error {
+	c.use = &use
+	return c.current.Load().check(use)
 }
 
 // Name returns one of the hosts that the certificate is valid for. It returns "" if the certificate lists no host, as
@@ -295,11 +208,15 @@ func (c *Certificates) ServerConfig(requireClientCert bool, protocols ...string)
 
 // verifyPeer checks the certificate of the other end.
 func (c *Certificates) verifyPeer(s tls.ConnectionState, usage x509.ExtKeyUsage) error {
+	return verifyConnection(s, c.current.Load().cas, usage)
+}
+
+func verifyConnection(s tls.ConnectionState, roots *x509.CertPool, usage x509.ExtKeyUsage) error {
 	var chainDER [][]byte
 	for _, cert := range s.PeerCertificates[1:] {
 		chainDER = append(chainDER, cert.Raw)
 	}
-	if err := c.current.Load().verify(s.PeerCertificates[0], chainDER, usage, time.Now()); err != nil {
+	if _, err := buildChains(roots, s.PeerCertificates[0], chainDER, usage, time.Now()); err != nil {
 		return fmt.Errorf("the certificate of %q: %w", s.PeerCertificates[0].Subject.CommonName, err)
 	}
 	return nil
@@ -308,7 +225,7 @@ func (c *Certificates) verifyPeer(s tls.ConnectionState, usage x509.ExtKeyUsage)
 // ClientConfig returns the TLS configuration for a client. The server's certificate must be valid for host.
 func (c *Certificates) ClientConfig(host string) *tls.Config {
 	creds := c.current.Load()
-	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: creds.cas, Certificates: []tls.Certificate{creds.cert}}
+	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: creds.serverRoots(), Certificates: []tls.Certificate{creds.cert}}
 }
 
 // CommandConfig is like ClientConfig, but also accepts a server that has this certificate's own name. A command on a
@@ -317,7 +234,10 @@ func (c *Certificates) CommandConfig(host string) *tls.Config {
 	config := c.ClientConfig(host)
 	config.InsecureSkipVerify = true // VerifyConnection checks both the chain and the name
 	config.VerifyConnection = func(s tls.ConnectionState) error {
-		err := c.verifyPeer(s, x509.ExtKeyUsageServerAuth)
+		if !c.HasCA() && s.PeerCertificates[0].Equal(config.Certificates[0].Leaf) {
+			return nil // the server has this very certificate and its key
+		}
+		err := verifyConnection(s, config.RootCAs, x509.ExtKeyUsageServerAuth)
 		if leaf := s.PeerCertificates[0]; err == nil && (c.Name() == "" || leaf.VerifyHostname(c.Name()) != nil) {
 			err = leaf.VerifyHostname(host)
 		}
@@ -332,7 +252,7 @@ func (c *Certificates) CommandConfig(host string) *tls.Config {
 // Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps the
 // copies up to date. The certificate and the key share one file.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {
-	c.etcdCopy.Store(&etcdCopy{folder, c.current.Load().files[0]})
+	c.etcdCopy.Store(&etcdCopy{folder, c.current.Load().caPEM})
 	pair := filepath.Join(folder, etcdPairFile)
 	return filepath.Join(folder, caFile), pair, pair, c.copyFiles()
 }
@@ -360,7 +280,7 @@ func (creds *credentials) writeForEtcd(folder string) error {
 		pair = append(pair, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
 	}
 	pair = append(pair, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	if err := writeFileAtomic(filepath.Join(folder, caFile), creds.files[0], 0o600); err != nil {
+	if err := writeFileAtomic(filepath.Join(folder, caFile), creds.caPEM, 0o600); err != nil {
 		return err
 	}
 	return writeFileAtomic(filepath.Join(folder, etcdPairFile), pair, 0o600)
@@ -369,5 +289,5 @@ func (creds *credentials) writeForEtcd(folder string) error {
 // CAsChanged reports whether the CAs have changed since the last call of Copy.
 func (c *Certificates) CAsChanged() bool {
 	dst := c.etcdCopy.Load()
-	return dst != nil && !bytes.Equal(dst.cas, c.current.Load().files[0])
+	return dst != nil && !bytes.Equal(dst.cas, c.current.Load().caPEM)
 }

@@ -213,7 +213,7 @@ func TestWatchLoadsOnlyUsableCertificates(t *testing.T) {
 
 		copied := t.TempDir()
 		_, certificate, _, err := c.Copy(copied)
-		if err = errors.Join(err, c.CheckNode("h1")); err != nil {
+		if err = errors.Join(err, c.CheckNode(Use{PeerHosts: []string{"h1"}})); err != nil {
 			t.Fatal(err)
 		}
 		before, _ := os.ReadFile(certificate)

@@ -4,7 +4,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -70,14 +69,15 @@ func openCA(folder string) (a *authority, isNew bool, err error) {
 	case certErr != nil || keyErr != nil:
 		return nil, false, errors.Join(certErr, keyErr)
 	}
-	pair, err := tls.X509KeyPair(certificate, key)
+	pair, err := parsePair(caFile, certificate, caKeyFile, key)
 	if err != nil {
-		return nil, false, fmt.Errorf("%s and %s in %s do not match: %w", caFile, caKeyFile, folder, err)
+		return nil, false, fmt.Errorf("in %s, %w", folder, err)
 	}
 	if time.Now().After(pair.Leaf.NotAfter) {
 		return nil, false, fmt.Errorf("the CA in %s expired on %s: make a new one in an empty folder", folder, formatTime(pair.Leaf.NotAfter))
 	}
-	return &authority{pair.Leaf, pair.PrivateKey, certificate}, false, nil
+	cas, _ := ParseCertificates(certificate) // parsePair has checked them
+	return &authority{pair.Leaf, pair.PrivateKey, encodeCertificates(cas)}, false, nil
 }
 
 func newCA(folder string) (*authority, error) {
@@ -149,7 +149,7 @@ func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, certNam
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	if err := makeFolder(folder); err != nil {
 		return err
 	}
 	if err := writeFileAtomic(filepath.Join(folder, keyName), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
@@ -165,7 +165,7 @@ func writeFileAtomic(path string, contents []byte, mode fs.FileMode) error {
 		return err
 	}
 	_, err = f.Write(contents)
-	if err = errors.Join(err, f.Chmod(mode), f.Sync(), f.Close()); err == nil {
+	if err = errors.Join(err, setAccess(f, path, mode), f.Sync(), f.Close()); err == nil {
 		err = renameDurably(f.Name(), path)
 	}
 	if err != nil {

@@ -55,7 +55,28 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if n.allowPlainText && isPlainTextServer(err) {
 		return socket.Dial(ctx, address)
 	}
+	if _, notTLS := errors.AsType[tls.RecordHeaderError](err); notTLS {
+		return nil, errors.New("it speaks plain text, and this node only TLS: give all nodes the same scheme in -initialCluster, or use -tls=optional while they differ")
+	}
 	return nil, err
+}
+
+// ErrSpeaksTLS explains why a node without TLS gets no answer from another.
+var ErrSpeaksTLS = errors.New("it speaks TLS, and this node plain text: write https:// in -initialCluster, and give this node -certs")
+
+// SpeaksTLS reports whether the server at address answers with a certificate. A node's TLS ports hang up on plain text
+// without a word, so only a handshake can tell why.
+func SpeaksTLS(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	c, err := socket.Dial(ctx, address)
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	err = tls.Client(c, &tls.Config{ServerName: "probe.invalid", RootCAs: x509.NewCertPool()}).HandshakeContext(ctx)
+	_, gotCertificate := errors.AsType[*tls.CertificateVerificationError](err)
+	return gotCertificate
 }
 
 // Listen returns a listener that accepts only connections from other nodes. The listener advertises the given protocols

@@ -14,9 +14,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
+
+	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // A Token is an entry of the token file: the hash of a secret, and the permissions that the secret grants.
@@ -123,7 +126,11 @@ func (tf tokenFile) parse() (map[string]*Token, error) {
 		return nil, tf.errorf("%s", tf.problem)
 	}
 	tokens := map[string]*Token{}
-	decoder := yaml.NewDecoder(strings.NewReader(tf.text))
+	text := textfile.Decode([]byte(tf.text))
+	if strings.HasPrefix(CleanToken(text), TokenPrefix) && !strings.Contains(text, ":") {
+		return nil, tf.errorf("it holds a client's token, but a node needs the file of hashes that 'estorajed token' writes")
+	}
+	decoder := yaml.NewDecoder(strings.NewReader(text))
 	decoder.KnownFields(true)
 	if err := decoder.Decode(&tokens); err != nil && err != io.EOF {
 		return nil, tf.errorf("%s", formatYAMLError(err))
@@ -136,6 +143,9 @@ func (tf tokenFile) parse() (map[string]*Token, error) {
 			return nil, tf.errorf("the token %.70q has no sha256", name)
 		}
 		t.Name = name
+		if !utf8.ValidString(tf.text) && strings.ContainsRune(strings.Join(slices.Concat(t.Read, t.Write), ""), utf8.RuneError) {
+			return nil, tf.errorf("the token %.70q has a prefix that is not UTF-8: save the file as UTF-8", name)
+		}
 		if err := t.Validate(); err != nil {
 			return nil, tf.errorf("%w", err)
 		}
@@ -196,6 +206,9 @@ func AddToken(path string, t Token) (token string, err error) {
 		return "", err
 	}
 	updated := old
+	if strings.Contains(old.text, "\x00") { // UTF-16 becomes UTF-8, like the new entry
+		updated.text = textfile.Decode([]byte(old.text))
+	}
 	if updated.text != "" && !strings.HasSuffix(updated.text, "\n") {
 		updated.text += "\n"
 	}
@@ -203,31 +216,8 @@ func AddToken(path string, t Token) (token string, err error) {
 	if all, err := updated.parse(); err != nil || len(all) != len(existing)+1 {
 		return "", old.errorf("no entry can be appended: remove any enclosing {}, and begin each entry with 'NAME:' at the start of a line")
 	}
-	if err := updated.write(); err != nil {
+	if err := writeFileAtomic(path, []byte(updated.text), 0o600); err != nil {
 		return "", updated.errorf("it cannot be written: %w; no token was issued", err)
 	}
 	return TokenPrefix + t.Name + "_" + secret, nil
-}
-
-// write replaces the file atomically, and keeps its owner and mode.
-func (tf tokenFile) write() error {
-	f, err := os.CreateTemp(filepath.Dir(tf.path), ".tokens-*") // with mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name()) // does nothing after the rename
-	defer f.Close()
-	var old unix.Stat_t
-	if unix.Stat(tf.path, &old) == nil {
-		if err := errors.Join(f.Chown(int(old.Uid), int(old.Gid)), f.Chmod(fs.FileMode(old.Mode&0o777))); err != nil {
-			return err
-		}
-	}
-	if _, err := f.WriteString(tf.text); err != nil {
-		return err
-	}
-	if err := f.Sync(); err != nil {
-		return err
-	}
-	return renameDurably(f.Name(), tf.path)
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode"
+	"unicode/utf8"
 )
 
 // TokenPrefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find
@@ -40,7 +42,7 @@ func OpenTokens(path string) (*Tokens, error) {
 // reload parses t.lastParsed and, if it is valid, makes it the current version.
 func (t *Tokens) reload() error {
 	tokens, err := t.lastParsed.parse()
-	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(t.lastParsed.text) == "" {
+	if err == nil && len(tokens) == 0 && t.Count() > 0 && isBlank([]byte(t.lastParsed.text)) {
 		err = t.lastParsed.errorf("it is empty; to revoke all tokens, write {} into it")
 	}
 	t.refused.Store(err != nil)
@@ -121,6 +123,18 @@ func Bearer(authorization []string) (token string, ok bool) {
 	if !strings.EqualFold(scheme, "Bearer") {
 		return "", false
 	}
-	token = strings.TrimSpace(token)
+	token = CleanToken(token)
 	return token, token != ""
+}
+
+// CleanToken removes what files and editors put around a token: line ends, byte-order marks and quotes.
+func CleanToken(token string) string {
+	return strings.TrimFunc(token, func(r rune) bool {
+		return r == utf8.RuneError || unicode.In(r, unicode.White_Space, unicode.Cf, unicode.Quotation_Mark)
+	})
+}
+
+// LooksLikeToken reports whether token has the form of those that AddToken makes.
+func LooksLikeToken(token string) bool {
+	return strings.HasPrefix(token, TokenPrefix) && len(token)-strings.LastIndexByte(token, '_')-1 == secretDigits
 }

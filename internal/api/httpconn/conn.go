@@ -61,7 +61,7 @@ func (l *listener) Close() error {
 }
 
 // A conn is one client's connection. It times out uploads and downloads that stop making progress (stall.go). It also
-// reports net/http's built-in responses to malformed requests, which it leaves unchanged. net/http writes those responses without
+// reports net/http's built-in responses to malformed requests. net/http writes those responses without
 // calling a handler, so a conn assumes that any write outside a handler is such a response.
 //
 // A conn deliberately does not implement io.ReaderFrom, which would enable sendfile. Values must pass through this
@@ -164,12 +164,23 @@ func (c *conn) Write(p []byte) (int, error) {
 	if c.serving.Load() {
 		return c.writePlaintext(p)
 	}
-	c.reportUnreadable(p)
-	n, err := c.writePlaintext(p)
+	response := withCauses(p)
+	c.reportUnreadable(response)
+	n, err := c.writePlaintext(response)
 	if err == nil {
 		c.linger()
 	}
-	return n, err
+	return min(n, len(p)), err
+}
+
+// withCauses adds the usual causes to a 400 for which net/http gives none. That body ends with the connection, so no
+// header changes.
+func withCauses(response []byte) []byte {
+	if !bytes.HasSuffix(response, []byte("\r\n\r\n400 Bad Request")) {
+		return response
+	}
+	return append(bytes.Clone(response), ": a header or the path is malformed. A header must have no control character, such as "+
+		"the carriage return that a file from Windows leaves after the token in Authorization. In a path, write %25 for a percent sign.\n"...)
 }
 
 // reportUnreadable reports net/http's response to a request that it could not read. net/http has no hook for that.

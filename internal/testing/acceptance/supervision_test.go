@@ -71,9 +71,7 @@ func TestSystemdIsNotifiedOfTheState(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, startTimeout, sd.received("STATUS=forming: waiting for n2"))
-	if sd.received("READY=1")() == nil {
-		t.Error("the node sent READY=1 while still waiting for other nodes")
-	}
+	eventually(t, startTimeout, sd.received("READY=1")) // or the machine's boot would wait, too
 	waiting.stop()
 
 	sd = newFakeSystemd(t)

@@ -446,3 +446,22 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	})
 	s.stop()
 }
+
+func TestNodesWithDifferentSchemesNameTheCause(t *testing.T) {
+	t.Parallel()
+	certs := filepath.Join(t.TempDir(), "certs")
+	issueCerts(t, certs, "n1=127.0.0.1")
+	secured, plain := newTestNode(t, t.TempDir(), "-certs", filepath.Join(certs, "n1")), newTestNode(t, t.TempDir())
+	list := fmt.Sprintf("n1=http://127.0.0.1:%d,n2=http://127.0.0.1:%d", secured.Ports.EtcdPeer, plain.Ports.EtcdPeer)
+	secured.Flags = append(secured.Flags, "-initialCluster", strings.ReplaceAll(list, "http:", "https:"))
+	plain.Name, plain.Flags = "n2", append(plain.Flags, "-initialCluster", list)
+	if err := errors.Join(secured.Launch(), plain.Launch()); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, startTimeout, func() error {
+		if !strings.Contains(plain.Log(), "it speaks TLS") || !strings.Contains(secured.Log(), "it speaks plain text") {
+			return fmt.Errorf("the logs do not name the cause:\n%s\n%s", plain.Log(), secured.Log())
+		}
+		return nil
+	})
+}

@@ -1,0 +1,61 @@
+package datadir
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// Inspect returns the name of the directory's node, or "" if it has none yet. It returns an *Error if a node would refuse
+// the directory as somebody else's. It takes no lock and changes nothing.
+func Inspect(path string) (name string, err error) {
+	text, err := os.ReadFile(filepath.Join(path, identityName))
+	if _, statErr := os.Stat(path); statErr == nil && errors.Is(err, fs.ErrNotExist) {
+		return "", (&Dir{Path: path}).findForeignFile()
+	}
+	var id Identity
+	_ = decode(text, &id) // a start repairs a damaged file, or says why it cannot
+	return id.Name, nil
+}
+
+// Owner returns the user and group that run the directory's node: those of its identity file, or else of the directory
+// itself. It returns root's if there is no directory.
+func Owner(path string) (uid, gid int) {
+	var stat unix.Stat_t
+	if unix.Stat(filepath.Join(path, identityName), &stat) != nil && unix.Stat(path, &stat) != nil {
+		return 0, 0
+	}
+	return int(stat.Uid), int(stat.Gid)
+}
+
+// findForeignFile returns an error if a directory without an identity holds more than a new volume or an interrupted
+// first start leaves there.
+func (d *Dir) findForeignFile() error {
+	entries, err := os.ReadDir(d.Path)
+	if err != nil {
+		return d.readError(err)
+	}
+	for _, e := range entries {
+		if name := e.Name(); name != lockName && name != identityName+newSuffix && name != identityName+copySuffix && !belongsToVolume(e) {
+			if d.hasCopy(identityName) {
+				return d.missingFileError(identityName)
+			}
+			return d.Errorf("holds %q but no file %q, so it is not an estorajed data directory: give an empty directory", name, identityName)
+		}
+	}
+	return nil
+}
+
+// belongsToVolume reports whether file systems, storage servers or desktops put such an entry into a new volume. Most
+// use hidden folders, such as .snapshot, .zfs and .Trash-1000.
+func belongsToVolume(e fs.DirEntry) bool {
+	return e.IsDir() && strings.HasPrefix(e.Name(), ".") || slices.Contains([]string{
+		"lost+found", "aquota.user", "aquota.group", ".snapshot", "~snapshot", "#snapshot", "#recycle", "@eaDir", "@Recycle",
+		"@Recently-Snapshot", "$RECYCLE.BIN", "System Volume Information", ".DS_Store", ".metadata_never_index", ".keep", ".gitkeep",
+	}, e.Name())
+}
