@@ -126,7 +126,7 @@ func barGauge(id uint32, title, unit, description string, targets ...target) *ba
 		NoValue("no data")
 	for i, t := range targets {
 		// Grafana hides the name of a single bar, unless it has a display name.
-		name := strings.NewReplacer("{{", "${__field.labels.", "}}", "}").Replace(*must(t.Build()).LegendFormat)
+		name := strings.NewReplacer("{{", "${__field.labels.", "}}", "}").Replace(*must(t.Build()).(prometheus.Dataquery).LegendFormat)
 		if len(targets) == 1 {
 			p.DisplayName(name)
 		} else {
