@@ -29,11 +29,12 @@ func layers() map[string][]string {
 		"api/apitypes":    {},
 		"archive/tarfile": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
-		"store":         {"key", "register", "inventory", "valueio", "store/index", "store/journal", "store/keyfile", "store/vfs"},
+		"store":         {"key", "register", "inventory", "valueio", "store/hang", "store/index", "store/journal", "store/keyfile", "store/vfs"},
 		"store/index":   {"key", "register", "inventory", "store/vfs"},
 		"store/journal": {"key", "register"},
 		"store/keyfile": {"key", "register"},
 		"store/vfs":     {},
+		"store/hang":    {"register", "stack", "store/journal", "store/vfs"},
 		"store/disk":    {"store/vfs"},
 		"peer":          {"key", "ring", "register", "inventory", "socket", "stack", "valueio", "peer/wire"},
 		"peer/wire":     {},
@@ -44,7 +45,7 @@ func layers() map[string][]string {
 		"socket":        {},
 		"textfile":      {},
 		// services: the logic; each service reaches the mechanisms only through interfaces of its own
-		"replica":     {"key", "ring", "register", "inventory"},
+		"replica":     {"key", "ring", "register", "inventory", "store/hang"},
 		"listing":     {"key", "ring", "register", "inventory"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory"},

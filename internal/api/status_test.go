@@ -45,7 +45,7 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		},
 		{"no quorum because of a full disk", &register.QuorumError{Cause: register.ErrFull}, 507, 0, ReasonFull, false, "full"},
 		{"no quorum because of damage", &register.QuorumError{Replicas: 3, Cause: damage}, 503, 2, "", true, "0 of 3 replicas answered; nothing was written: bad block"},
-		{"unknown", &register.UnknownError{Cause: errors.New("1 of 2 acks")}, 504, 0, "", true, "outcome unknown: 1 of 2 acks; read the key"},
+		{"unknown", &register.UnknownError{Cause: errors.New("1 of 2 acks")}, 504, 0, "", true, "outcome unknown: 1 of 2 acks; the write may still land, even after a read: repeat it with the same If-Match"},
 		{"outcome unknown because the client left", &register.UnknownError{Cause: context.Canceled}, 504, 0, "", true, "unknown"},
 		{"outcome unknown because of a full disk", &register.UnknownError{Cause: register.ErrFull}, 504, 0, "", true, "unknown"},
 		{"damage", damage, 503, 0, "", true, "bad block"},

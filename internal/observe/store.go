@@ -133,3 +133,8 @@ func (s *instrumentedStore) RaiseCeiling(ctx context.Context, t register.Time) e
 	endSpan(span, result, err)
 	return err
 }
+
+// LowerCeiling is not measured: it is rare, and the node logs it.
+func (s *instrumentedStore) LowerCeiling(ctx context.Context, t register.Time) error {
+	return s.next.LowerCeiling(ctx, t)
+}

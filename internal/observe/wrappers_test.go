@@ -93,6 +93,8 @@ func (st *fakeStore) Clear(_ context.Context, k key.Key) error {
 
 func (st *fakeStore) Ceiling() register.Time { return 42 }
 
+func (st *fakeStore) LowerCeiling(context.Context, register.Time) error { return nil }
+
 func (st *fakeStore) RaiseCeiling(_ context.Context, t register.Time) error {
 	st.args = append(st.args, t)
 	return st.err
@@ -308,6 +310,7 @@ func (s *noopStore) Put(context.Context, key.Key, uint64, register.Record) error
 func (s *noopStore) Purge(context.Context, key.Key, register.Stamp) error        { return nil }
 func (s *noopStore) Clear(context.Context, key.Key) error                        { return nil }
 func (s *noopStore) Ceiling() register.Time                                      { return 0 }
+func (*noopStore) LowerCeiling(context.Context, register.Time) error             { return nil }
 func (s *noopStore) RaiseCeiling(context.Context, register.Time) error           { return nil }
 
 type noopKeys struct{ record register.Record }

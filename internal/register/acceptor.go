@@ -87,6 +87,15 @@ func (a *Acceptor) Promised(k string) Stamp { return a.keys[k].promised }
 // CeilingRaised records that a ceiling has become durable.
 func (a *Acceptor) CeilingRaised(ceiling Time) { a.ceiling = max(a.ceiling, ceiling) }
 
+// Rewind lowers the floor and the ceiling to at most t. No ballot above t may have been stored here, or been promised
+// to a proposer that can still use it.
+func (a *Acceptor) Rewind(t Time) {
+	a.floor, a.ceiling = min(a.floor, t), min(a.ceiling, t)
+	if a.maxStored.Time > t {
+		a.maxStored = Stamp{Time: t}
+	}
+}
+
 // Tick raises the floor so that it trails the node's current hybrid time by PromiseWindow.
 func (a *Acceptor) Tick(now Time) {
 	if now > Time(0).Add(PromiseWindow) {

@@ -32,7 +32,7 @@ func (t Time) Wall() time.Time { return time.UnixMilli(int64(t >> counterBits)) 
 // Add moves t by d, in whole milliseconds.
 func (t Time) Add(d time.Duration) Time { return t + Time(d.Milliseconds())<<counterBits }
 
-// MaxAhead is how far another node's time may be ahead of this node's wall clock. Messages beyond this limit are
+// MaxAhead is how far another node's time may be ahead of this node's hybrid clock. Messages beyond this limit are
 // refused: one bad clock must not drag all other clocks forward.
 const MaxAhead = 24 * time.Hour
 
@@ -76,20 +76,24 @@ func (c *Clock) Time(wall time.Time) Time {
 }
 
 // Merge advances the clock to a time that another node sent. A time that the clock has already reached is always
-// accepted. A later time is rejected with *SkewError if it exceeds the wall clock by more than MaxAhead. The caller
+// accepted. A later time is rejected with *SkewError if it exceeds this clock by more than MaxAhead. The caller
 // must then ignore the message that carried the time.
 func (c *Clock) Merge(remote Time, wall time.Time) error {
 	// Advance the clock first. Otherwise the next call of c.Time would take the time that elapsed before this merge,
 	// and add it on top of remote.
-	if remote <= c.Time(wall) {
+	now := c.Time(wall)
+	if remote <= now {
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}
-	if remote > TimeOf(wall.Add(MaxAhead)) {
-		return &SkewError{Ahead: remote.Wall().Sub(wall)}
+	if remote > now.Add(MaxAhead) {
+		return &SkewError{Ahead: remote.Wall().Sub(now.Wall())}
 	}
 	c.last = remote
 	return nil
 }
+
+// Set moves the clock to t, however far. Moving it back is safe only under the conditions in replica/skew.go.
+func (c *Clock) Set(t Time) { c.last = t }
 
 // A SkewError says that a message came from a node whose clock runs too far ahead of the local clock.
 type SkewError struct {

@@ -29,9 +29,10 @@
 //   - An epoch is a number that identifies a partition's replica set (ring.Set). It rises when that set changes. Every
 //     message names an epoch, and a replica refuses any epoch but its own. While a partition moves to other nodes, it
 //     has an old and a new set. A quorum is then a majority of each set. Read 'a majority' below as such a quorum.
-//   - A replica's floor is a time: the replica promises and accepts nothing at or below it. The floor only rises, and
-//     normally trails the clock by PromiseWindow. The replica's ceiling is a time that it keeps on disk. The ceiling
-//     lies above all ballots that the replica has promised or stored, and above all stamps that its node has given out.
+//   - A replica's floor is a time: the replica promises and accepts nothing at or below it. The floor only rises (but see
+//     Acceptor.Rewind), and normally trails the clock by PromiseWindow. The replica's ceiling is a time that it keeps on
+//     disk. The ceiling lies above all ballots that the replica has promised or stored, and above all stamps that its
+//     node has given out.
 //   - A replica shows its record by sending it in a promise, or in the answer to a look. A look is a request that only
 //     reads. All other requests first take the key's turn, which is the lock on that key at that replica.
 //   - To settle a state is to propose it again, unchanged, at a new ballot. Afterwards the state is known to be chosen.

@@ -18,6 +18,10 @@ var (
 	// ErrStateUnknown: a write of the key was in progress when the disk failed. The key's state on this node is unknown
 	// until the node restarts. An error that wraps ErrStateUnknown also wraps ErrFailed.
 	ErrStateUnknown = errors.New("a write of the key was interrupted when the disk failed")
+	// ErrHung: the disk has stopped answering. The node serves nothing from it until it answers again.
+	ErrHung = errors.New("the node's disk does not answer")
+	// ErrClock: the node's clock is more than MaxAhead ahead of another node's; nothing was started.
+	ErrClock = errors.New("the node's clock is too far ahead of another node's")
 	// ErrOverload: too many operations are in progress; nothing was started.
 	ErrOverload = errors.New("too many operations are under way")
 	// ErrNoBytes: a replica lacks the bytes of a record's value, and none of the replicas in Message.Sources supplied
@@ -43,8 +47,12 @@ type UnknownError struct {
 }
 
 func (e *UnknownError) Error() string {
-	return fmt.Sprintf("outcome unknown: %v; read the key before writing again", e.Cause)
+	return fmt.Sprintf("outcome unknown: %v; %s", e.Cause, RetryAdvice)
 }
+
+// RetryAdvice tells a client what to do about a write whose outcome is unknown. Reading the key is not enough, because
+// the write can land after that read.
+const RetryAdvice = "the write may still land, even after a read: repeat it with the same If-Match or If-None-Match until the answer is definite"
 
 func (e *UnknownError) Unwrap() error { return e.Cause }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
 // The ceiling is a time that is kept on disk. This node promises and generates only ballots below the ceiling. A
@@ -43,11 +44,11 @@ func (r *Replica) Run(ctx context.Context) error {
 
 func (r *Replica) tick(ctx context.Context) {
 	r.mu.Lock()
-	now := r.clock.Time(r.wall())
+	now := r.clock.Time(r.wall.now())
 	r.acceptor.Tick(now)
 	covered := r.acceptor.Covers(now.Add(minCeilingLead))
 	r.mu.Unlock()
-	if covered || !r.active.Swap(false) {
+	if covered || r.Unfit() != nil || !r.active.Swap(false) && !r.ceilingStuck.Load() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, raiseCeilingTimeout)
@@ -57,16 +58,20 @@ func (r *Replica) tick(ctx context.Context) {
 
 // Stamp generates a new stamp: a unique timestamp from this node's hybrid clock. The result lies above the given time,
 // and above every stamp that this node has generated or received. The call blocks until the durable ceiling lies above
-// the result. Errors: *register.SkewError; those of the store or ctx.
+// the result. Errors: *register.SkewError; those of Unfit, the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
+	if err := r.Unfit(); err != nil {
+		return register.Stamp{}, err
+	}
 	r.markActive()
 	r.mu.Lock()
-	wall := r.wall()
+	wall := r.wall.now()
 	if err := r.clock.Merge(above, wall); err != nil {
 		r.mu.Unlock()
 		return register.Stamp{}, err
 	}
 	s := r.clock.Now(wall)
+	r.used = max(r.used, s.Time)
 	covered := r.acceptor.Covers(s.Time)
 	r.mu.Unlock()
 	if !covered {
@@ -89,7 +94,11 @@ func (r *Replica) markActive() {
 func (r *Replica) Merge(remote register.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.clock.Merge(remote, r.wall())
+	err := r.clock.Merge(remote, r.wall.now())
+	if err == nil {
+		r.used = max(r.used, remote)
+	}
+	return err
 }
 
 // Floor returns the time at or below which this replica refuses all ballots. Tombstones at or below that time may have
@@ -128,13 +137,13 @@ func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bo
 	}
 	r.mu.Lock()
 	covered := r.acceptor.Covers(t)
-	ceiling := max(t, r.clock.Time(r.wall())).Add(ceilingLead)
+	ceiling := max(t, r.clock.Time(r.wall.now())).Add(ceilingLead)
 	r.mu.Unlock()
 	if covered {
 		return nil
 	}
 	began := time.Now()
-	err := r.store.RaiseCeiling(ctx, ceiling)
+	_, err := hang.Call(r.disk, func() (struct{}, error) { return struct{}{}, r.store.RaiseCeiling(ctx, ceiling) }, nil)
 	r.ceilingStuck.Store(err != nil)
 	if r.events.CeilingRaised != nil {
 		r.events.CeilingRaised(ceiling, time.Since(began), onDemand, err)

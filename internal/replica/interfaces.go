@@ -51,6 +51,8 @@ type Store interface {
 	// below this ceiling. RaiseCeiling raises the ceiling, and returns once the new value is durable.
 	Ceiling() register.Time
 	RaiseCeiling(ctx context.Context, t register.Time) error
+	// LowerCeiling sets the ceiling to t. After a crash, the ceiling may be the old one again.
+	LowerCeiling(ctx context.Context, t register.Time) error
 }
 
 // Events are callbacks that report what a replica does. A nil function is not called. The functions are called on the
@@ -79,6 +81,9 @@ type Status struct {
 	Proven   int           // tombstones that all replicas have confirmed and that await purging
 	Promises int           // keys for which the acceptor keeps state in memory, such as a promise
 	Waiting  int           // requests that are queued behind another request for the same key
+
+	Lead        time.Duration // if the replica refuses work because its clock is ahead of another node's: by how much
+	IgnoredStep time.Duration // how far the system clock has jumped ahead without this node following it
 
 	CeilingStuck bool // the latest attempt to raise the ceiling has failed, so this node cannot begin a write
 }

@@ -32,6 +32,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
 const waitingMax = 16 << 10 // requests that may wait for their key's turn
@@ -40,6 +41,7 @@ const waitingMax = 16 << 10 // requests that may wait for their key's turn
 type Config struct {
 	Node  ring.NodeID // this node's number
 	Store Store
+	Disk  *hang.Detector // watches the store's disk; may be nil
 	// Epoch returns the epoch of the key's replica set, according to this node's ring table. As long as Epoch returns
 	// 0, the replica serves no requests for the key.
 	Epoch func(k key.Key) uint64
@@ -59,16 +61,19 @@ type Replica struct {
 	epoch        func(key.Key) uint64
 	onNewerEpoch func(uint64) // never nil
 	fetch        func(context.Context, ring.NodeID, key.Key, register.Stamp) (register.Record, io.ReadCloser, error)
-	wall         func() time.Time
+	disk         *hang.Detector
 	events       Events
 
 	active       atomic.Bool   // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
 	ceilingSem   chan struct{} // held by the goroutine that raises the ceiling; capacity 1
 	ceilingStuck atomic.Bool   // the latest attempt to raise the ceiling has failed
 	purging      atomic.Bool   // tombstones are being removed
+	lead         atomic.Int64  // see Status.Lead
 
 	mu       sync.Mutex // guards the fields below; never held during I/O
+	wall     wallClock
 	clock    register.Clock
+	used     register.Time // the latest time that was generated or received since the start
 	acceptor *register.Acceptor
 	turns    map[key.Key]chan struct{} // a channel for each key with waiters; closed when the key's turn is released
 	waiting  int                       // requests that wait for a turn; at most waitingMax
@@ -89,7 +94,8 @@ func New(c Config) *Replica {
 		epoch:        c.Epoch,
 		onNewerEpoch: c.OnNewerEpoch,
 		fetch:        c.Fetch,
-		wall:         c.WallClock,
+		disk:         c.Disk,
+		wall:         wallClock{system: c.WallClock},
 		events:       c.Events,
 		ceilingSem:   make(chan struct{}, 1),
 		clock:        register.NewClock(c.Node, ceiling),
@@ -140,7 +146,7 @@ func (r *Replica) RecentlyWritten(k key.Key, window time.Duration) bool {
 	if !r.acceptor.Promised(string(k)).IsZero() {
 		return true // a write in progress counts no matter when it began, since disks may be slow
 	}
-	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(window)
+	return !ballot.IsZero() && r.clock.Time(r.wall.now()) < ballot.Time.Add(window)
 }
 
 // ask answers a message. If body is not nil and the key's record is loaded, ask sets *body to a reader of the record's
@@ -148,6 +154,9 @@ func (r *Replica) RecentlyWritten(k key.Key, window time.Duration) bool {
 func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *io.ReadSeekCloser) (register.Answer, error) {
 	if localEpoch := r.epoch(k); m.Epoch != localEpoch {
 		return r.staleAnswer(ctx, localEpoch, m.Epoch), nil
+	}
+	if err := r.Unfit(); err != nil {
+		return register.Answer{}, refusal(m.Phase, err)
 	}
 	if err := r.Merge(m.Time()); err != nil {
 		return register.Answer{}, err
@@ -170,13 +179,21 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	answer := q.Answer()
 	if answer.Reply == register.Shown && m.Evidence != 0 {
 		r.mu.Lock()
-		answer.Clock = r.clock.Time(r.wall())
+		answer.Clock = r.clock.Time(r.wall.now())
 		r.mu.Unlock()
 	}
 	if answer.Reply == register.Refused && r.events.Refused != nil {
 		r.events.Refused(ctx, m.Phase, answer.Bound)
 	}
 	return answer, nil
+}
+
+// refusal returns the error for a message that the replica has not begun to process.
+func refusal(phase register.Phase, cause error) error {
+	if phase == register.Accept {
+		return &register.NotWrittenError{Cause: cause}
+	}
+	return cause
 }
 
 // staleAnswer answers a message whose epoch differs from this node's epoch for the key.
@@ -320,26 +337,49 @@ func (r *Replica) Forget(discarded func(k key.Key) bool) {
 }
 
 // Read returns this node's newest durable copy of k and, if it is Present, its bytes. The caller closes body. The copy
-// proves nothing about other replicas. Errors: *register.DamageError.
+// proves nothing about other replicas. Errors: *register.DamageError, register.ErrHung.
 func (r *Replica) Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error) {
-	return r.store.Read(ctx, k)
+	if _, inMemory := r.store.Peek(k, true); inMemory && r.disk.Err() == nil {
+		return r.store.Read(ctx, k)
+	}
+	type opened struct {
+		rec  register.Record
+		body io.ReadSeekCloser
+	}
+	o, err := hang.Call(r.disk, func() (o opened, err error) {
+		o.rec, o.body, err = r.store.Read(ctx, k)
+		return o, err
+	}, func(o opened) {
+		if o.body != nil {
+			o.body.Close()
+		}
+	})
+	return o.rec, o.body, err
 }
 
 // Stage reads a value's bytes from body and holds them for a later write. The write refers to the bytes by id, which
 // must be a new stamp. size is the expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed,
 // those of body.
 func (r *Replica) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	if err := r.Unfit(); err != nil {
+		return register.Value{}, err
+	}
 	return r.store.Stage(ctx, id, body, size)
 }
 
-// Unstage discards a staged value. It does nothing if the value was accepted.
-func (r *Replica) Unstage(v register.Value) { r.store.Unstage(v) }
+// Unstage discards a staged value. It does nothing if the value was accepted. On a hung disk it leaves the value to
+// expire.
+func (r *Replica) Unstage(v register.Value) {
+	if r.disk.Err() == nil {
+		r.store.Unstage(v)
+	}
+}
 
 // Status describes the replica at this moment.
 func (r *Replica) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	wall := r.wall()
+	wall := r.wall.now()
 	now := r.clock.Time(wall)
 	return Status{
 		Clock:    now,
@@ -349,6 +389,9 @@ func (r *Replica) Status() Status {
 		Promises: r.acceptor.Promises(),
 		Proven:   r.acceptor.Proven(),
 		Waiting:  r.waiting,
+
+		Lead:        time.Duration(r.lead.Load()),
+		IgnoredStep: r.wall.ignored,
 
 		CeilingStuck: r.ceilingStuck.Load(),
 	}

@@ -7,12 +7,14 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/store/hang"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
 // Config holds the settings of a Store. A limit left at zero gets the default defined below.
 type Config struct {
 	FS         vfs.FS
+	Disk       *hang.Detector // watches FS, and frees the readers of long values if the disk hangs; may be nil
 	Partitions int
 	// Locate returns a key's hash and its partition. Neither result may ever change for a given key.
 	Locate func(key.Key) (hash uint64, partition int)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -45,11 +46,14 @@ func (s *Store) viewIndex(observe func(l *liveIndex)) (*liveIndex, index.View, e
 	s.indexSortMu.Lock()
 	defer s.indexSortMu.Unlock()
 	s.mu.RLock()
-	l, closed := s.m.index.live, s.m.index.closed
+	l, closed, delay := s.m.index.live, s.m.index.closed, s.m.index.delay
 	if l == nil || !l.complete {
 		s.mu.RUnlock()
 		if closed {
 			return nil, index.View{}, register.ErrStopped
+		}
+		if errors.Is(delay, register.ErrFull) {
+			return nil, index.View{}, fmt.Errorf("%w, but its disk is too full for that: make room", inventory.ErrIndexBuilding)
 		}
 		return nil, index.View{}, inventory.ErrIndexBuilding
 	}

@@ -259,6 +259,9 @@ func TestIndexOnAFullDiskKeepsFewRuns(t *testing.T) {
 	if err := r.Status().Index.Err; !errors.Is(err, register.ErrFull) {
 		t.Errorf("the build is held up by %v, want the full disk", err)
 	}
+	if _, _, err := scanKeys(r.s); !errors.Is(err, inventory.ErrIndexBuilding) || !strings.Contains(err.Error(), "disk is too full") {
+		t.Errorf("a scan got %v, want an error that names the full disk", err)
+	}
 	r.disk.SetUsage(vfs.Usage{Size: 1 << 40, Free: 2 * indexBorrowBytes}) // still within the reserve
 	r.maintainIndex()
 	if r.wantScan("a"); r.Status().Index.Err != nil {

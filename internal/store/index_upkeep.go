@@ -103,6 +103,9 @@ func (ix *indexer) step(ctx context.Context) (more bool, pause time.Duration) {
 
 // reportIndexDelay reports the error of a step that will be repeated. It reports at most one in each indexCalmPeriod.
 func (s *Store) reportIndexDelay(err error) {
+	if isFull(err) && !errors.Is(err, register.ErrFull) {
+		err = fmt.Errorf("%w: %w", register.ErrFull, err)
+	}
 	now := s.cfg.Clock()
 	s.mu.Lock()
 	if x := &s.m.index; x.live == nil || !x.live.complete {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/store/hang"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 	"github.com/estorajed/estorajed/internal/valueio"
@@ -176,6 +177,7 @@ type fileBody struct {
 	blockIndex int                      // index of the block that was read last
 	block      []byte                   // that block's bytes, backed by buf; nil if no block is loaded
 	buf        *[keyfile.BlockSize]byte // from the store's pool, nil until the first read
+	abandoned  bool                     // a read of the disk hangs; that read now owns the file and the buffer
 }
 
 // Read reads from at most one block per call. It returns a *register.DamageError if the block is damaged.
@@ -183,19 +185,31 @@ func (b *fileBody) Read(p []byte) (int, error) {
 	if b.off >= b.Rec.Value.Length {
 		return 0, io.EOF
 	}
+	if b.abandoned {
+		return 0, register.ErrHung
+	}
 	if i := int(b.off / keyfile.BlockSize); b.block == nil || b.blockIndex != i {
 		if b.buf == nil {
 			b.buf = b.store.blocks.get()
 		}
-		var err error
-		if b.block, err = b.openFile.readBlock(i, b.buf[:]); err != nil {
-			return 0, b.store.reportDamage(b.ctx, b.Key, err)
+		if err := b.loadBlock(i); err != nil {
+			return 0, err
 		}
-		b.blockIndex = i
 	}
 	n := copy(p, b.block[b.off%keyfile.BlockSize:])
 	b.off += int64(n)
 	return n, nil
+}
+
+func (b *fileBody) loadBlock(i int) (err error) {
+	file, buf := b.openFile, b.buf[:]
+	b.blockIndex = i
+	b.block, err = hang.Call(b.store.cfg.Disk, func() ([]byte, error) { return file.readBlock(i, buf) }, func([]byte) { file.Close() })
+	if err == nil || errors.Is(err, register.ErrHung) {
+		b.abandoned = errors.Is(err, hang.ErrAbandoned)
+		return err
+	}
+	return b.store.reportDamage(b.ctx, b.Key, err)
 }
 
 // Seek sets where the next Read begins.
@@ -210,6 +224,9 @@ func (b *fileBody) Seek(offset int64, whence int) (int64, error) {
 
 // Close closes the file and returns the buffer to the pool.
 func (b *fileBody) Close() error {
+	if b.abandoned {
+		return nil
+	}
 	if b.buf != nil {
 		b.store.blocks.Put(b.buf)
 		b.buf, b.block = nil, nil

@@ -138,6 +138,9 @@ func TestStoreOpensOnFullDisk(t *testing.T) {
 	})
 	s = startStore(t, Config{FS: d})
 	s.mustGet("k", []byte("v"))
+	if !s.Status().JournalFull {
+		t.Error("the status does not show the full journal before the first write")
+	}
 	if err := s.put("k", 2, []byte("w")); !errors.Is(err, register.ErrFull) {
 		t.Errorf("a write got %v, want ErrFull", err)
 	}

@@ -226,10 +226,11 @@ type Status struct {
 	CacheLimit   int64
 	Evictions    int64
 
-	Usage    Usage
-	Full     bool  // free space is below the reserve: writes get ErrFull
-	Refusals int64 // writes that got ErrFull; a long value gets it before the disk is Full
-	Failed   error // the failed sync or other disk error that made the store refuse writes, or nil
+	Usage       Usage
+	Full        bool  // free space is below the reserve: writes get ErrFull
+	JournalFull bool  // the disk has no room for the journal, so even deletes get ErrFull
+	Refusals    int64 // writes that got ErrFull; a long value gets it before the disk is Full
+	Failed      error // the failed sync or other disk error that made the store refuse writes, or nil
 
 	CheckpointAge time.Duration // time since the last checkpoint was saved
 	SyncsFiles    bool          // each file is synced individually, because syncfs is not trusted on this file system
@@ -266,6 +267,7 @@ func (s *Store) Status() Status {
 		st.CacheEntries, st.CacheBytes = s.cache.EstimatedSize(), int64(s.cache.WeightedSize())
 	}
 	st.Evictions = s.evictions.Load()
+	st.JournalFull = !s.m.hasRoom() && isFull(s.stallErr)
 	st.Failed, st.Index = s.m.failed, s.m.index.status()
 	st.CheckpointAge = time.Since(s.lastCheckpointAt)
 	return st

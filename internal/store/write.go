@@ -50,6 +50,22 @@ func (s *Store) RaiseCeiling(ctx context.Context, t register.Time) error {
 	return s.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: t}, ctx: ctx})
 }
 
+// LowerCeiling sets the promise ceiling to t. The journal can only raise it, so a start finds the old ceiling until a
+// checkpoint has saved the new one. That is safe, because the old one is an upper bound too.
+func (s *Store) LowerCeiling(ctx context.Context, t register.Time) error {
+	s.mu.Lock()
+	s.m.state.ceiling = min(s.m.state.ceiling, t)
+	s.mu.Unlock()
+	if err := s.RaiseCeiling(ctx, t); err != nil { // an empty journal gets no checkpoint
+		return err
+	}
+	s.mu.Lock()
+	s.m.requestCheckpoint()
+	s.mu.Unlock()
+	notify(s.checkpointWork)
+	return nil
+}
+
 // newPutItem makes the journal entry of a record. It first reserves disk space and stages the value if necessary.
 func (s *Store) newPutItem(ctx context.Context, k key.Key, epoch uint64, rec register.Record) (*item, error) {
 	it := &item{Entry: journal.Entry{Kind: journal.Put, Key: k, Rec: rec}, epoch: epoch, ctx: ctx}

@@ -261,6 +261,9 @@ func (s *suite) testCeiling() {
 			s.Errorf("Ceiling() = %d after RaiseCeiling(%d), want at least the highest value so far", c, t)
 		}
 	}
+	if err := s.store.LowerCeiling(s.Context(), 5); err != nil || s.store.Ceiling() != 5 {
+		s.Errorf("LowerCeiling(5) = %v, and then Ceiling() = %d", err, s.store.Ceiling())
+	}
 }
 
 func (s *suite) testConcurrent() {

@@ -271,3 +271,11 @@ func (s *Store) RaiseCeiling(ctx context.Context, t register.Time) error {
 	s.mu.Unlock()
 	return s.after(Call{Method: "RaiseCeiling"})
 }
+
+// LowerCeiling implements replica.Store.
+func (s *Store) LowerCeiling(ctx context.Context, t register.Time) error {
+	s.mu.Lock()
+	s.ceiling = min(s.ceiling, t)
+	s.mu.Unlock()
+	return s.RaiseCeiling(ctx, t)
+}
