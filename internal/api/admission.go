@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net/http"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
@@ -12,15 +13,27 @@ type limit func(x *exchange) error
 // inFlight admits at most Limits.InFlight requests at a time.
 func inFlight(x *exchange) error {
 	x.server.keyRequests.Add(1)
+	if !x.conn.Admit() {
+		return errTooManyConnections
+	}
 	return x.acquire(&x.server.requests)
 }
 
 // lists admits at most Limits.Lists lists and Limits.Exports exports at a time. They take no slot from requests on keys.
 func lists(x *exchange) error {
+	if !x.conn.Admit() {
+		return errTooManyConnections
+	}
 	if x.listing.format == FormatTar {
 		return x.acquire(&x.server.exports)
 	}
 	return x.acquire(&x.server.lists)
+}
+
+// errTooManyConnections refuses a request whose connection is needed for probes and scrapes.
+var errTooManyConnections = &refusal{
+	status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
+	text: "too many connections are open; nothing was begun; try again in 1s, or try another node",
 }
 
 // noLimit admits every request. It is for cheap answers, which must also come while the node is overloaded.

@@ -116,7 +116,7 @@ type Limits struct {
 	StallTimeout  time.Duration // how long an upload or download may make no progress at all
 	StopTimeout   time.Duration // grace period for requests in progress when the server stops
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
-	Connections   int           // maximum open connections; a further one replaces an unauthenticated one, or waits
+	Connections   int           // maximum connections that stay open; a few more are closed after one request
 	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
 	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted
 	// separately from InFlight, so that they do not block short requests.
@@ -222,10 +222,13 @@ func (s *Server) newConns() *httpconn.Server {
 			HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout, StallTimeout: l.StallTimeout, StopTimeout: l.StopTimeout,
 			HeaderBytes: l.HeaderBytes, Connections: l.Connections, Stalled: l.Stalled,
 		},
-		RefusePlainText: s.refusePlainText, Unreadable: s.reportUnreadable, HandshakeFailed: c.Events.tlsHandshakeFailed,
+		RefusePlainText: s.refusePlainText, RefuseSlowHeader: s.refuseSlowHeader, Unreadable: s.reportUnreadable, HandshakeFailed: c.Events.tlsHandshakeFailed,
 		Failed: func(err error) { c.Events.failed(context.Background(), err) },
 	})
 }
+
+// Connections returns how many connections are open within Limits.Connections, and that limit.
+func (s *Server) Connections() (open, limit int) { return s.conns.Connections(), s.limits.Connections }
 
 // Serve answers requests from l until ctx ends; see httpconn.Server.Serve. A request that is cut off at shutdown is
 // reported through Events.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -58,42 +57,6 @@ func inBubble(t *testing.T, c Config, f func(t *testing.T, p *pipeListener)) {
 			t.Errorf("Serve: %v", err)
 		}
 	})
-}
-
-func TestConnectionsOverTheLimitWait(t *testing.T) {
-	c := testConfig(&memKeys{}, nil)
-	c.Limits.Connections = 2
-	addr := startServer(t, c)
-	get := func(conn net.Conn, timeout time.Duration) error {
-		_ = conn.SetDeadline(time.Now().Add(timeout))
-		if _, err := fmt.Fprint(conn, "GET /k HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
-			return err
-		}
-		_, err := conn.Read(make([]byte, 1024))
-		return err
-	}
-	var conns []net.Conn
-	for range 3 {
-		conn, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		conns = append(conns, conn)
-	}
-	for _, conn := range conns[:2] {
-		if err := get(conn, 10*time.Second); err != nil {
-			t.Errorf("a connection within the limit: %v", err)
-		}
-	}
-	if err := get(conns[2], 100*time.Millisecond); !os.IsTimeout(err) {
-		t.Errorf("the connection over the limit: %v, want a timeout", err)
-	}
-	conns[0].Close()
-	_ = conns[2].SetDeadline(time.Now().Add(10 * time.Second))
-	if _, err := conns[2].Read(make([]byte, 1024)); err != nil {
-		t.Errorf("the connection over the limit, when another has closed: %v", err)
-	}
 }
 
 func TestShutdownLetsRequestsFinish(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/httpconn"
@@ -46,7 +47,7 @@ func (e *bodyError) Error() string { return "read the body: " + e.cause.Error() 
 func (e *bodyError) Unwrap() error { return e.cause }
 
 const (
-	internalErrorText = "internal error: the node's log has the cause under this trace id; read the key before writing again"
+	internalErrorText = "internal error: the node's log has the cause under this trace id; if this was a write, " + register.RetryAdvice
 
 	retrySoon  = time.Second     // Retry-After for an overload or a restart
 	retryLater = 2 * time.Second // default Retry-After for a missing quorum
@@ -95,6 +96,11 @@ func responseFor(err error) errorResponse {
 		return errorResponse{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
 			text: "this node's disk failed, so the node takes no more writes; nothing was written; try another node",
+		}
+	case (errors.Is(err, register.ErrHung) || errors.Is(err, register.ErrClock)) && !noQuorum:
+		return errorResponse{
+			status: http.StatusServiceUnavailable, retryAfter: retryLater, reason: ReasonNotReady,
+			text: strings.TrimSuffix(err.Error(), "; nothing was written") + "; nothing was written; try another node",
 		}
 	case errors.Is(err, register.ErrOverload):
 		return errorResponse{
@@ -151,7 +157,7 @@ func responseForNodeError(err error) errorResponse {
 	case errors.Is(err, context.DeadlineExceeded):
 		return errorResponse{
 			status: http.StatusGatewayTimeout, report: true,
-			text: "no answer in time; if this was a write, its outcome is unknown: read the key before writing again",
+			text: "no answer in time; if this was a write, its outcome is unknown; " + register.RetryAdvice,
 		}
 	}
 	return errorResponse{status: http.StatusInternalServerError, report: true, text: internalErrorText}

@@ -7,10 +7,12 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/socket"
 )
 
@@ -35,12 +37,8 @@ func (s *Server) listen(l net.Listener) *listener {
 }
 
 func (l *listener) Accept() (net.Conn, error) {
-	if !l.server.connLimiter.Acquire(l.closed) {
-		return nil, net.ErrClosed
-	}
-	c, err := l.Listener.Accept()
+	c, spare, err := l.accept()
 	if err != nil {
-		l.server.connLimiter.Release()
 		return nil, err
 	}
 	if tcp, ok := c.(*net.TCPConn); ok {
@@ -49,7 +47,11 @@ func (l *listener) Accept() (net.Conn, error) {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 10 * time.Second, Count: 4})
 	}
 	socket.LimitUnsent(c, maxUnsentBytes)
-	accepted := &conn{Conn: socket.Wrap(c), server: l.server, awaitingFirstRequest: true, release: sync.OnceFunc(l.server.connLimiter.Release)}
+	accepted := &conn{Conn: socket.Wrap(c), server: l.server, awaitingFirstRequest: true, spare: spare, limiter: l.server.connLimiter}
+	if spare {
+		accepted.limiter = l.server.spareLimiter
+	}
+	accepted.release = sync.OnceFunc(accepted.freeSlot)
 	accepted.authenticated.Store(!l.server.config.NeedsToken && l.server.config.TLS == nil)
 	accepted.markIdle()
 	return accepted, nil
@@ -71,7 +73,10 @@ type conn struct {
 	server        *Server
 	tls           *tls.Conn   // wraps Conn; nil for plain text
 	fixedDeadline atomic.Bool // set during a TLS handshake or close: writes use a fixed deadline, not the stall timeout
-	release       func()      // frees the connection's slot in server.connLimiter; idempotent
+	release       func()      // frees the connection's slot in limiter; idempotent
+	limiter       *security.ConnLimiter
+	spare         bool        // the connection is beyond the limit; see spare.go
+	admitted      atomic.Bool // a spare connection counts in server.spareAdmitted, or has freed its slot
 	serving       atomic.Bool // true from the start of a handler until net/http has flushed its output
 	readingBody   atomic.Bool // a handler is waiting for more of the request's body
 	refused       atomic.Bool // a request was refused, and the client may still be sending it
@@ -82,6 +87,7 @@ type conn struct {
 	// The fields below are used only by the connection's serving goroutine and its helper goroutines.
 	awaitingFirstRequest bool                   // no byte of the first request has arrived yet
 	firstByte            [1]byte                // the connection's first byte; read ahead to recognise TLS
+	header               atomic.Int32           // the state of the next request's header; see header.go
 	peeked               bool                   // the next read must return firstByte
 	multiplexed          bool                   // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
 	socketReads          uint64                 // number of reads from Conn that returned data
@@ -90,11 +96,11 @@ type conn struct {
 	acked                uint64                 // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
 
-// markIdle is called when a connection starts waiting for a request. If the client has not authenticated, the
-// connection is marked as evictable: it may be closed to make room for a new client.
+// markIdle is called when a connection starts waiting for a request. If the connection is spare, or the client has not
+// authenticated, the connection is marked as evictable: it may be closed to make room for a new client.
 func (c *conn) markIdle() {
-	if !c.authenticated.Load() {
-		c.server.connLimiter.MarkEvictable(c)
+	if c.spare || !c.authenticated.Load() {
+		c.limiter.MarkEvictable(c)
 	}
 }
 
@@ -114,6 +120,7 @@ func connState(c net.Conn, state http.ConnState) {
 		c.request.Store(nil)
 		c.endStall()
 		if state == http.StateIdle {
+			c.header.Store(headerAwaited)
 			c.markIdle()
 		}
 	}
@@ -130,6 +137,9 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 	for {
 		n, err := c.readPlaintext(p)
+		if !c.serving.Load() {
+			c.watchHeader(p[:n], err)
+		}
 		if !c.awaitingFirstRequest || n == 0 {
 			return n, err
 		}
@@ -164,6 +174,10 @@ func (c *conn) Write(p []byte) (int, error) {
 	if c.serving.Load() {
 		return c.writePlaintext(p)
 	}
+	if c.refuseSlowHeader() {
+		return 0, os.ErrDeadlineExceeded
+	}
+	c.header.Store(headerAnswered)
 	response := withCauses(p)
 	c.reportUnreadable(response)
 	n, err := c.writePlaintext(response)
@@ -218,7 +232,7 @@ func (c *conn) Close() error {
 	if c.closed.Swap(true) {
 		return net.ErrClosed
 	}
-	c.server.connLimiter.UnmarkEvictable(c)
+	c.limiter.UnmarkEvictable(c)
 	if c.refused.Load() {
 		c.linger()
 	}

@@ -1,8 +1,8 @@
 // Package httpconn runs an HTTP handler on a listener, and guards its connections. It knows nothing of keys or routes.
 //
-// It limits the number of connections (conn.go), and speaks TLS with HTTP/1.1 and HTTP/2 (tls.go). Clients may be slow,
+// It limits the number of connections (spare.go), and speaks TLS with HTTP/1.1 and HTTP/2 (tls.go). Clients may be slow,
 // but those that make no progress are cut off (stall.go, http2.go). For that, a handler reads and writes through a
-// Stream. The package never changes what net/http writes.
+// Stream. A header that comes too slowly gets 408 (header.go).
 //
 // Most of its tests are in package api, where they run with real uploads and downloads.
 package httpconn
@@ -12,6 +12,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log"
 	"net"
 	"net/http"
@@ -37,6 +38,8 @@ type Config struct {
 
 	// RefusePlainText writes the response to a client that speaks plain HTTP on the TLS port.
 	RefusePlainText func(c net.Conn)
+	// RefuseSlowHeader writes the response to a request whose header has not arrived within Limits.HeaderTimeout.
+	RefuseSlowHeader func(w io.Writer, client net.Addr)
 	// Unreadable reports a request that net/http could not read, and answers by itself.
 	Unreadable      func(client net.Addr, status, bodyBytes int)
 	HandshakeFailed func(client net.Addr, err error)
@@ -50,7 +53,7 @@ type Limits struct {
 	StallTimeout  time.Duration // how long an upload or download may make no progress at all
 	StopTimeout   time.Duration // grace period for requests in progress when the server stops
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
-	Connections   int           // maximum open connections; a further one replaces an unauthenticated one, or waits
+	Connections   int           // maximum connections that stay open; a few more are closed after one request
 	Stalled       int           // maximum clients that are making no progress; further ones are disconnected
 }
 
@@ -62,6 +65,10 @@ type Server struct {
 	connLimiter *security.ConnLimiter // at the limit of connections, it evicts unauthenticated clients
 	aborting    atomic.Bool           // the server is stopping and cuts off unfinished requests
 
+	regular       atomic.Int64          // connections that have a slot in connLimiter
+	spareLimiter  *security.ConnLimiter // for connections beyond the limit; see spare.go
+	spareAdmitted chan struct{}         // has one element for each of them that Stream.Admit has admitted
+
 	mu       sync.Mutex     // guards ended
 	ended    bool           // no new request may begin
 	handlers sync.WaitGroup // requests in progress
@@ -71,7 +78,8 @@ type Server struct {
 func New(c Config) *Server {
 	return &Server{
 		config: c, limits: c.Limits, stalled: make(chan struct{}, c.Limits.Stalled),
-		connLimiter: security.NewConnLimiter(c.Limits.Connections, evict),
+		connLimiter:  security.NewConnLimiter(c.Limits.Connections, evict),
+		spareLimiter: security.NewConnLimiter(c.Limits.spare(), evict), spareAdmitted: make(chan struct{}, c.Limits.spare()/2),
 	}
 }
 
@@ -101,7 +109,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer s.waitForHandlers()
 	l = s.listen(l)
 	if s.config.TLS != nil {
-		l = security.NewHandshakeListener(l, s.limits.Connections, s.handshakeOrClose)
+		l = security.NewHandshakeListener(l, s.limits.Connections+s.limits.spare(), s.handshakeOrClose)
 	}
 	err := server.Serve(l)
 	if disarm() {
@@ -164,8 +172,11 @@ func (s *Server) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	defer s.handlers.Done()
 	if c := underlyingConn(r); c != nil {
-		if !c.authenticated.Load() {
-			s.connLimiter.UnmarkEvictable(c)
+		if c.spare || !c.authenticated.Load() {
+			c.limiter.UnmarkEvictable(c)
+		}
+		if c.spare {
+			w.Header().Set("Connection", "close") // over HTTP/2, net/http sends GOAWAY instead
 		}
 		c.serving.Store(!c.multiplexed)
 	}

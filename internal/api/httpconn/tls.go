@@ -107,6 +107,8 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 func (s *Server) markAuthenticated(c *conn) {
 	if !s.config.NeedsToken {
 		c.authenticated.Store(true)
-		s.connLimiter.UnmarkEvictable(c)
+		if !c.spare {
+			c.limiter.UnmarkEvictable(c)
+		}
 	}
 }
