@@ -253,6 +253,7 @@ groups:
           time() - estorajed_start_timestamp_seconds
             and on (job, instance) estorajed_ready == 0
             unless on (job, instance) estorajed_store_failed == 1
+            unless on (job, instance) estorajed_state{state=~"disk_hung|clock_ahead"} == 1
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -291,6 +292,36 @@ groups:
           description: 'An upgrade got stuck.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedversionsdiffer
           dashboard: '/d/estorajed-runtime?viewPanel=4&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedClockJumped
+        expr: estorajed_replica_clock_ignored_step_seconds > 0
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The system clock of {{ $labels.instance }} has jumped {{ $value | humanizeDuration }} ahead.'
+          description: 'The node ignores the jump and serves. Correct the clock before the node restarts.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclockjumped
+          dashboard: '/d/estorajed-cluster?viewPanel=50&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedClockAhead
+        expr: estorajed_store_keys and on (job, instance) estorajed_state{state="clock_ahead"} == 1
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} has left the rotation, as its clock is over a day ahead; it holds {{ $value }} keys.'
+          description: 'The other nodes serve these keys. Correct the clock, and the node returns by itself.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclockahead
+          dashboard: '/d/estorajed-cluster?viewPanel=10&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedConnectionsAtLimit
+        expr: estorajed_http_connections >= estorajed_http_connections_limit
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} has reached its limit of {{ $value }} connections.'
+          description: 'Further connections are closed after one request, and may get 429.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedconnectionsatlimit
+          dashboard: '/d/estorajed-runtime?viewPanel=15&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedClocksDiffer
         expr: max by (job) (estorajed_replica_clock_ahead_seconds) > 30
@@ -420,6 +451,17 @@ groups:
           description: 'The other nodes serve these keys. This node does not recover by itself.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedsyncfailed
           dashboard: '/d/estorajed-store?viewPanel=4&var-job={{ $labels.job | urlquery }}'
+
+      # This alert pages early, because the watchdog may end the node, and with it the metric that names the cause.
+      - alert: EstorajedDiskHangs
+        expr: estorajed_store_keys and on (job, instance) estorajed_state{state="disk_hung"} == 1
+        for: 15s
+        labels: {severity: page}
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} does not answer; it holds {{ $value }} keys.'
+          description: 'The node has left the rotation, and returns when the disk answers. The other nodes serve these keys.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajeddiskhangs
+          dashboard: '/d/estorajed-cluster?viewPanel=10&var-job={{ $labels.job | urlquery }}'
 
       # One full disk makes no request fail. This alert still pages: nodes hold equal shares of the data, so other disks
       # will soon be full too.

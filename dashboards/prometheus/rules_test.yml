@@ -428,6 +428,65 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedClocksDiffer",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "A disk hangs for a moment, and later for good."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_state{job="estorajed",instance="node_1",state="disk_hung"}', values: '0x9 1 0x9 1x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x9 0 1x9 0x40'}
+      - {series: 'estorajed_start_timestamp_seconds{job="estorajed",instance="node_1"}', values: '0x60'}
+      - {series: 'estorajed_store_keys{job="estorajed",instance="node_1"}', values: '7x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: EstorajedDiskHangs}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedDiskHangs",alertstate="firing",instance="node_1",job="estorajed",severity="page"}', value: 1}
+
+  - name: "A node sets its logical clock back at once; later it starts with a wrong clock."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_state{job="estorajed",instance="node_1",state="clock_ahead"}', values: '0x9 1 0x9 1x40'}
+      - {series: 'estorajed_ready{job="estorajed",instance="node_1"}', values: '1x9 0 1x9 0x40'}
+      - {series: 'estorajed_start_timestamp_seconds{job="estorajed",instance="node_1"}', values: '0x60'}
+      - {series: 'estorajed_store_keys{job="estorajed",instance="node_1"}', values: '7x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: EstorajedClockAhead}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedClockAhead",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "A system clock jumps a month ahead for a moment, and later for good."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_replica_clock_ignored_step_seconds{job="estorajed",instance="node_1"}', values: '0x9 2592000 0x9 2592000x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 11m, alertname: EstorajedClockJumped}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedClockJumped",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "Connections: a peak, and a client that holds them all."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_http_connections{job="estorajed",instance="node_1"}', values: '100x9 4096x2 4000x9 4096x40'}
+      - {series: 'estorajed_http_connections_limit{job="estorajed",instance="node_1"}', values: '4096x70'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: EstorajedConnectionsAtLimit}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedConnectionsAtLimit",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
+
   - name: "One certificate expires in 29 days, another in 31, and a node has none."
     interval: 1m
     input_series:

@@ -24,7 +24,8 @@ const readyDelayMax = 10 * time.Second
 const handoverExtension = 3 * time.Minute
 
 // reportToSystemd tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing.
-// If the node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node.
+// If the node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node. The
+// watchdog is not fed while the disk hangs either: a restart may help, and a failed unit tells the machine's supervisor.
 //
 // Handing over partitions before a stop can take a long time. During the handover, every report extends systemd's
 // timeout. The context stopping ends when the shutdown begins.
@@ -40,7 +41,10 @@ func reportToSystemd(ctx, stopping context.Context, n *node.Node, drainDelay tim
 	defer tick.Stop()
 	readyAt := time.Now().Add(readyDelayMax)
 	for announced := false; ; {
-		state := daemon.SdNotifyWatchdog + "\nSTATUS=" + printable(n.Condition())
+		state := "STATUS=" + printable(n.Condition())
+		if !n.DiskHangs() {
+			state = daemon.SdNotifyWatchdog + "\n" + state
+		}
 		if !announced && time.Now().After(readyAt) && stopping.Err() == nil {
 			state, announced = state+"\n"+daemon.SdNotifyReady, true
 		}

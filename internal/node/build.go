@@ -56,7 +56,7 @@ func (n *Node) initObserver() {
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod,
 	})}
-	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Verdict: n.assessment, CertExpiry: n.certificateExpires, TokensRefused: n.config.Tokens.Refused})
+	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections, TokensRefused: n.config.Tokens.Refused})
 }
 
 // newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still
@@ -86,7 +86,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	n.view.Store(view)
 	o, p := n.observer, &parts{}
 	p.store, err = store.Open(store.Config{
-		FS: n.fs, SyncEach: n.fs.SyncEach(), Existing: n.identity.Initialized, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
+		FS: n.disk.Watch(n.fs), Disk: n.disk, SyncEach: n.fs.SyncEach(), Existing: n.identity.Initialized, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
 	})
 	if errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w: give the user running estorajed read and write access to everything in the directory (chown -R)", err)
@@ -98,7 +98,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		return err
 	}
 	p.replica = replica.New(replica.Config{
-		Node: n.identity.Node, Store: o.Store(p.store), Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
+		Node: n.identity.Node, Store: o.Store(p.store), Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
@@ -115,7 +115,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 			return tally.Keys + tally.Tombstones
 		},
 	})
-	p.scanner = &replica.Scanner{Node: n.identity.Node, Table: n.table, Epoch: n.partitionEpoch, Index: p.store.Scan, OnNewerEpoch: n.onPeerEpoch}
+	p.scanner = &replica.Scanner{Node: n.identity.Node, Table: n.table, Epoch: n.partitionEpoch, Index: n.scanIndex, OnNewerEpoch: n.onPeerEpoch}
 	p.lister = listing.New(o.Listing(n.identity.Node, listing.Config{
 		Table: n.table, Hash: n.hash, Scan: n.scan, Read: n.readRecord, Name: n.nameOf, OnNewerEpoch: n.onPeerEpoch,
 	}))
@@ -176,7 +176,10 @@ func (n *Node) nameOf(id ring.NodeID) string {
 	return id.String()
 }
 
-// connectionsMax is how many connections may be open at the same time, if there are enough file descriptors.
+// connections returns how many client connections are open, and their limit.
+func (n *Node) connections() (open, limit int) { return n.server.Connections() }
+
+// connectionsMax is how many connections may stay open at the same time, if there are enough file descriptors.
 const connectionsMax = 4096
 
 // connectionLimit returns the API's connection limit. Connections may use at most half of the process's file

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
 // Condition describes the node's state in one human-readable line, such as "forming: waiting for node_3 to register".
@@ -30,7 +33,7 @@ func (n *Node) Condition() string {
 		if reason = n.externalWaitReason(); n.parts.Load() == nil {
 			state = "forming"
 		}
-	case state == observe.States.Values[observe.StateServing], state == observe.States.Values[observe.StateReadOnly]:
+	case n.state.Load() == observe.StateServing:
 		if err := n.ready(); err != nil {
 			reason = err.Error()
 		} else {
@@ -47,14 +50,24 @@ func (n *Node) Condition() string {
 // reportedState returns the node's state as /metrics shows it.
 func (n *Node) reportedState() (state string, ready bool) {
 	current := int(n.state.Load())
-	if parts := n.parts.Load(); current == observe.StateServing && parts.store.Status().Failed != nil {
-		current = observe.StateReadOnly
+	if parts := n.parts.Load(); current == observe.StateServing {
+		switch unfit := parts.replica.Unfit(); {
+		case errors.Is(unfit, register.ErrHung):
+			current = observe.StateDiskHung
+		case unfit != nil:
+			current = observe.StateClockAhead
+		case parts.store.Status().Failed != nil:
+			current = observe.StateReadOnly
+		}
 	}
 	return observe.States.Values[current], n.ready() == nil
 }
 
 // ready returns nil if this node is ready for requests, or else an error that says why it is not.
 func (n *Node) ready() error {
+	if err := n.disk.Err(); err != nil {
+		return fmt.Errorf("%w: a call has waited for more than %v; the node returns by itself when the disk answers", err, hang.Timeout)
+	}
 	switch n.state.Load() {
 	case observe.StateStarting:
 		return errors.New(n.waitReason())
@@ -64,8 +77,17 @@ func (n *Node) ready() error {
 	if err := n.outdatedTable(); err != nil {
 		return err
 	}
-	if err := n.parts.Load().store.Status().Failed; err != nil {
+	p := n.parts.Load()
+	if err := p.replica.Unfit(); err != nil {
+		return fmt.Errorf("%w: %s", err, clockAdvice)
+	}
+	status := p.store.Status()
+	if err := status.Failed; err != nil {
 		return fmt.Errorf("%w: %w; move this data directory to a healthy disk and start the node there; meanwhile the other nodes continue without this one", register.ErrFailed, err)
+	}
+	// If no other node can do better, this one stays in the rotation: it still serves reads.
+	if p.tooFullToWrite(status) && slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return s.Up && s.Ready && !s.Report.Full }) {
+		return errors.New("the disk is so full that this node cannot begin a write; it returns by itself when there is room")
 	}
 	return nil
 }

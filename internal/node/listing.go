@@ -8,6 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
 // List implements /_keys. Like a read, it waits until the node knows that its data directory is not outdated.
@@ -37,6 +38,11 @@ func (n *Node) scan(ctx context.Context, id ring.NodeID, epoch uint64, r invento
 
 func (l localHandler) Scan(_ context.Context, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
 	return l.node.parts.Load().scanner.Scan(epoch, r)
+}
+
+// scanIndex reads a range of this node's index, unless the disk hangs.
+func (n *Node) scanIndex(r inventory.ScanRequest) (inventory.Scan, error) {
+	return hang.Call(n.disk, func() (inventory.Scan, error) { return n.parts.Load().store.Scan(r) }, nil)
 }
 
 // readRecord reads a key on which a list found no agreement. The read is not counted as a client's read.

@@ -41,6 +41,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store/disk"
+	"github.com/estorajed/estorajed/internal/store/hang"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
@@ -98,6 +99,7 @@ type Node struct {
 	peerListener  net.Listener
 	adminListener net.Listener // nil if the admin port is disabled or could not be opened
 	fs            *disk.FS
+	disk          *hang.Detector // times the calls of fs
 	tracer        *telemetry.Tracer
 	observer      instrumentation
 	server        *api.Server
@@ -105,8 +107,8 @@ type Node struct {
 	stopCluster   func()         // stops n.cluster; idempotent
 	initialMember cluster.Member // this node's member record, for use until the cluster has formed
 
-	// state is one of the State constants of package observe. It is never StateReadOnly, which is derived from the
-	// store's status instead.
+	// state is one of the State constants of package observe. The states of a node that cannot do its job, such as
+	// StateReadOnly, are derived instead; see reportedState.
 	state           atomic.Int32
 	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
@@ -129,7 +131,7 @@ type Node struct {
 // store and builds all parts. The node neither serves nor sends requests until Run is called. Open's errors are
 // one-line messages for the user.
 func Open(ctx context.Context, c Config) (_ *Node, err error) {
-	n := &Node{config: c, logger: c.Logger, peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
+	n := &Node{config: c, logger: c.Logger, disk: hang.New(), peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
 	n.endStartupWait = sync.OnceFunc(func() { close(n.startupWaitDone) })
 	n.SetRepairRate(c.RepairRate)
 	n.haltCtx, n.halt = context.WithCancelCause(context.Background())

@@ -7,6 +7,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
 // The readiness type delays or refuses key requests until the node can serve them. The API opens before the node knows
@@ -22,7 +23,7 @@ func (r readiness) Write(ctx context.Context, k key.Key, change register.Change,
 	if err != nil {
 		return register.Outcome{}, err
 	}
-	return parts.coord.Write(ctx, k, change, body, size)
+	return r.write(ctx, parts, k, change, body, size)
 }
 
 func (r readiness) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
@@ -61,7 +62,14 @@ func (n *Node) writable(size int64) error {
 	if parts == nil {
 		return readiness{n}.notReadyError()
 	}
-	err := parts.store.Writable(size)
+	if err := parts.replica.Unfit(); err != nil {
+		return err
+	}
+	disk := n.disk
+	if size <= register.InlineMax {
+		disk = nil // only the check of a long value asks the disk
+	}
+	_, err := hang.Call(disk, func() (struct{}, error) { return struct{}{}, parts.store.Writable(size) }, nil)
 	if errors.Is(err, register.ErrFull) && len(n.view.Load().Members) > 1 {
 		return nil // other nodes may have space, so attempt the write
 	}

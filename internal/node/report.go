@@ -30,6 +30,9 @@ func (n *Node) report() peer.State {
 
 // conditionOf returns the condition of a node that is up, and has sent the given report.
 func conditionOf(report peer.State) ring.Condition {
+	if unfitCause(report.Name) != "" {
+		return ring.Condition{} // its copies give no answers, as if it were down
+	}
 	c := ring.Condition{
 		Up: true, ReadOnly: report.Full || report.Name == observe.States.Values[observe.StateReadOnly],
 		Incomplete: report.Incomplete, Damaged: report.Damaged,
@@ -38,6 +41,17 @@ func conditionOf(report peer.State) ring.Condition {
 		c.StuckAt = report.Epoch
 	}
 	return c
+}
+
+// unfitCause says why a node in the given state answers for none of its copies. It returns "" for other states.
+func unfitCause(state string) string {
+	switch state {
+	case observe.States.Values[observe.StateDiskHung]:
+		return "disk does not answer"
+	case observe.States.Values[observe.StateClockAhead]:
+		return "clock is too far ahead"
+	}
+	return ""
 }
 
 // A disk counts as full for fullFor after it has refused a write, unless it has room for fullRoom bytes. With more room,
@@ -66,7 +80,8 @@ func (d *fullDetector) full(s store.Status, now time.Time) bool {
 // diskFull reports whether this node's disk refuses ordinary writes, or the copies that the node should have.
 func (n *Node) diskFull() bool {
 	p := n.parts.Load()
-	return n.fullDetector.full(p.store.Status(), time.Now()) || p.repair.OutOfSpace()
+	status := p.store.Status()
+	return n.fullDetector.full(status, time.Now()) || status.JournalFull || p.repair.OutOfSpace()
 }
 
 // writesRefused returns why this node refuses all writes of its clients, whatever the other nodes could do. The result
@@ -74,31 +89,40 @@ func (n *Node) diskFull() bool {
 func (n *Node) writesRefused() string {
 	p := n.parts.Load()
 	switch status := p.store.Status(); {
+	case n.DiskHangs():
+		return "its disk does not answer"
+	case p.replica.Unfit() != nil:
+		return "its clock is too far ahead"
 	case status.Failed != nil:
 		return "its disk has failed"
-	case status.Full && p.replica.Status().CeilingStuck:
+	case p.tooFullToWrite(status):
 		return "its disk is so full that it cannot begin a write"
 	}
 	return ""
 }
 
+// tooFullToWrite reports whether the disk lacks room even for a new ceiling, which each write needs.
+func (p *parts) tooFullToWrite(s store.Status) bool {
+	return s.JournalFull || s.Full && p.replica.Status().CeilingStuck
+}
+
 // watchMissedWrites tells repair when this node has missed writes although it kept running. That happens while it is
-// frozen or cut off from a peer, which the peer then reports, and while its disk is full.
+// frozen or cut off from a peer, which the peer then reports, and while it refuses writes.
 func (n *Node) watchMissedWrites(ctx context.Context) error {
 	tick := time.NewTicker(peer.HeartbeatInterval / 2)
 	defer tick.Stop()
 	p := n.parts.Load()
-	for wasFull, wasReported := false, false; ; {
+	for wasRefusing, wasReported := false, false; ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
-		full := n.fullDetector.full(p.store.Status(), time.Now())
+		refusing := n.fullDetector.full(p.store.Status(), time.Now()) || p.replica.Unfit() != nil
 		reported := slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return slices.Contains(s.Report.Behind, n.identity.Node) })
-		if wasFull && !full || reported && !wasReported {
+		if wasRefusing && !refusing || reported && !wasReported {
 			p.repair.FellBehind()
 		}
-		wasFull, wasReported = full, reported
+		wasRefusing, wasReported = refusing, reported
 	}
 }

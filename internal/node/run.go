@@ -3,19 +3,41 @@ package node
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/socket"
 	"github.com/estorajed/estorajed/internal/store"
+	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
 // Run forms the cluster if necessary, and serves until ctx ends. Run returns nil after a clean shutdown. A
 // *cluster.RefusalError means that the cluster does not accept this node with its current flags and data directory. A
 // *datadir.Error means that the data directory cannot be used, for example because it was rolled back to an older copy.
 func (n *Node) Run(ctx context.Context) error {
+	watchCtx, stopWatching := context.WithCancel(context.Background())
+	defer stopWatching()
+	go n.disk.Run(watchCtx, n.logDiskChange)
+	stopped := make(chan error, 1)
+	go func() { stopped <- n.run(ctx) }()
+	select {
+	case err := <-stopped:
+		return err
+	case <-ctx.Done():
+	case <-n.haltCtx.Done():
+	}
+	return n.awaitStop(stopped)
+}
+
+func (n *Node) run(ctx context.Context) error {
 	defer n.release()
+	var probe sync.WaitGroup
+	defer probe.Wait()
+	probeCtx, stopProbe := context.WithCancel(context.Background())
+	defer stopProbe()
+	probe.Go(func() { hang.Probe(probeCtx, n.disk.Watch(n.fs)) })
 	runCtx, cancel := context.WithCancel(ctx) // also ends when a task fails
 	defer cancel()
 	defer context.AfterFunc(n.haltCtx, cancel)()
@@ -70,6 +92,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 		n.resumeJoining, n.discardMovedLoop,
 	)
 	n.awaitPeers(ctx)
+	n.compareClocks(ctx) // before the first request draws a ballot from a wrong clock
 	n.awaitForeignClaim(ctx)
 	if n.haltCtx.Err() != nil {
 		return nil // the node must not serve; closing n.peersReady would let waiting client requests through
@@ -83,7 +106,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchMissedWrites)
+	t.repair = t.launch(taskCtx, p.repair.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchMissedWrites, n.watchClocks)
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
 const (
@@ -91,15 +92,17 @@ func (n *Node) copies(ctx context.Context, k key.Key) []apitypes.Copy {
 		i++
 		wg.Go(func() {
 			var holder coordinator.Replica = n.parts.Load().replica
+			disk := n.disk
 			if id != n.identity.Node {
 				peer := n.peerFor(id)
 				if peer == nil || !peer.Up() {
 					api.DescribeCopy(c, register.Answer{}, errors.New("the node is down"))
 					return
 				}
-				holder = peer
+				holder, disk = peer, nil
 			}
-			a, err := holder.Ask(ctx, k, register.Message{To: id, Epoch: set.Epoch, Phase: register.Look, Evidence: 1})
+			look := register.Message{To: id, Epoch: set.Epoch, Phase: register.Look, Evidence: 1}
+			a, err := hang.Call(disk, func() (register.Answer, error) { return holder.Ask(ctx, k, look) }, nil)
 			api.DescribeCopy(c, a, err)
 		})
 	}
@@ -234,6 +237,8 @@ func applyPeerStatus(m *apitypes.Member, p peer.Status) {
 		if !p.Since.IsZero() {
 			m.DownSeconds = time.Since(p.Since).Round(time.Millisecond).Seconds()
 		}
+	case unfitCause(p.State) != "":
+		m.State, m.Reason = p.State, "its "+unfitCause(p.State)
 	case !p.Ready:
 		m.State, m.Reason = cmp.Or(p.State, stateUnknown), "it says that it is not ready"
 	default:

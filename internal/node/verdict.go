@@ -9,7 +9,9 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -18,6 +20,7 @@ type verdict struct {
 	ring.Assessment
 	view       *cluster.View
 	conditions map[ring.NodeID]ring.Condition // of the members that are up
+	unfit      map[ring.NodeID]string         // the members that are up, but answer for no copy; see unfitCause
 	wanted     int                            // copies that each partition should have
 	causes     []string                       // the nodes whose copies do not count, by reason
 
@@ -40,7 +43,7 @@ func (n *Node) verdict() verdict {
 	c := &n.verdictCache
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.latest.view != v.view || c.latest.wanted != v.wanted || !maps.Equal(c.latest.conditions, v.conditions) {
+	if c.latest.view != v.view || c.latest.wanted != v.wanted || !maps.Equal(c.latest.conditions, v.conditions) || !maps.Equal(c.latest.unfit, v.unfit) {
 		c.latest = v.judged()
 	}
 	return c.latest.withoutWrites(refusal)
@@ -57,9 +60,12 @@ func (v verdict) withoutWrites(reason string) verdict {
 
 // newVerdict returns the inputs of a verdict. verdict.judged does the work.
 func newVerdict(view *cluster.View, wanted int, reports map[ring.NodeID]peer.State) verdict {
-	v := verdict{view: view, wanted: wanted, conditions: map[ring.NodeID]ring.Condition{}}
+	v := verdict{view: view, wanted: wanted, conditions: map[ring.NodeID]ring.Condition{}, unfit: map[ring.NodeID]string{}}
 	for id, report := range reports {
 		v.conditions[id] = conditionOf(report)
+		if cause := unfitCause(report.Name); cause != "" {
+			v.unfit[id] = cause
+		}
 	}
 	return v
 }
@@ -72,7 +78,11 @@ func (v verdict) judged() verdict {
 // reports returns what each member that is up says of itself, this node included.
 func (n *Node) reports(view *cluster.View) map[ring.NodeID]peer.State {
 	reports := map[ring.NodeID]peer.State{n.identity.Node: n.report()}
+	clockLimit := reports[n.identity.Node].Clock.Add(register.MaxAhead)
 	for _, p := range n.parts.Load().peers.Status() {
+		if p.Report.Clock > clockLimit { // an earlier release does not say so itself
+			p.Report.Name = observe.States.Values[observe.StateClockAhead]
+		}
 		if p.Up && isMember(view, p.Node) {
 			reports[p.Node] = p.Report
 		}
@@ -142,7 +152,9 @@ func (v verdict) trouble() string {
 		return ""
 	}
 	text := strings.Join(effects, "; ") + " (" + strings.Join(v.causes, "; ") + ")"
-	if v.Count[ring.Unavailable] > 0 {
+	if v.Count[ring.Unavailable] > 0 && len(v.unfit) > 0 {
+		text += ": the /_ready of each node says what it needs"
+	} else if v.Count[ring.Unavailable] > 0 {
 		text += ": start them, or repair the network; if their disks are lost, see 'estorajed forget'"
 	}
 	return text
@@ -187,6 +199,8 @@ func (v verdict) cause(node ring.NodeID, part int, health ring.Health) string {
 	switch c := v.conditions[node]; {
 	case !isMember(v.view, node):
 		return "lost"
+	case v.unfit[node] != "":
+		return v.unfit[node]
 	case !c.Up:
 		return "unreachable"
 	case c.ReadOnly:
@@ -216,6 +230,10 @@ func (n *Node) nodeProblem(keysServed bool) string {
 	msg := n.cluster.Status().Problem()
 	if msg != "" && keysServed {
 		msg += "; keys are served"
+	}
+	msg = joinNonEmpty(msg, n.clockProblem())
+	if open, limit := n.connections(); open >= limit {
+		msg = joinNonEmpty(msg, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit))
 	}
 	if n.config.Tokens.Refused() {
 		msg = joinNonEmpty(msg, "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log")

@@ -71,15 +71,17 @@ func Markdown() string {
 // families has one field for each metric. The trailing comments list the labels and, for some histograms and gauges,
 // the unit. families.table links each field to its row in the catalogue.
 type families struct {
-	HTTPRequests      telemetry.Counters   // route, method, code
-	HTTPDuration      telemetry.Histograms // route, method, code class; seconds
-	HTTPInFlight      telemetry.Gauges     // route
-	HTTPRequestBytes  telemetry.Histograms // route
-	HTTPResponseBytes telemetry.Histograms // route
-	HTTPRejected      telemetry.Counters   // reason
-	HTTPSlow          telemetry.Counters   // route
-	HTTPPanics        telemetry.Counters
-	TokensRefused     telemetry.ScrapedGauge
+	HTTPRequests         telemetry.Counters   // route, method, code
+	HTTPDuration         telemetry.Histograms // route, method, code class; seconds
+	HTTPInFlight         telemetry.Gauges     // route
+	HTTPRequestBytes     telemetry.Histograms // route
+	HTTPResponseBytes    telemetry.Histograms // route
+	HTTPRejected         telemetry.Counters   // reason
+	HTTPSlow             telemetry.Counters   // route
+	HTTPConnections      telemetry.ScrapedGauge
+	HTTPConnectionsLimit telemetry.ScrapedGauge
+	HTTPPanics           telemetry.Counters
+	TokensRefused        telemetry.ScrapedGauge
 
 	CoordinatorOps      telemetry.Counters       // op, consistency, result
 	CoordinatorDuration telemetry.Histograms     // op, consistency; seconds
@@ -114,6 +116,7 @@ type families struct {
 	ReplicaWaiting  telemetry.ScrapedGauge
 	ReplicaPromises telemetry.ScrapedGauge
 	ReplicaProven   telemetry.ScrapedGauge
+	ReplicaStep     telemetry.ScrapedGauge
 	ReplicaAhead    telemetry.ScrapedGauge
 	ReplicaFetches  telemetry.Counters   // result
 	CeilingRaises   telemetry.Counters   // result

@@ -86,6 +86,7 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 		Cluster:       func() cluster.Status { return cluster.Status{} },
 		Node:          func() (string, bool) { return "serving", true },
 		Verdict:       func() (ring.Assessment, bool) { return ring.Assessment{}, true },
+		Connections:   func() (int, int) { return 1, 2 },
 		TokensRefused: func() bool { return false },
 		CertExpiry:    func() time.Time { return time.Time{} },
 		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },

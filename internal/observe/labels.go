@@ -163,6 +163,8 @@ const (
 	StateReadOnly
 	StateDraining
 	StateStopping
+	StateDiskHung
+	StateClockAhead
 )
 
 func label(name string, values []string) telemetry.Label {
@@ -243,5 +245,6 @@ var (
 	DownReasons = label("reason", []string{peer.DownSilent, peer.DownBroken, peer.DownStopped, "other"})
 	States      = label("state", []string{
 		StateStarting: "starting", StateServing: "serving", StateReadOnly: "read_only", StateDraining: "draining", StateStopping: "stopping",
+		StateDiskHung: "disk_hung", StateClockAhead: "clock_ahead",
 	})
 )

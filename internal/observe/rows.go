@@ -53,6 +53,16 @@ func (f *families) http() []telemetry.Metric {
 			Use:  "Every panic is a bug. The log has the stack trace.",
 		},
 		{
+			Name: "http_connections", Unit: "connections", Target: &f.HTTPConnections,
+			Help: "Open connections of clients, up to http_connections_limit.",
+			Use:  "At the limit, further connections are closed after one request, and may get 429.",
+		},
+		{
+			Name: "http_connections_limit", Unit: "connections", Target: &f.HTTPConnectionsLimit,
+			Help: "How many connections of clients may stay open.",
+			Use:  "If it is below 4096, raise the limit of file descriptors.",
+		},
+		{
 			Name: "http_token_file_refused", Unit: "0 or 1", Target: &f.TokensRefused,
 			Help: "1 while the token file is invalid; the node keeps using the last valid version.",
 			Use:  "If 1, revoked tokens may still work. The log names the invalid line.",
@@ -156,7 +166,7 @@ func (f *families) register() []telemetry.Metric {
 		{
 			Name: "register_unknown_total", Unit: "writes", Target: &f.RegisterUnknown,
 			Help: "Writes whose outcome is unknown: they may or may not take effect.",
-			Use:  "Clients got 504 and must read before they write again.",
+			Use:  "Clients got 504. They must repeat the same conditional write until the answer is definite.",
 		},
 		{
 			Name: "register_overwrites_total", Unit: "writes", Target: &f.RegisterOverwrites,
@@ -192,6 +202,11 @@ func (f *families) replica() []telemetry.Metric {
 			Name: "replica_clock_ahead_seconds", Unit: "seconds", Target: &f.ReplicaAhead,
 			Help: "How far the hybrid logical clock is ahead of the system clock.",
 			Use:  "Much more than a few seconds means that some node's clock is, or was, wrong.",
+		},
+		{
+			Name: "replica_clock_ignored_step_seconds", Unit: "seconds", Target: &f.ReplicaStep,
+			Help: "How far the system clock has jumped ahead without the node following it.",
+			Use:  "If not 0, correct the clock. If the new time is right, restart the node.",
 		},
 		{
 			Name: "replica_fetches_total", Unit: "values", Labels: []telemetry.Label{DoneFailed}, Target: &f.ReplicaFetches,

@@ -28,7 +28,8 @@ type Status struct {
 	Node          func() (state string, ready bool)      // state is one of States.Values
 	CertExpiry    func() time.Time                       // when the node's TLS certificate expires; zero without TLS
 	Verdict       func() (a ring.Assessment, known bool) // known is false while the node starts
-	TokensRefused func() (refused bool)                  // whether the current file of access tokens is invalid
+	Connections   func() (open, limit int)
+	TokensRefused func() (refused bool) // whether the current file of access tokens is invalid
 }
 
 // RegisterStatus registers the given functions to be called on every scrape of /metrics.
@@ -43,6 +44,7 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Gauge(m.ReplicaWaiting, float64(v.Waiting))
 			s.Gauge(m.ReplicaPromises, float64(v.Promises))
 			s.Gauge(m.ReplicaProven, float64(v.Proven))
+			s.Gauge(m.ReplicaStep, v.IgnoredStep.Seconds())
 			s.Gauge(m.ReplicaAhead, v.Ahead.Seconds())
 		})
 	}
@@ -86,6 +88,13 @@ func (o *Observer) RegisterStatus(parts Status) {
 			if known {
 				s.Gauge(m.RingSpare, float64(max(a.Spare, 0)))
 			}
+		})
+	}
+	if read := parts.Connections; read != nil {
+		m.OnScrape(func(s *telemetry.Scrape) {
+			open, limit := read()
+			s.Gauge(m.HTTPConnections, float64(open))
+			s.Gauge(m.HTTPConnectionsLimit, float64(limit))
 		})
 	}
 	if read := parts.TokensRefused; read != nil {

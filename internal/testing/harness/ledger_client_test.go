@@ -165,7 +165,7 @@ func TestNothingChanged(t *testing.T) {
 		{`{"error":"no quorum for partition 1: 1 of 3 replicas answered (node_1 not reached); nothing was written","trace_id":""}`, true},
 		{`{"error":"outcome unknown: too few of the 3 replicas confirmed the write: prepare at n1: n1 is down for 10ms: nothing was heard of it for 700ms"}`, false},
 		{`{"error":"outcome unknown: too few of the 3 replicas confirmed the write: accept at n1: it is full; nothing was begun"}`, false},
-		{`{"error":"no node gave an answer; the outcome of a write is unknown: read the key before writing again"}`, false},
+		{`{"error":"no node gave an answer; the outcome of a write is unknown; the write may still land, even after a read: repeat it with the same If-Match or If-None-Match until the answer is definite"}`, false},
 	} {
 		if got := (Response{Body: []byte(tc.body)}).NothingChanged(); got != tc.want {
 			t.Errorf("NothingChanged() = %v, want %v for %s", got, tc.want, tc.body)

@@ -31,7 +31,7 @@ func clusterBoard() board {
 			}},
 			{title: "Node status", panels: panels{
 				timeline(10, "State of the nodes",
-					"Normal: green. Red means down; start the node. Orange means that the node is starting, stopping or refusing writes; its /_ready says why. For 'no metrics', see EstorajedMetricsMissing in the runbook.",
+					"Normal: green. Red means down; start the node. Orange means that the node is starting, stopping or refusing requests; its /_ready says why. For 'no metrics', see EstorajedMetricsMissing in the runbook.",
 					nodeStateMapping(), query(byNode, nodeStateExpr())),
 				timeline(11, "Reachability from peers",
 					"Whether the other nodes reach a node. Normal: green. Red means that no node reaches it, so it is down; start it. Orange means that only some do, so check the network. See EstorajedNodeCutOff in the runbook.",
@@ -106,7 +106,8 @@ func clusterBoard() board {
 			{title: "Clocks and Paxos promises", collapsed: true, panels: panels{
 				graph(50, "Hybrid clock lead over system clock", units.Seconds,
 					"How far the cluster's hybrid clock is ahead of each machine's clock. Normal: below a second. If not, some machine's clock is, or was, wrong. See EstorajedClocksDiffer in the runbook.",
-					query(byNode, `estorajed_replica_clock_ahead_seconds{$nodes}`)),
+					query(byNode, `estorajed_replica_clock_ahead_seconds{$nodes}`),
+					query("{{instance}}: ignored jump", `estorajed_replica_clock_ignored_step_seconds{$nodes} > 0`)),
 				graph(51, "Keys with promises in memory", units.Short,
 					"Keys for which a replica holds a Paxos promise in memory. Normal: follows the write rate. A high number costs memory, but the replica releases old promises automatically. No action is needed.",
 					query(byNode, `estorajed_replica_promises{$nodes}`)),

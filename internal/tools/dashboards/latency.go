@@ -123,7 +123,7 @@ func latencyBoard() board {
 					query("forwarded", rate("estorajed_coordinator_forwards_total", `$nodes,reason="preferred"`)),
 					query("with a promise", rate("estorajed_coordinator_promises_total", "$nodes"))),
 				graph(43, "Writes without a known outcome", units.OpsPerSecond,
-					"Writes that were answered with 504. The client must read the key before writing it again. Normal: 0. If not, nodes failed in the middle of writes. The panel 'Uptime' on the dashboard Runtime and telemetry shows restarts. See EstorajedNodeRestarts in the runbook.",
+					"Writes that were answered with 504. The client must repeat the same conditional write until the answer is definite. Normal: 0. If not, nodes failed in the middle of writes. The panel 'Uptime' on the dashboard Runtime and telemetry shows restarts. See EstorajedNodeRestarts in the runbook.",
 					query(byNode, rate("estorajed_register_unknown_total", "$nodes", "instance"))).Span(gridColumns),
 			}},
 		},
