@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// The answer is the one that a bare net/http server gives. The metrics and the log still learn of it.
+// The answer is the one that a bare net/http server gives; a 400 without a reason also lists the usual causes. The
+// metrics and the log still learn of it.
 func TestMalformedRequestsAreReportedButNotRewritten(t *testing.T) {
 	const host = " HTTP/1.1\r\nHost: x\r\n\r\n"
 	bare := httptest.NewUnstartedServer(http.NotFoundHandler())
@@ -55,7 +56,7 @@ func TestMalformedRequestsAreReportedButNotRewritten(t *testing.T) {
 			}
 			// A bare server may reset the connection while a long request is still being sent.
 			short := strings.TrimRight(tc.text, "x")
-			if want := sendRaw(t, bare.Listener.Addr().String(), "GET", short); r.Status != want.Status || r.body != want.body || len(r.Header) != len(want.Header) {
+			if want := sendRaw(t, bare.Listener.Addr().String(), "GET", short); r.Status != want.Status || !strings.HasPrefix(r.body, want.body) || len(r.Header) != len(want.Header) {
 				t.Errorf("%.60q = %s %v %q, want net/http's %s %v %q", tc.text, r.Status, r.Header, r.body, want.Status, want.Header, want.body)
 			}
 			s := events.waitFinished(t, 1)

@@ -454,7 +454,7 @@ func TestNodesWithDifferentSchemesNameTheCause(t *testing.T) {
 	secured, plain := newTestNode(t, t.TempDir(), "-certs", filepath.Join(certs, "n1")), newTestNode(t, t.TempDir())
 	list := fmt.Sprintf("n1=http://127.0.0.1:%d,n2=http://127.0.0.1:%d", secured.Ports.EtcdPeer, plain.Ports.EtcdPeer)
 	secured.Flags = append(secured.Flags, "-initialCluster", strings.ReplaceAll(list, "http:", "https:"))
-	plain.Name, plain.Flags = "n2", append(plain.Flags, "-initialCluster", list)
+	plain.Flags = append(plain.Flags, "-name", "n2", "-initialCluster", list)
 	if err := errors.Join(secured.Launch(), plain.Launch()); err != nil {
 		t.Fatal(err)
 	}
