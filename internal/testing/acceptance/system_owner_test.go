@@ -24,7 +24,7 @@ func TestSystemRootLeavesNoFilesThatTheServiceCannotUse(t *testing.T) {
 	if err := errors.Join(os.Mkdir(data, 0o700), os.Chown(data, service, service)); err != nil {
 		t.Fatal(err)
 	}
-	node := newTestNode(t, data)
+	node := newTestNode(t, folder)
 	node.start()
 	node.stop()
 	node.start() // the second start also checks etcd's database, in a child process
