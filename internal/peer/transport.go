@@ -64,7 +64,11 @@ func (c *prefaceConn) Read(b []byte) (int, error) {
 	received := b[:min(n, len(c.expected))]
 	if !bytes.HasPrefix(c.expected, received) {
 		c.expected = nil
-		refusal := &refusal{ReasonGarbage, fmt.Sprintf("it sent %q instead of the HTTP/2 preface, so it is not a node", received)}
+		why := fmt.Sprintf("it sent %q instead of the HTTP/2 preface, so it is not a node", received)
+		if bytes.HasPrefix(received, []byte{0x16, 0x03}) { // a TLS handshake record
+			why = "it speaks TLS, and this node plain text: if it is a node, write https:// in -initialCluster, and give this node -certs"
+		}
+		refusal := &refusal{ReasonGarbage, why}
 		c.peers.reportRefusal(refusal, c.RemoteAddr().String())
 		return n, refusal
 	}

@@ -43,7 +43,7 @@ func TestSystemRootLeavesNoFilesThatTheServiceCannotUse(t *testing.T) {
 	}
 	err := filepath.WalkDir(folder, func(path string, e fs.DirEntry, err error) error {
 		var stat unix.Stat_t
-		if err = errors.Join(err, unix.Lstat(path, &stat)); err == nil && (stat.Uid == service) == (e.Name() == "ca.key") {
+		if err = errors.Join(err, unix.Lstat(path, &stat)); err == nil && (stat.Uid == service) == (e.Name() == "ca.key" || e.Name() == "log") { // the test writes the log
 			t.Errorf("%s belongs to the user %d", path, stat.Uid)
 		}
 		return err
