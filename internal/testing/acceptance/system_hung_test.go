@@ -59,6 +59,11 @@ func TestSystemNodeWithHungDiskLeavesTheRotation(t *testing.T) {
 	if got := requireStatus(t, http.StatusOK)(hung.Get(t.Context(), "k")); string(got.Body) != "meanwhile" {
 		t.Errorf("the node with the hung disk reads %s", got)
 	}
+	for path, want := range map[string]string{"metrics": `estorajed_state{state="disk_hung"} 1`, "_cluster_status": "takes no writes, because its disk does not answer"} {
+		if got := requireStatus(t, http.StatusOK)(hung.Get(t.Context(), path)); !strings.Contains(string(got.Body), want) {
+			t.Errorf("/%s does not say %q", path, want)
+		}
+	}
 	eventually(t, unfitTimeout, func() error {
 		return c.try("plan stop node_2", 1, "disk does not answer: node_3")
 	})
