@@ -240,7 +240,7 @@ var (
 	RepairPartitions = label("result", RepairRounds.Values[:RepairFailed])
 	Refusals         = label("reason", []string{
 		peer.ReasonGarbage, peer.ReasonMalformed, peer.ReasonOversized, peer.ReasonVersion, peer.ReasonCluster,
-		peer.ReasonNode, peer.ReasonAddressee, peer.ReasonIncarnation, peer.ReasonStale, "other",
+		peer.ReasonNode, peer.ReasonAddressee, peer.ReasonIncarnation, peer.ReasonStale, peer.ReasonClone, "other",
 	})
 	DownReasons = label("reason", []string{peer.DownSilent, peer.DownBroken, peer.DownStopped, "other"})
 	States      = label("state", []string{

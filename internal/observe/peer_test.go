@@ -339,7 +339,7 @@ func TestPeerKindsAndReasonsHaveLabels(t *testing.T) {
 	}
 	for _, reason := range []string{
 		peer.ReasonGarbage, peer.ReasonMalformed, peer.ReasonOversized, peer.ReasonVersion, peer.ReasonCluster, peer.ReasonNode,
-		peer.ReasonAddressee, peer.ReasonIncarnation, peer.ReasonStale,
+		peer.ReasonAddressee, peer.ReasonIncarnation, peer.ReasonStale, peer.ReasonClone,
 	} {
 		if i := observe.Refusals.Index(reason); observe.Refusals.Values[i] != reason {
 			t.Errorf("reason %s has no label", reason)

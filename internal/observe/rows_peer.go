@@ -55,7 +55,7 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_refusals_total", Unit: "refusals", Labels: []telemetry.Label{Refusals}, Target: &f.PeerRefusals,
 			Help: "Connections, streams and frames that were refused.",
-			Use:  "The reasons 'cluster', 'node' and 'addressee' point to a wrong address. 'stale' means that a node runs from an outdated copy of its data directory. 'version' means that an upgrade got stuck. 'garbage' means that another program connects to the peer port.",
+			Use:  "The reasons 'cluster', 'node' and 'addressee' point to a wrong address. 'stale' means that a node runs from an outdated copy of its data directory. 'clone' means that a copy of this node's data directory was started elsewhere. 'version' means that an upgrade got stuck. 'garbage' means that another program connects to the peer port.",
 		},
 		{
 			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{DownReasons}, Target: &f.PeerDowns,

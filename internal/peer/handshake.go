@@ -25,6 +25,7 @@ const (
 	ReasonAddressee   = "addressee" // the connection reached the wrong node
 	ReasonIncarnation = "life"      // the stream is addressed to another incarnation of this node
 	ReasonStale       = "stale"     // the sender's incarnation number or data directory is out of date
+	ReasonClone       = "clone"     // the sender uses a copy of this node's data directory
 )
 
 // reasonExpelled means that the sender was removed from the cluster. Events.Refused reports it as ReasonNode.
@@ -49,6 +50,8 @@ func (r *refusal) GRPCStatus() *status.Status {
 		return status.New(codes.DataLoss, r.Error())
 	case ReasonCluster:
 		return status.New(codes.PermissionDenied, r.Error())
+	case ReasonClone:
+		return status.New(codes.AlreadyExists, r.Error())
 	case reasonExpelled:
 		return status.New(codes.Aborted, r.Error())
 	}
@@ -103,10 +106,18 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", truncateName(h.GetCluster()), p.config.Name, p.config.Cluster)}
 	case !member && p.config.Expelled != nil && p.config.Expelled(node):
 		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", p.nameOf(node))}
+	case node == p.config.Node && h.GetName() == p.config.Name && h.GetLife() == p.config.IncarnationID:
+		return &refusal{ReasonAddressee, "the address leads to the caller itself"}
+	case node == p.config.Node && h.GetName() == p.config.Name:
+		return &refusal{ReasonClone, fmt.Sprintf("the sender uses a copy of the data directory of %v, which is running", p.config.Name)}
 	case node == p.config.Node || !member && (p.config.HasLeft == nil || !p.config.HasLeft(node)):
-		return &refusal{ReasonNode, fmt.Sprintf("%v does not recognize %v as one of its peers", p.config.Name, truncateName(h.GetName()))}
+		return unknownSender(p.config.Name, truncateName(h.GetName()))
 	}
 	return nil
+}
+
+func unknownSender(recipient, sender string) error {
+	return &refusal{ReasonNode, fmt.Sprintf("%v does not recognize %v as one of its peers", recipient, sender)}
 }
 
 // admit checks another node's Hello. Both ends of a connection run this check. admit also records how up to date the

@@ -130,6 +130,10 @@ type Config struct {
 	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It
 	// receives the other node's name. May be nil.
 	OnWrongCluster func(sender string)
+	// Announcement returns what this node knows about new addresses. Both ends of a Recall send it, and pass the other
+	// end's to OnAnnouncement. Both may be nil.
+	Announcement   func() []byte
+	OnAnnouncement func([]byte)
 	// Inject encodes the trace context of ctx; it returns "" if the trace is not being recorded. Extract continues the
 	// trace at the other end. Both may be nil.
 	Inject  func(ctx context.Context) (traceparent, tracestate string)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/ring"
 )
