@@ -107,10 +107,18 @@ func (e *electorate) next() voterChange {
 		return voterChange{add: &spares[0]}
 	case len(leaving) > 0:
 		return voterChange{remove: e.pickRemoval(leaving, voters)}
-	case missing == 1 && len(voters) < wanted && len(e.spares(e.recentlyReady)) == 0 && !(e.twoNodeCluster && len(voters) == 2):
+	case missing == 1 && len(voters) < wanted && len(e.spares(e.recentlyReady)) == 0 && !e.expectsSpare() && !(e.twoNodeCluster && len(voters) == 2):
 		return voterChange{remove: e.pickRemoval(voters, voters)}
 	}
 	return voterChange{}
+}
+
+// expectsSpare reports whether a node was just removed from etcd, and will be a spare once it has noticed that.
+func (e *electorate) expectsSpare() bool {
+	return slices.ContainsFunc(e.nodes, func(m Member) bool {
+		inEtcd := slices.ContainsFunc(e.etcd, func(v *pb.Member) bool { return memberID(v.ID) == m.VoterID })
+		return m.VoterID != noVote && m.VoterID != "" && !inEtcd && !e.leaving(m) && e.recentlyReady(m)
+	})
 }
 
 // pickRemoval chooses which of the voters in list should be removed first. It prefers a voter that is down, then the
@@ -194,7 +202,7 @@ func (c *Cluster) runAutopilot(ctx context.Context) error {
 	var p *autopilot
 	for sleep(ctx, autopilotInterval) == nil {
 		running := c.localEtcd().running()
-		if running == nil || running.Server.Leader() != running.Server.MemberID() {
+		if running == nil || running.Server.Leader() != running.Server.MemberID() || corruptAlarm(running.Server) != nil {
 			p = nil
 			continue
 		}

@@ -116,13 +116,20 @@ func openBootstrap(c Config, p ports) *bootstrap {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, mustMarshal(introduction{c.Name, c.addresses(), c.Wanted.MaxVoters}))
 	})
-	b := &bootstrap{ports: p, server: &http.Server{Handler: mux, ReadHeaderTimeout: readHeaderTimeout}}
+	return serveUntilEtcdStarts(c, p, mux)
+}
+
+func serveUntilEtcdStarts(c Config, p ports, handler http.Handler) *bootstrap {
+	b := &bootstrap{ports: p, server: &http.Server{Handler: handler, ReadHeaderTimeout: readHeaderTimeout}}
 	b.wg.Go(func() { _ = b.server.Serve(c.Network.Listen(p.peer)) }) // runs until b.close is called
 	return b
 }
 
 // close frees the peer port.
 func (b *bootstrap) close() {
+	if b == nil {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), bootstrapShutdownTimeout)
 	defer cancel()
 	if b.server.Shutdown(ctx) != nil {

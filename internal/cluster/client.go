@@ -86,6 +86,9 @@ func (c *Cluster) readSnapshot(ctx context.Context, etcd *clientv3.Client) (keyS
 	if err := c.monitor.checkClusterID(r.Header.ClusterId); err != nil {
 		return nil, nil, err
 	}
+	if err := c.crossCheck(ctx, r); err != nil {
+		return nil, nil, err
+	}
 	snap := keySnapshot{}
 	for _, kv := range r.Kvs {
 		snap[string(kv.Key)] = kv

@@ -31,7 +31,8 @@
 // read once per watchPeriod, and whenever the watch breaks.
 //
 // A guide to the files: this file has the API, and keys.go lists what etcd stores. form.go creates a cluster, and
-// watch.go watches it for changes. supervisor.go starts and restarts this node's etcd (server.go).
+// watch.go watches it for changes. supervisor.go starts and restarts this node's etcd (server.go). alarms.go
+// handles etcd's alarms. addresses.go and bridge.go let nodes find each other at new addresses.
 package cluster
 
 import (
@@ -59,10 +60,11 @@ type Config struct {
 	ClientPort int    // etcd's client port, used by all nodes
 	PeerPort   int    // etcd's peer port, used by the other voters
 
-	Network *security.Network // TLS between nodes; nil means plain text
-	Quota   int64             // size limit of etcd's database, in bytes; 0 selects the default
-	Initial []Initial         // all nodes of the new cluster; empty for a single node
-	Join    bool              // on the first start, join the existing cluster of the nodes in Initial
+	Network         *security.Network // TLS between nodes; nil means plain text
+	Quota           int64             // size limit of etcd's database, in bytes; 0 selects the default
+	HashCheckPeriod time.Duration     // how often etcd compares the hashes of its latest compaction; 0 selects the default
+	Initial         []Initial         // all nodes of the new cluster; empty for a single node
+	Join            bool              // on the first start, join the existing cluster of the nodes in Initial
 	// Wanted holds the settings that this node proposes or expects. Wanted.Cluster and Wanted.HashSeed come from the
 	// data directory. The other fields come from the flags.
 	Wanted     Settings
@@ -78,16 +80,17 @@ type Config struct {
 // Events holds callbacks for events of interest to operators. A nil func is not called. The calls come from many
 // goroutines.
 type Events struct {
-	Log               func(level, message string, fields []any) // a log message of etcd, of level warn or above
-	Failed            func(err error, retryIn time.Duration)    // this node's etcd failed, and restarts after retryIn
-	FailedPermanently func(err error)                           // this node's etcd is down until the process restarts
-	Recovered         func(tries int)                           // this node's etcd runs again
-	WatchLost         func(cause error)                         // the watch broke; this node learns of changes late
-	LeaseLost         func(cause error)                         // this node lost its etcd lease, and may seem dead
-	Full              func()                                    // etcd reached its quota, and accepts no changes
-	SpaceReclaimed    func(err error)                           // etcd has space again, unless err is set
-	VoterChanged      func(isVoter bool)                        // this node became a voter, or stopped being one
-	Defragmented      func(before, after int64, err error)      // etcd was defragmented; database sizes in bytes
+	Log                 func(level, message string, fields []any) // a log message of etcd, of level warn or above
+	Failed              func(err error, retryIn time.Duration)    // this node's etcd failed, and restarts after retryIn
+	FailedPermanently   func(err error)                           // this node's etcd is down until the process restarts
+	Recovered           func(tries int)                           // this node's etcd runs again
+	WatchLost           func(cause error)                         // the watch broke; this node learns of changes late
+	LeaseLost           func(cause error)                         // this node lost its etcd lease, and may seem dead
+	Full                func()                                    // etcd reached its quota, and accepts no changes
+	SpaceReclaimed      func(err error)                           // etcd has space again, unless err is set
+	VoterChanged        func(isVoter bool)                        // this node became a voter, or stopped being one
+	DamagedVoterRemoved func(name string)                         // this node removed a voter whose data differed from the others'
+	Defragmented        func(before, after int64, err error)      // etcd was defragmented; database sizes in bytes
 }
 
 // A Member is a node, as all nodes see it.
@@ -108,6 +111,7 @@ type Member struct {
 	SupportsMoves  bool        `json:"moves,omitempty"`          // the node's release can move partitions
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
+	Guards         Guards      `json:"guards,omitzero"`
 	// VoterID is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.
 	VoterID string `json:"vote,omitempty"`
 }
@@ -127,6 +131,7 @@ type Cluster struct {
 	log        *zap.Logger                // logger for etcd's client
 	supervisor atomic.Pointer[supervisor] // nil: this node does not vote
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
+	announcer  *bootstrap                 // nil unless this node is a voter that has restarted
 	monitor    *voterMonitor
 	// predecessorFirstSeen and predecessorLastSeen record when the predecessor was first and last seen alive. The
 	// predecessor is the node that this node is to replace; both have the same name. Only Form uses these fields.
@@ -136,7 +141,8 @@ type Cluster struct {
 	client     *clientv3.Client // nil until a voter's address is known
 	stopped    bool
 	waitReason string
-	state      state // for Status
+	announced  map[ring.NodeID]location // where other nodes have said that they are
+	state      state                    // for Status
 }
 
 // Start opens etcd's ports, if this node is a voter. Waiting for other nodes and starting etcd are left to Form and
@@ -148,7 +154,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if err := c.check(); err != nil {
 		return nil, err
 	}
-	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network)}
+	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network), announced: map[ring.NodeID]location{}}
 	// The logger of etcd's client needs no handler for fatal messages. Only etcd's server logs such messages, and the
 	// server has its own logger.
 	cl.log = newLogger(cl.forwardLog, func(error) {})
@@ -177,6 +183,8 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	cl.supervisor.Store(newSupervisor(cl, ports))
 	if !hasEtcdFiles {
 		cl.bootstrap = openBootstrap(c, ports)
+	} else if c.StoredView != nil {
+		cl.announcer = cl.openAnnouncer(ports)
 	}
 	return cl, nil
 }
@@ -213,9 +221,8 @@ func (c *Cluster) Stop() {
 		client.Close()
 	}
 	c.monitor.close()
-	if c.bootstrap != nil {
-		c.bootstrap.close()
-	}
+	c.bootstrap.close()
+	c.announcer.close()
 	if sup := c.localEtcd(); sup != nil {
 		sup.stop()
 	}

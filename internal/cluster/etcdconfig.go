@@ -73,6 +73,7 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	e.PreVote, e.StrictReconfigCheck = true, true
 	e.AutoCompactionMode, e.AutoCompactionRetention = embed.CompactorModePeriodic, retention
 	e.QuotaBackendBytes = cmp.Or(c.Quota, defaultQuota)
+	e.CompactHashCheckTime = cmp.Or(c.HashCheckPeriod, e.CompactHashCheckTime)
 	e.MaxConcurrentStreams = streamsMax
 	e.GRPCKeepAliveMinTime = minPingInterval
 	e.EnableGRPCGateway = false

@@ -26,6 +26,7 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 		}
 		c.bootstrap.close()
 	}
+	c.announcer.close()
 	c.localEtcd().start()
 	client := c.config.newVoterClient()
 	for {
@@ -35,6 +36,8 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 		}
 		if len(c.monitor.urls()) == 0 {
 			c.findVoters(ctx, client)
+		} else if c.config.isJoining() && !c.monitor.hasLeader() {
+			c.discoverVoters(ctx, client) // a voter that has just moved may have given its old client address
 		}
 		c.trustOwnEtcd()
 		c.monitor.poll(ctx)

@@ -32,6 +32,7 @@ const (
 	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after etcd was rebuilt; see rescue.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: Member.Start
+	disarmedKey  = prefix + "disarmed"        // empty; written after an alarm, to get a new revision
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease
 )
 

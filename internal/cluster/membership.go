@@ -210,11 +210,15 @@ func removedError(format string, args ...any) error {
 // its stored view may list members that have left. Errors: *RefusalError if this node is no longer a member; any other
 // error means that etcd is unavailable.
 func (c *Cluster) Latest(ctx context.Context) (View, error) {
+	client := c.config.newVoterClient()
+	c.askForAnnouncements(ctx, client)
 	if len(c.monitor.urls()) == 0 {
 		c.monitor.setVoters(c.knownVoters())
 	}
 	if c.monitor.poll(ctx); !c.monitor.hasLeader() {
-		c.askMembers(ctx) // the voters may have changed
+		c.discoverVoters(ctx, client) // the voters, or their addresses, may have changed
+		c.askMembers(ctx)
+		c.monitor.poll(ctx)
 	}
 	etcd, err := c.etcdClient()
 	if err != nil {

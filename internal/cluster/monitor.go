@@ -33,8 +33,10 @@ type Voter struct {
 	URL     string // client URL; "" until the voter's etcd has run
 	Healthy bool   // its etcd answers, and knows a leader
 	Leader  bool
+	Damaged bool // etcd's alarm CORRUPT names this voter
 
-	foreign bool // an etcd of another cluster answers at URL
+	id      uint64 // etcd's member id; 0 until the monitor has etcd's member list
+	foreign bool   // an etcd of another cluster answers at URL
 }
 
 // A voterMonitor asks the voters for their status from time to time, and remembers the answers.
@@ -56,6 +58,7 @@ type etcdStatus struct {
 	revision int64
 	size     int64 // size of the database, in bytes
 	full     bool  // a voter's database reached the quota: etcd accepts no changes
+	alarms   []Alarm
 }
 
 func newVoterMonitor(n *security.Network) *voterMonitor {
@@ -152,7 +155,7 @@ func (m *voterMonitor) checkClusterID(clusterID uint64) error {
 }
 
 // urls returns the client URLs of the healthy voters. If none is healthy, it returns the URLs of all voters,
-// except those at which another cluster's etcd answers.
+// except those at which another cluster's etcd answers. A damaged voter does not count as healthy here.
 func (m *voterMonitor) urls() []string {
 	var all, healthy []string
 	for _, v := range m.status().voters {
@@ -160,7 +163,7 @@ func (m *voterMonitor) urls() []string {
 			continue
 		}
 		all = append(all, v.URL)
-		if v.Healthy {
+		if v.Healthy && !v.Damaged {
 			healthy = append(healthy, v.URL)
 		}
 	}
@@ -232,8 +235,12 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	defer m.mu.Unlock()
 	m.latest.voters = voters
 	if best != nil {
-		full := slices.ContainsFunc(best.Errors, func(e string) bool { return strings.Contains(e, pb.AlarmType_NOSPACE.String()) })
-		m.latest = etcdStatus{voters, best.RaftTerm, best.Header.Revision, best.DbSize, full}
+		alarms := best.alarms()
+		full := slices.ContainsFunc(alarms, func(a Alarm) bool { return a.is(pb.AlarmType_NOSPACE) })
+		for i, v := range voters {
+			voters[i].Damaged = slices.Contains(alarms, Alarm{pb.AlarmType_CORRUPT.String(), v.Name})
+		}
+		m.latest = etcdStatus{voters, best.RaftTerm, best.Header.Revision, best.DbSize, full, alarms}
 	}
 	for url, conn := range m.conns {
 		if !slices.ContainsFunc(voters, func(v Voter) bool { return v.URL == url }) {
@@ -250,7 +257,7 @@ func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 		if m.IsLearner {
 			continue
 		}
-		v := Voter{Name: m.Name}
+		v := Voter{Name: m.Name, id: m.ID}
 		if len(m.ClientURLs) > 0 {
 			v.URL = m.ClientURLs[0]
 		}

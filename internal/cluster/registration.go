@@ -19,6 +19,15 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 	if err != nil {
 		return false, err
 	}
+	if c.config.isJoining() {
+		members, err := snap.members()
+		if err != nil {
+			return false, err
+		}
+		if err := checkGuards(c.config.Self, members); err != nil {
+			return false, err
+		}
+	}
 	isSuccessor := kv != nil && c.config.isJoining() && old.Directory != c.config.Self.Directory
 	if kv != nil && !isSuccessor {
 		return c.renewRegistration(ctx, etcd, snap, old)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
 	"github.com/estorajed/estorajed/internal/ring"
@@ -42,7 +43,7 @@ func etcdClient(t *testing.T, nodes []*node) *clientv3.Client {
 	for _, n := range nodes {
 		urls = append(urls, "http://"+net.JoinHostPort(n.host, strconv.Itoa(n.config.ClientPort)))
 	}
-	c, err := clientv3.New(clientv3.Config{Endpoints: urls})
+	c, err := clientv3.New(clientv3.Config{Endpoints: urls, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
 	}

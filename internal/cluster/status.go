@@ -18,8 +18,9 @@ type Status struct {
 	Leader    string // name of etcd's leader, or "" if there is none
 	Term      uint64
 	Revision  int64
-	Size      int64 // size of etcd's database in bytes; a non-voter reports a voter's size
-	Full      bool  // etcd accepts no changes, because its database reached the quota
+	Size      int64   // size of etcd's database in bytes; a non-voter reports a voter's size
+	Full      bool    // etcd accepts no changes, because its database reached the quota
+	Alarms    []Alarm // all active alarms, including that of the quota
 
 	Starting          bool // this node started a moment ago, so it is normal that there is no leader yet
 	Connected         bool // this node has read the cluster state from etcd and is watching for changes
@@ -30,6 +31,9 @@ type Status struct {
 	NextTry           time.Duration // time until this node's etcd is restarted; 0 if no restart is scheduled
 	Tries             uint64        // number of attempts to restart etcd
 	Lease             time.Duration // time left on the etcd lease that shows this node is alive; 0 if none
+
+	Unregistered bool     // this node has new addresses, which etcd has not recorded yet
+	GuardGaps    []string // a line for each guard, such as tokens, that only some nodes have
 
 	Members    int
 	Epoch      uint64 // epoch of the ring table in use; 0 before the first table
@@ -67,10 +71,16 @@ func (s Status) Problem() string {
 		parts = append(parts, "etcd is starting")
 	case len(s.Voters) > 0 && !s.HasLeader:
 		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start the unhealthy voters, or repair the network", len(healthy), len(s.Voters), strings.Join(unhealthy, ", ")))
-	case s.Full:
-		parts = append(parts, "etcd's database reached its quota: the node that runs etcd's leader frees space, and logs any failure")
+	case len(s.Alarms) > 0:
+		for _, a := range s.Alarms {
+			parts = append(parts, a.problem())
+		}
+		parts = slices.Compact(parts) // each voter raises its own NOSPACE
 	case !s.Connected && s.LastError != nil:
 		parts = append(parts, fmt.Sprintf("etcd cannot be watched for changes (%v): check the voters and the network", s.LastError))
+	}
+	if s.Unregistered && len(parts) > 0 && !s.Starting {
+		parts = append(parts, "the other nodes cannot use this node's new address until etcd records it; "+MovedHint)
 	}
 	if len(parts) == 0 {
 		return ""
@@ -94,6 +104,7 @@ type state struct {
 	tries             uint64
 	leaseExpiry       time.Time
 	leaseLossReported bool // the lease is lost, and Events.LeaseLost has already been called
+	guardGaps         []string
 	replicas          int
 	primary           int
 	expected          float64 // how many partitions this node should hold in all, given weights and zones
@@ -103,7 +114,7 @@ type state struct {
 func (c *Cluster) Status() Status {
 	s := Status{Starting: time.Since(c.started) < startupGracePeriod}
 	etcd := c.monitor.status()
-	s.Voters, s.Term, s.Revision, s.Size, s.Full = etcd.voters, etcd.term, etcd.revision, etcd.size, etcd.full
+	s.Voters, s.Term, s.Revision, s.Size, s.Full, s.Alarms = etcd.voters, etcd.term, etcd.revision, etcd.size, etcd.full, etcd.alarms
 	for _, v := range s.Voters {
 		if v.Leader {
 			s.HasLeader, s.Leader = true, v.Name
@@ -114,9 +125,13 @@ func (c *Cluster) Status() Status {
 		s.IsVoter = true
 		s.Size = embedded.Server.Backend().Size()
 	}
+	if self, known := c.self(); known {
+		_, s.Unregistered = c.Locate(self)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	st := &c.state
+	s.GuardGaps = st.guardGaps
 	s.Connected, s.WatchRestarts, s.LastError = st.connected, st.watchRestarts, st.lastError
 	s.Failed, s.FailedPermanently, s.Tries = st.failed, st.failedPermanently, st.tries
 	if s.Failed != nil && !s.FailedPermanently {
@@ -161,6 +176,7 @@ func (c *Cluster) setView(v View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.state.view, c.state.primary, c.state.replicas, c.state.expected = v, primary, replicas, expected
+	c.state.guardGaps = describeGaps(v.Members)
 }
 
 // countHeld counts the partitions that node holds as primary, and those that it holds as a non-primary replica.

@@ -22,7 +22,8 @@ func TestProblemNamesTheRemedy(t *testing.T) {
 		{"no quorum", cluster.Status{Voters: voters, LastError: errors.New("x")}, []string{"1 of 3 voters", "unhealthy: b, c", "start the unhealthy voters", "members and ring do not change"}},
 		{"no leader yet", cluster.Status{Voters: voters, Starting: true}, []string{"etcd is starting; members and ring do not change"}},
 		{"the node's etcd has failed for good", cluster.Status{Connected: true, HasLeader: true, Failed: errors.New("the disk is gone"), FailedPermanently: true}, []string{"the disk is gone", "start the node again", "members and ring do not change"}},
-		{"etcd is full", cluster.Status{Connected: true, HasLeader: true, Full: true}, []string{"quota", "frees space"}},
+		{"etcd is full", cluster.Status{Connected: true, HasLeader: true, Alarms: []cluster.Alarm{{Type: "NOSPACE"}}}, []string{"quota", "frees space"}},
+		{"a voter is damaged", cluster.Status{Connected: true, HasLeader: true, Alarms: []cluster.Alarm{{Type: "CORRUPT", Voter: "node_2"}}}, []string{"CORRUPT for node_2", "replaces that voter"}},
 		{"the watch is lost", cluster.Status{HasLeader: true, LastError: errors.New("x")}, []string{"(x)", "network"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -41,7 +41,7 @@ func oddAtMost(n int) int {
 
 // voters returns the voter addresses that this node knows at startup. A new cluster chooses its voters from c.Initial.
 // In an existing cluster, the stored view says who votes. A voter's address in c.Initial overrides its registered
-// address.
+// address. This node's own address comes from its flags.
 func (c Config) voters() []Initial {
 	if c.isJoining() { // a joining node does not know the voters yet, so it tries all other nodes
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })
@@ -51,7 +51,9 @@ func (c Config) voters() []Initial {
 	}
 	var list []Initial
 	for _, i := range c.StoredView.voters() {
-		if containsName(c.Initial, i.Name) {
+		if i.Name == c.Name {
+			list = append(list, Initial{c.Name, c.Host, c.PeerPort})
+		} else if containsName(c.Initial, i.Name) {
 			list = append(list, findByName(c.Initial, i.Name))
 		} else if i.Port != 0 {
 			list = append(list, i)

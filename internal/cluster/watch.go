@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 )
@@ -21,6 +23,7 @@ const watchPeriod = time.Minute
 // of the cluster to Config.OnViewChange. It retries failed etcd operations. It returns early only with a *RefusalError,
 // which no retry can fix.
 func (c *Cluster) Run(ctx context.Context) error {
+	c.announcer.close()
 	c.localEtcd().start()
 	if c.config.StoredView != nil && len(c.monitor.urls()) == 0 {
 		c.monitor.setVoters(c.knownVoters())
@@ -31,6 +34,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	g.Go(func() error { return c.pollVoters(ctx) })
 	g.Go(func() error { return c.maintain(ctx) })
 	g.Go(func() error { return c.watchQuota(ctx) })
+	g.Go(func() error { return c.watchCorruption(ctx) })
+	g.Go(func() error { return c.bridgeVoters(ctx) })
 	g.Go(func() error { return c.followAutopilot(ctx) })
 	g.Go(func() error { return c.runAutopilot(ctx) })
 	return g.Wait()
@@ -41,6 +46,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 func (c *Cluster) knownVoters() (list []Voter) {
 	for _, m := range c.config.StoredView.Members {
 		if len(c.voters) == 0 || containsName(c.voters, m.Name) {
+			if m.Name == c.config.Name {
+				m, _ = c.Locate(m)
+			}
 			list = append(list, Voter{Name: m.Name, URL: m.clientURL()})
 		}
 	}
@@ -72,6 +80,11 @@ const maxMembersAsked = 5 // number of members that each call of askMembers cont
 // askMembers looks for a voter among a few random members. The voters may have changed while this node was away.
 func (c *Cluster) askMembers(ctx context.Context) {
 	members := slices.Clone(c.view().Members)
+	for _, registered := range c.view().Members {
+		if m, moved := c.Locate(registered); moved {
+			members = append(members, m)
+		}
+	}
 	rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	var wg sync.WaitGroup
 	for _, m := range members[:min(len(members), maxMembersAsked)] {
@@ -182,12 +195,21 @@ func (c *Cluster) updatePeerURL(ctx context.Context, etcd *clientv3.Client) {
 		url.Scheme = "https"
 	}
 	id, peerURLs := embedded.Server.MemberID(), []string{url.String()}
-	if m := embedded.Server.Cluster().Member(id); m == nil || slices.Equal(m.PeerURLs, peerURLs) {
+	m := embedded.Server.Cluster().Member(id)
+	if m == nil || slices.Equal(m.PeerURLs, peerURLs) {
 		return
 	}
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	_, _ = etcd.MemberUpdate(ctx, uint64(id), peerURLs)
+	if _, err := etcd.MemberUpdate(ctx, uint64(id), peerURLs); !errors.Is(err, rpctypes.ErrPeerURLExist) {
+		return
+	}
+	// The list still gives this address to another voter, which may wait for this voter's old address in turn. etcd
+	// compares URLs as text, so a leading zero in the port makes the same address acceptable meanwhile.
+	url.Host = net.JoinHostPort(url.Hostname(), "0"+url.Port())
+	if peerURLs = []string{url.String()}; !slices.Equal(m.PeerURLs, peerURLs) {
+		_, _ = etcd.MemberUpdate(ctx, uint64(id), peerURLs)
+	}
 }
 
 // votersUseTLS reports whether all voters accept TLS on etcd's ports, so that their peer URLs can use https.
