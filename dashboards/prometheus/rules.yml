@@ -559,6 +559,35 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedetcdfailed
           dashboard: '/d/estorajed-cluster?viewPanel=30&var-job={{ $labels.job | urlquery }}'
 
+      - alert: EstorajedEtcdAlarm
+        expr: max by (job) (estorajed_cluster_etcd_alarms) > 0 unless on (job) max by (job) (estorajed_cluster_etcd_full) == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Alarms of etcd that do not clear: {{ $value }}.'
+          description: 'Members and ring cannot change. Keys are served.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedetcdalarm
+          dashboard: '/d/estorajed-cluster?viewPanel=36&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedGuardsDiffer
+        expr: max by (job) (estorajed_cluster_guard_gaps) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Guards that only some nodes demand of clients: {{ $value }}.'
+          description: 'All keys can be reached without a token, TLS or a client certificate, although other nodes demand it.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedguardsdiffer
+          dashboard: '/d/estorajed-cluster?viewPanel=37&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedCloneRefused
+        expr: round(sum by (job, instance) (increase(estorajed_peer_refusals_total{reason="clone"}[1h]))) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Starts of a clone of {{ $labels.instance }} in the last hour: {{ $value }}.'
+          description: 'The clone was refused. It could take the place of the node while that is stopped.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclonerefused
+          dashboard: '/d/estorajed-cluster?viewPanel=44&var-job={{ $labels.job | urlquery }}'
+
       - alert: EstorajedEtcdFull
         expr: max by (job) (etcd_mvcc_db_total_size_in_bytes) and on (job) max by (job) (estorajed_cluster_etcd_full) == 1
         for: 10m

@@ -791,6 +791,47 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedEtcdFailed",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "A damaged voter is replaced within a minute. The next alarm stays."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_cluster_etcd_alarms{job="estorajed",instance="node_1"}', values: '0x5 1 0x5 1x40'}
+      - {series: 'estorajed_cluster_etcd_full{job="estorajed",instance="node_1"}', values: '0x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x300'}
+    alert_rule_test:
+      - {eval_time: 7m, alertname: EstorajedEtcdAlarm}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedEtcdAlarm",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "Tokens are switched on within three minutes. Later one node restarts without them."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_cluster_guard_gaps{job="estorajed",instance="node_1"}', values: '0x5 1x2 0x5 1x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x300'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: EstorajedGuardsDiffer}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedGuardsDiffer",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "A node refuses a wrong address, and later its own clone."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_peer_refusals_total{job="estorajed",instance="node_1",reason="addressee"}', values: '0x5 3x55'}
+      - {series: 'estorajed_peer_refusals_total{job="estorajed",instance="node_1",reason="clone"}', values: '0x20 1x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x300'}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: EstorajedCloneRefused}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedCloneRefused",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
+
   - name: "etcd's file reaches its quota, and there is room again within a minute. The next time there is none."
     interval: 1m
     input_series:

@@ -75,7 +75,7 @@ func TestMistakesNameTheirRemedy(t *testing.T) {
 		"-url http://h":                "-url is not a flag",
 		"status now":                   "unexpected now: write estorajed status [-watch] [-json]",
 		"explain":                      "explain needs more arguments: estorajed explain KEY; for example: ",
-		"rescue -yes":                  "rescue needs more arguments",
+		"forget -yes":                  "forget needs more arguments",
 		"plan weight n":                "estorajed plan weight NODE NUMBER",
 		"plan drain n 2":               "too many arguments",
 		"plan drain n -wait":           "-wait works only with 'plan stop'",

@@ -133,9 +133,9 @@ func commandGroups() []commandGroup {
 				target: settingFlags("token-file", config.FileFlag), installed: addressSettings,
 			},
 			{
-				name: "rescue", args: "NODE...", run: rescue, example: "rescue node_2 node_3 -config " + config.InstalledFile,
+				name: "rescue", args: "[NODE...]", run: rescue, example: "rescue node_2 node_3 -config " + config.InstalledFile,
 				summary: "like forget, but for when etcd has permanently lost its majority",
-				details: "Name the nodes whose disks are lost. Run it on a surviving node, which must be stopped, with that node's settings.",
+				details: "Name the nodes whose disks are lost. Run it on a surviving node, which must be stopped, with that node's settings. Without names, it rebuilds an etcd that is stuck with an alarm.",
 				flags:   []config.Flag{yes}, target: settingFlags(config.FileFlag, "dataPath"),
 			},
 		}},

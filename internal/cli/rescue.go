@@ -20,6 +20,12 @@ func rescue(ctx context.Context, in *invocation) error {
 	switch {
 	case err != nil:
 		return usageError{err}
+	case len(in.words) == 0 && !in.args.On("yes"):
+		fmt.Fprintln(in.stdout, "nothing was changed yet. To rebuild etcd from this node's copy of the members and the ring, repeat the command with -yes.")
+		return errReported
+	case len(in.words) == 0:
+		fmt.Fprintf(in.stdout, "etcd was rebuilt, and this node can start again; %s.\nOn every other node, remove the 'etcd' folder from the data directory before starting that node.\n", loss)
+		return nil
 	case !in.args.On("yes"):
 		fmt.Fprintf(in.stdout, "nothing was changed yet. If you give up %s: %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(in.words, " and "), loss)
 		return errReported

@@ -185,6 +185,9 @@ func (o *overview) etcdSummary() string {
 			leader = v.Name
 		}
 	}
+	if len(o.Etcd.Alarms) > 0 {
+		return fmt.Sprintf("etcd: alarm %s. It has %d voters, %s leads.", strings.Join(o.Etcd.Alarms, ", "), len(o.Etcd.Voters), leader)
+	}
 	text := fmt.Sprintf("etcd: %d of %d voters are healthy", len(healthy), len(o.Etcd.Voters))
 	if len(healthy) > 0 {
 		text += " (" + strings.Join(healthy, ", ") + ")"

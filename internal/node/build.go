@@ -134,6 +134,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		// The other nodes.
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
+		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
 		OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,

@@ -14,8 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Rescue recovers a cluster whose etcd has permanently lost its majority. It removes the nodes named in "lost", whose
-// disks are gone. Rescue works on the data directory of a stopped node, and creates a new etcd from the cluster state
+// Rescue recovers a cluster whose etcd has permanently lost its majority, or is stuck with an alarm. It removes the
+// nodes named in "lost", whose disks are gone.
+// Rescue works on the data directory of a stopped node, and creates a new etcd from the cluster state
 // stored there. If confirmed is false, this is a dry run. In either case, the result describes the data that is lost
 // with the removed nodes.
 func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.Loss, error) {
@@ -33,12 +34,21 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 			return ring.Loss{}, fmt.Errorf("%.64q is not another node of this cluster; its nodes are %s; nothing was changed", name, memberNames(view.Members))
 		}
 	}
-	if view.Quorate(lost, n.identity.Name) {
+	config := n.clusterConfig(nil)
+	quorate, alarm := view.Quorate(lost, n.identity.Name), cluster.HasAlarm(config.Dir)
+	if len(lost) == 0 && !alarm {
+		return ring.Loss{}, errors.New("name the nodes whose disks are lost; without names, rescue works only on a voter whose etcd has an alarm, and this node's has none; nothing was changed")
+	}
+	if quorate && !alarm {
 		return ring.Loss{}, fmt.Errorf("etcd can go on without %s, so no rescue is needed: start this node, and then use 'estorajed forget'; nothing was changed", strings.Join(lost, " and "))
 	}
 	for _, m := range view.Members {
 		if slices.Contains(lost, m.Name) && peerPortOpen(ctx, m) {
 			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop that node permanently first; nothing was changed", m.Name, m.Host)
+		}
+		// The old etcd has its quorum, and must not run beside the new one.
+		if quorate && m.Node != n.identity.Node && peerPortOpen(ctx, m) {
+			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop all nodes first; nothing was changed", m.Name, m.Host)
 		}
 	}
 	after, loss := view.Without(lost)
@@ -48,7 +58,7 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 	i := slices.IndexFunc(after.Members, func(m cluster.Member) bool { return m.Node == n.identity.Node })
 	self := &after.Members[i]
 	self.Host, self.EtcdClientPort, self.EtcdPeerPort = c.Host, c.EtcdClientPort, c.EtcdPeerPort
-	if err := cluster.Rescue(ctx, n.clusterConfig(nil), after); err != nil {
+	if err := cluster.Rescue(ctx, config, after); err != nil {
 		return loss, err
 	}
 	return loss, c.Directory.Save(datadir.ViewFile, after)

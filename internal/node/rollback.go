@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -56,6 +55,9 @@ func (n *Node) storedProgress(lsn, epoch uint64) peer.Progress {
 
 // checkAndActivate runs the rollback check. If the check passes, this node starts to take part in the cluster.
 func (n *Node) checkAndActivate(ctx context.Context) error {
+	if err := n.checkOldAddress(ctx); err != nil {
+		return err
+	}
 	for view := n.view.Load(); view != nil; {
 		var err error
 		if view, err = n.checkRollback(ctx, view); err != nil {
@@ -116,7 +118,8 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 				n.setWaitReason(pending, probes, hasMajority())
 			}
 		case <-grace:
-			if time.Since(majorityAt) >= startingPeerTimeout || !slices.ContainsFunc(pending, mayBeStarting) {
+			done := time.Since(majorityAt) >= startingPeerTimeout || !slices.ContainsFunc(pending, mayBeStarting)
+			if done && findWitness(pending, probes) == "" {
 				n.refusal.Store(nil)
 				return nil, nil
 			}
@@ -166,6 +169,7 @@ func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, 
 // probeStatus holds the result of the latest attempt to reach a peer that has not answered.
 type probeStatus struct {
 	portOpen atomic.Bool // the peer's port accepts connections
+	witness  atomic.Bool // the peer is connected to another process that runs as this node; see moved.go
 	reason   atomic.Pointer[string]
 }
 
@@ -185,9 +189,12 @@ func describePending(pending []cluster.Member, probes map[ring.NodeID]*probeStat
 // setWaitReason sets the message that clients and /_ready get during the rollback check. The message lists the nodes
 // that have not answered. Its wording depends on whether a majority has already answered.
 func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*probeStatus, hasMajority bool) {
-	reason := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", describePending(pending, probes))
+	reason := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; %s; if their disks are lost, see 'estorajed rescue'", describePending(pending, probes), cluster.MovedHint)
 	if hasMajority {
 		reason = fmt.Sprintf("waiting up to %v for %s to say whether this node's data directory is up to date; they may still be starting", startingPeerTimeout, describePending(pending, probes))
+	}
+	if witness := findWitness(pending, probes); witness != "" {
+		reason = fmt.Sprintf("%s is connected to another process that runs as %s: this node stops as a clone unless that process is gone within %v", witness, n.identity.Name, cloneTimeout)
 	}
 	n.refusal.Store(&reason)
 }
@@ -211,8 +218,9 @@ func memberNames(members []cluster.Member) string {
 
 // probePeer queries one peer until the peer answers. It records the reason for each failed attempt in s.
 func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, answers chan<- rollbackAnswer) {
+	var witnessSince time.Time
 	for {
-		starting := false
+		starting, witness := false, false
 		for _, address := range n.candidateAddresses(m) {
 			attemptCtx, cancel := context.WithTimeout(ctx, probeTimeout)
 			conn, dialErr := (&net.Dialer{}).DialContext(attemptCtx, "tcp", address)
@@ -240,38 +248,28 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 			case errors.Is(err, peer.ErrExpelled):
 				answers <- rollbackAnswer{member: m, err: expelledError(m.Name)}
 				return
+			case errors.Is(err, peer.ErrRunning):
+				witness = true
+				if !s.witness.Swap(true) {
+					witnessSince = time.Now()
+				}
+				if time.Since(witnessSince) > cloneTimeout {
+					answers <- rollbackAnswer{member: m, err: n.cloneError(m.Name + " is connected to it")}
+					return
+				}
 			case errors.Is(err, peer.ErrForeign) && slices.ContainsFunc(n.config.InitialCluster, func(i cluster.Initial) bool { return i.Name == m.Name && i.Host == host }):
 				answers <- rollbackAnswer{member: m, err: n.wrongClusterError(m, address)}
 				return
 			}
 		}
 		s.portOpen.Store(starting)
+		s.witness.Store(witness)
 		select {
 		case <-time.After(probeRetryDelay):
 		case <-ctx.Done():
 			return
 		}
 	}
-}
-
-// candidateAddresses returns the addresses to try for the peer m, which may have moved. The hosts come from the stored
-// view and from -initialCluster. Each host is combined with m's stored port and with this node's peer port.
-func (n *Node) candidateAddresses(m cluster.Member) (list []string) {
-	hosts := []string{m.Host}
-	for _, i := range n.config.InitialCluster {
-		if i.Name == m.Name && i.Host != m.Host {
-			hosts = append(hosts, i.Host)
-		}
-	}
-	ownPort := portOf(n.peerListener)
-	for _, port := range slices.Compact([]int{m.PeerPort, ownPort}) {
-		for _, host := range hosts {
-			if host != n.config.Host || port != ownPort {
-				list = append(list, net.JoinHostPort(host, strconv.Itoa(port)))
-			}
-		}
-	}
-	return list
 }
 
 func (n *Node) wrongClusterError(m cluster.Member, address string) error {

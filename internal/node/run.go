@@ -91,6 +91,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
 		n.resumeJoining, n.discardMovedLoop,
 	)
+	n.awaitRegistration(ctx)
 	n.awaitPeers(ctx)
 	n.compareClocks(ctx) // before the first request draws a ballot from a wrong clock
 	n.awaitForeignClaim(ctx)

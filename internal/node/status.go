@@ -33,7 +33,7 @@ func toAPINode(m cluster.Member) apitypes.Node {
 // peerAddress is where another member listens for its peers.
 func (n *Node) peerAddress(id ring.NodeID) (hostPort string, known bool) {
 	m, known := n.member(id)
-	return net.JoinHostPort(m.Host, strconv.Itoa(m.PeerPort)), known
+	return peerAddressOf(m), known
 }
 
 // nodes returns the nodes that serve the API now, as far as this node knows.

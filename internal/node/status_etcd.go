@@ -12,7 +12,11 @@ import (
 func (n *Node) etcdStatus(view *cluster.View, reports map[ring.NodeID]peer.State) apitypes.Etcd {
 	status := n.cluster.Status()
 	e := apitypes.Etcd{IsVoter: status.IsVoter, HasLeader: status.HasLeader, Connected: status.Connected, Voters: []apitypes.Voter{}, Revision: status.Revision, Bytes: status.Size}
+	for _, a := range status.Alarms {
+		e.Alarms = append(e.Alarms, a.String())
+	}
 	for _, v := range status.Voters {
+		v.Healthy = v.Healthy && !v.Damaged
 		voter := apitypes.Voter{Name: v.Name, Healthy: v.Healthy}
 		if view != nil && n.serving() {
 			_, m, err := nodeIntentFor(&cluster.Intent{}, view.Members, v.Name)

@@ -227,7 +227,8 @@ func (n *Node) problem() string {
 
 // nodeProblem is the part of Node.problem that does not concern the copies.
 func (n *Node) nodeProblem(keysServed bool) string {
-	msg := n.cluster.Status().Problem()
+	status := n.cluster.Status()
+	msg := status.Problem()
 	if msg != "" && keysServed {
 		msg += "; keys are served"
 	}
@@ -235,6 +236,7 @@ func (n *Node) nodeProblem(keysServed bool) string {
 	if open, limit := n.connections(); open >= limit {
 		msg = joinNonEmpty(msg, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit))
 	}
+	msg = joinNonEmpty(append([]string{msg}, status.GuardGaps...)...)
 	if n.config.Tokens.Refused() {
 		msg = joinNonEmpty(msg, "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log")
 	}

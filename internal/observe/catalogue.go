@@ -215,6 +215,8 @@ type families struct {
 	ClusterEtcdFailed    telemetry.ScrapedGauge
 	ClusterEtcdNextTry   telemetry.ScrapedGauge
 	ClusterEtcdTries     telemetry.ScrapedCounter
+	ClusterEtcdAlarms    telemetry.ScrapedGauge
+	ClusterGuardGaps     telemetry.ScrapedGauge
 	ClusterEtcdFull      telemetry.ScrapedGauge
 	ClusterLease         telemetry.ScrapedGauge
 	RingEpoch            telemetry.ScrapedGauge

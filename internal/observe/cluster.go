@@ -52,6 +52,9 @@ func (o *Observer) ClusterEvents() cluster.Events {
 			}
 			o.logger.Info("etcd accepts changes again")
 		},
+		DamagedVoterRemoved: func(name string) {
+			o.logger.Error("a voter's copy of etcd's data was damaged, so the voter is being replaced; check the disk and memory of its machine", "node", name)
+		},
 		Defragmented: func(before, after int64, err error) {
 			if err != nil {
 				o.logger.Warn("etcd's file could not be made smaller", "bytes", before, "error", err)
@@ -66,7 +69,7 @@ func (o *Observer) scrapeCluster(s *telemetry.Scrape, status cluster.Status) {
 	m := o.metrics
 	healthy := 0
 	for _, v := range status.Voters {
-		if v.Healthy {
+		if v.Healthy && !v.Damaged {
 			healthy++
 		}
 	}
@@ -81,6 +84,8 @@ func (o *Observer) scrapeCluster(s *telemetry.Scrape, status cluster.Status) {
 	s.Gauge(m.ClusterEtcdNextTry, status.NextTry.Seconds())
 	s.Counter(m.ClusterEtcdTries, float64(status.Tries))
 	s.Flag(m.ClusterEtcdFull, status.Full)
+	s.Gauge(m.ClusterEtcdAlarms, float64(len(status.Alarms)))
+	s.Gauge(m.ClusterGuardGaps, float64(len(status.GuardGaps)))
 	s.Gauge(m.ClusterLease, status.Lease.Seconds())
 	s.Gauge(m.RingEpoch, float64(status.Epoch))
 	s.Gauge(m.RingSize, float64(status.Partitions))

@@ -284,6 +284,16 @@ func (f *families) cluster() []telemetry.Metric {
 			Use:  "The etcd leader frees space automatically within seconds. If the value stays 1, see the leader's log.",
 		},
 		{
+			Name: "cluster_etcd_alarms", Unit: "alarms", Target: &f.ClusterEtcdAlarms,
+			Help: "Active alarms of etcd, such as CORRUPT and NOSPACE; keys are still served.",
+			Use:  "The etcd leader clears both automatically within seconds. If the value stays above 0, /_ready says what to do.",
+		},
+		{
+			Name: "cluster_guard_gaps", Unit: "guards", Target: &f.ClusterGuardGaps,
+			Help: "Guards (tokens, TLS, client certificates) that some nodes demand of clients, and others do not.",
+			Use:  "Above 0, all keys can be reached without that guard. /_ready names the nodes.",
+		},
+		{
 			Name: "cluster_lease_remaining_seconds", Unit: "seconds", Target: &f.ClusterLease,
 			Help: "Time until this node's liveness lease in etcd expires; 0 if there is none.",
 			Use:  "If it drops below a few seconds, etcd is not answering in time.",

@@ -95,13 +95,14 @@ type Index struct {
 
 // Etcd is the state of etcd, as seen by the answering node.
 type Etcd struct {
-	IsVoter   bool    `json:"votes"` // the answering node is a voter
-	Voters    []Voter `json:"voters"`
-	HasLeader bool    `json:"has_leader"`
-	Connected bool    `json:"connected"` // the answering node has a working watch on etcd
-	Problem   string  `json:"trouble,omitempty"`
-	Revision  int64   `json:"revision"`
-	Bytes     int64   `json:"bytes"`
+	IsVoter   bool     `json:"votes"` // the answering node is a voter
+	Voters    []Voter  `json:"voters"`
+	HasLeader bool     `json:"has_leader"`
+	Connected bool     `json:"connected"` // the answering node has a working watch on etcd
+	Problem   string   `json:"trouble,omitempty"`
+	Alarms    []string `json:"alarms,omitempty"` // such as "CORRUPT for node_2"
+	Revision  int64    `json:"revision"`
+	Bytes     int64    `json:"bytes"`
 }
 
 // A Voter is a node that runs a member of etcd.

@@ -81,6 +81,12 @@ func clusterBoard() board {
 				graph(35, "Time until lease expires", units.Seconds,
 					"Time until the node's liveness lease in etcd expires, unless it is renewed. Normal: far above 0. If not, etcd does not answer in time. Check the panels 'etcd has a leader' and 'etcd disk sync latency, p99'.",
 					query(byNode, `estorajed_cluster_lease_remaining_seconds{$nodes}`)),
+				graph(36, "etcd alarms", units.Short,
+					"Active alarms of etcd. Normal: 0. The node that runs the etcd leader replaces a damaged voter, or frees space, within seconds. If an alarm stays, /_ready says what to do. See EstorajedEtcdAlarm in the runbook.",
+					query(byNode, `estorajed_cluster_etcd_alarms{$nodes}`)).Span(gridColumns / 2),
+				graph(37, "Guards that some nodes lack", units.Short,
+					"Tokens, TLS and client certificates each count as 1 while only some nodes demand them. Normal: 0. If not, all keys can be reached without that guard, and /_ready names the nodes. See EstorajedGuardsDiffer in the runbook.",
+					query(byNode, `estorajed_cluster_guard_gaps{$nodes}`)).Span(gridColumns / 2),
 			}},
 			{title: "Peer network", panels: panels{
 				graph(40, "Round trip by node", units.Seconds,
