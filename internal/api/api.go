@@ -69,6 +69,12 @@ type Config struct {
 	Limits   Limits
 	Events   Events
 
+	// TimeLeft returns how long it takes until a read finds the record's value expired. The result is positive, so a
+	// waiter may sleep that long and then read again. For a record that never expires, ok is false. It may be nil.
+	TimeLeft func(*register.Record) (left time.Duration, ok bool)
+	// Outdated returns the names of the members whose release lacks expiry and waiting. It may be nil.
+	Outdated func() []string
+
 	// TLS is the TLS configuration for Serve. It must offer h2 and http/1.1. If it is nil, Serve uses plain HTTP.
 	TLS       *tls.Config
 	PlainText bool // also accept plain HTTP on the TLS port

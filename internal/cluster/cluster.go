@@ -109,6 +109,7 @@ type Member struct {
 	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
 	Start          uint64      `json:"start"`                    // number of starts with this data directory
 	SupportsMoves  bool        `json:"moves,omitempty"`          // the node's release can move partitions
+	SupportsExpiry bool        `json:"expiry,omitempty"`         // the node's release has keys that expire, and waiting
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
 	Guards         Guards      `json:"guards,omitzero"`

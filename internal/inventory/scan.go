@@ -39,6 +39,7 @@ type Summary struct {
 	Ballot, Version register.Stamp
 	Length          int64
 	Type            string // the stored content type, or ""
+	Deadline        register.Deadline
 }
 
 // ErrIndexBuilding is the answer to a ScanRequest while the node builds its index.

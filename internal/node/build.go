@@ -69,7 +69,8 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	}
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
-		Keys: o.Keys(readiness{n}), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
+		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
+		TimeLeft: n.timeLeft, Outdated: n.outdatedMembers,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},

@@ -20,14 +20,19 @@ type Placement struct {
 
 // A Copy describes one replica's copy of a key.
 type Copy struct {
-	Node   string `json:"node"`
-	State  string `json:"state"`            // value, deleted, none, damaged or unknown
-	Reason string `json:"reason,omitempty"` // why the state is damaged or unknown
-	ETag   string `json:"etag,omitempty"`   // the same on all replicas that hold the same version
-	Bytes  int64  `json:"bytes,omitempty"`
-	Type   string `json:"content_type,omitempty"`
-	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks
+	Node    string `json:"node"`
+	State   string `json:"state"`            // value, deleted, none, damaged or unknown
+	Reason  string `json:"reason,omitempty"` // why the state is damaged or unknown
+	ETag    string `json:"etag,omitempty"`   // the same on all replicas that hold the same version
+	Bytes   int64  `json:"bytes,omitempty"`
+	Type    string `json:"content_type,omitempty"`
+	Time    string `json:"written,omitempty"` // time of the write, by the nodes' clocks
+	Expires string `json:"expires,omitempty"` // the deadline, RFC 3339; empty if the value never expires
 }
+
+// TTLHeader is set on the answers to reads and writes of a value that expires. It holds the seconds that are left,
+// rounded, and at least 1.
+const TTLHeader = "Estorajed-Ttl"
 
 // A Result is the body of a successful probe or admin command.
 type Result struct {

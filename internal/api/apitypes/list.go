@@ -10,6 +10,7 @@ type ListEntry struct {
 	Type    string `json:"content_type,omitempty"` // as stored; empty if the writer gave none
 	ETag    string `json:"etag,omitempty"`
 	Time    string `json:"written,omitempty"` // RFC 3339, by the nodes' clocks
+	Expires string `json:"expires,omitempty"` // the deadline, RFC 3339; empty if the value never expires
 	Damaged bool   `json:"damaged,omitempty"` // no intact copy is known
 }
 

@@ -1,0 +1,68 @@
+package register
+
+import (
+	"slices"
+	"strconv"
+	"time"
+)
+
+// A Deadline is the time at which a value expires, in Unix milliseconds. Zero means never.
+//
+// The protocol never looks at it. It is metadata, which every release stores and passes on unchanged.
+type Deadline int64
+
+// Time returns the deadline in UTC.
+func (d Deadline) Time() time.Time { return time.UnixMilli(int64(d)).UTC() }
+
+// String returns the deadline in the format of RFC 3339, with milliseconds. It returns "" for zero.
+func (d Deadline) String() string {
+	if d == 0 {
+		return ""
+	}
+	return d.Time().Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+// A Lifetime says when a value expires. The zero Lifetime means never.
+type Lifetime struct {
+	TTL   time.Duration
+	Renew bool // a read in the second half of the TTL starts it anew
+}
+
+// The metadata fields of a value that expires. Both hold milliseconds.
+const (
+	deadlineField = "expires"
+	renewField    = "renew"
+)
+
+// Deadline returns when the record's value expires.
+func (r *Record) Deadline() Deadline { return Deadline(r.number(deadlineField)) }
+
+// RenewedTTL returns the TTL that a read starts anew. It returns 0 if reads do not renew the value.
+func (r *Record) RenewedTTL() time.Duration {
+	return time.Duration(r.number(renewField)) * time.Millisecond
+}
+
+func (r *Record) number(name string) int64 {
+	for _, f := range r.Metadata {
+		if f.Name == name {
+			if n, err := strconv.ParseInt(f.Value, 10, 64); err == nil && n > 0 {
+				return n
+			}
+		}
+	}
+	return 0
+}
+
+// Begin returns a copy of a value's metadata in which the lifetime begins at now. It replaces any earlier deadline.
+func (l Lifetime) Begin(metadata []Field, now time.Time) []Field {
+	fields := slices.DeleteFunc(slices.Clone(metadata), func(f Field) bool { return f.Name == deadlineField || f.Name == renewField })
+	if l.TTL == 0 {
+		return fields
+	}
+	// Round up, so that no value ends early.
+	fields = append(fields, Field{deadlineField, strconv.FormatInt(now.Add(l.TTL+time.Millisecond-1).UnixMilli(), 10)})
+	if l.Renew {
+		fields = append(fields, Field{renewField, strconv.FormatInt(l.TTL.Milliseconds(), 10)})
+	}
+	return fields
+}
