@@ -5,12 +5,16 @@
 // linearizability checker, searches for a sequential order of the operations that explains every answer. The order must
 // put operation A before operation B if A ended before B began (Herlihy and Wing, 'Linearizability', 1990). A history
 // leaves out unanswered reads, and operations that are known to have had no effect.
+//
+// A value with a TTL may vanish, but only once the TTL has passed since its write or renewal began. It then stays gone.
+// If a history has TTLs, its times must be nanoseconds.
 package history
 
 import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/anishathalye/porcupine"
@@ -27,14 +31,15 @@ const (
 	PutIfAbsent
 	Delete
 	DeleteIfMatch
-	List // what a list showed of one key; it counts as a read that lasted as long as the list
+	List  // what a list showed of one key; it counts as a read that lasted as long as the list
+	Renew // gives the value a new TTL and a new version; it has If-Match unless Expected is 0
 )
 
 // SomeValue is the Got of a list that shows that a key has a value, but not which.
 const SomeValue = math.MaxUint64
 
 func (k Kind) String() string {
-	return [...]string{"GET", "PUT", "PUT If-Match", "PUT If-None-Match: *", "DELETE", "DELETE If-Match", "LIST"}[k]
+	return [...]string{"GET", "PUT", "PUT If-Match", "PUT If-None-Match: *", "DELETE", "DELETE If-Match", "LIST", "PATCH"}[k]
 }
 
 // IsPut reports whether operations of this kind write a value.
@@ -47,7 +52,7 @@ type Result uint8
 const (
 	Unknown Result = iota // the operation may take effect at any time after its start, or never
 	Done
-	Absent  // nothing was there to delete
+	Absent  // nothing was there to delete or renew
 	Refused // the condition did not hold
 )
 
@@ -64,6 +69,12 @@ type Operation struct {
 	Got      uint64 // for a successful read or a list: the number of the value returned
 	Created  bool   // the write succeeded, and the key is known to have had no value before
 	Replaced bool   // the write succeeded, and is known to have replaced a value
+
+	TTL time.Duration // for a put or a renewal; 0 means that the value never expires
+	// A renewed value has several versions, so its number does not say whether If-Match holds. Histories with renewals
+	// need the ETags.
+	IfMatch string // the tag that was sent with Expected
+	ETag    string // the tag that a successful renewal returned
 }
 
 func (o *Operation) String() string {
@@ -71,8 +82,11 @@ func (o *Operation) String() string {
 	if o.Kind.IsPut() {
 		s += fmt.Sprintf(" <- %d", o.Value)
 	}
-	if o.Kind == PutIfMatch || o.Kind == DeleteIfMatch {
+	if o.hasIfMatch() {
 		s += fmt.Sprintf(" (expects %d)", o.Expected)
+	}
+	if o.TTL != 0 {
+		s += fmt.Sprintf(" for %v", o.TTL)
 	}
 	switch {
 	case o.Got == SomeValue:
@@ -85,27 +99,54 @@ func (o *Operation) String() string {
 	return s + ": " + o.Result.String()
 }
 
-// apply reports whether the operation's result is possible, given the key's current value. It also returns the key's
-// value after the operation.
-func (o *Operation) apply(current uint64) (possible bool, next uint64) {
-	holds := true // whether the operation's condition holds
-	switch o.Kind {
-	case Get, List:
-		return o.Got == current || o.Got == SomeValue && current != 0, current
-	case PutIfMatch, DeleteIfMatch:
-		holds = current != 0 && current == o.Expected
-	case PutIfAbsent:
-		holds = current == 0
+func (o *Operation) hasIfMatch() bool {
+	return o.Kind == PutIfMatch || o.Kind == DeleteIfMatch || o.Kind == Renew && o.Expected != 0
+}
+
+// A state is what the model knows of a key. The zero state has no value.
+type state struct {
+	value   uint64
+	expires int64  // from this time on the value may vanish; 0 means never
+	renewed bool   // the value has had several versions
+	etag    string // of the latest renewal; "" if its client got no answer
+}
+
+// A span is when an operation began and ended.
+type span struct{ call, end int64 }
+
+// step is like apply, but lets the value expire first if that is allowed and needed. To expire a value as late as
+// possible rules out no order of the operations.
+func (o *Operation) step(current state, during span) (possible bool, next state) {
+	possible, next = o.apply(current, during.call)
+	needed := !possible || o.Kind == PutIfAbsent && o.Result == Unknown
+	if needed && current.expires != 0 && current.expires <= during.end {
+		return o.apply(state{}, during.call)
 	}
-	next = o.Value // 0 for a delete
+	return possible, next
+}
+
+// apply reports whether the operation's result is possible, given the key's current state. It also returns the key's
+// state after the operation.
+func (o *Operation) apply(current state, call int64) (possible bool, next state) {
+	if o.Kind == Get || o.Kind == List {
+		return o.Got == current.value || o.Got == SomeValue && current.value != 0, current
+	}
+	holds, present := o.holds(current), current.value != 0
+	next = state{value: o.Value} // 0 for a delete
+	if o.Kind == Renew {
+		next = state{value: current.value, renewed: true, etag: o.ETag}
+	}
+	if o.TTL != 0 {
+		next.expires = call + int64(o.TTL)
+	}
 	switch o.Result {
 	case Done:
 		// A delete may succeed even if the key has no value. This happens when one node takes over the delete from
 		// another. The second node cannot answer 'nothing there', because the first node's attempt might still take
 		// effect. So it may write a tombstone and report success instead.
-		return holds && (current == 0 || !o.Created) && (current != 0 || !o.Replaced), next
+		return holds && (!present || !o.Created) && (present || !o.Replaced), next
 	case Absent:
-		return holds && current == 0, current
+		return (holds || o.Kind == Renew) && !present, current
 	case Refused:
 		return !holds, current
 	default:
@@ -116,20 +157,43 @@ func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	}
 }
 
-// model returns porcupine's model of one key with a single copy. The model's state is the number that identifies the
-// key's current value.
+// holds reports whether a write's condition holds.
+func (o *Operation) holds(current state) bool {
+	switch {
+	case o.Kind == PutIfAbsent:
+		return current.value == 0
+	case !o.hasIfMatch():
+		return o.Kind != Renew || current.value != 0
+	case current.value == 0 || current.value != o.Expected:
+		return false
+	case current.renewed && current.etag == "":
+		return o.Result != Refused // the current tag is unknown, so either answer may be right
+	}
+	return !current.renewed || current.etag == o.IfMatch
+}
+
+// model returns porcupine's model of one key with a single copy. It needs a history from withSpans.
 func model() porcupine.Model {
 	return porcupine.Model{
 		Partition: byKey,
-		Init:      func() any { return uint64(0) },
-		Step: func(state, input, _ any) (bool, any) {
+		Init:      func() any { return state{} },
+		Step: func(current, input, during any) (bool, any) {
 			o := input.(Operation)
-			ok, next := o.apply(state.(uint64))
+			ok, next := o.step(current.(state), during.(span))
 			return ok, next
 		},
 		DescribeOperation: func(input, _ any) string { o := input.(Operation); return o.String() },
-		DescribeState:     func(state any) string { return fmt.Sprint(state) },
+		DescribeState:     func(current any) string { return fmt.Sprint(current.(state).value) },
 	}
+}
+
+// withSpans returns a copy of ops in which each Output is the operation's span. Porcupine shows a model no times.
+func withSpans(ops []porcupine.Operation) []porcupine.Operation {
+	ops = slices.Clone(ops)
+	for i, op := range ops {
+		ops[i].Output = span{op.Call, op.Return}
+	}
+	return ops
 }
 
 func byKey(ops []porcupine.Operation) (parts [][]porcupine.Operation) {
@@ -150,7 +214,7 @@ func byKey(ops []porcupine.Operation) (parts [][]porcupine.Operation) {
 // Check returns an error if a history is not linearizable. It also returns an error if porcupine reaches no verdict
 // within the timeout.
 func Check(ops []porcupine.Operation, timeout time.Duration) error {
-	switch porcupine.CheckOperationsTimeout(model(), ops, timeout) {
+	switch porcupine.CheckOperationsTimeout(model(), withSpans(ops), timeout) {
 	case porcupine.Illegal:
 		return fmt.Errorf("the history of %d operations is not linearizable", len(ops))
 	case porcupine.Unknown:
@@ -162,7 +226,7 @@ func Check(ops []porcupine.Operation, timeout time.Duration) error {
 // Visualize writes porcupine's HTML visualization of a history to a file.
 func Visualize(ops []porcupine.Operation, timeout time.Duration, file string) error {
 	m := model()
-	_, info := porcupine.CheckOperationsVerbose(m, ops, timeout)
+	_, info := porcupine.CheckOperationsVerbose(m, withSpans(ops), timeout)
 	f, err := os.Create(file)
 	if err != nil {
 		return err
