@@ -47,21 +47,22 @@ func layers() map[string][]string {
 		// services: the logic; each service reaches the mechanisms only through interfaces of its own
 		"replica":     {"key", "ring", "register", "inventory", "store/hang"},
 		"listing":     {"key", "ring", "register", "inventory"},
+		"expiry":      {"key", "ring", "register", "inventory"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory"},
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {},
-		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "listing", "security", "api/httpconn"},
+		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "expiry", "listing", "security", "api/httpconn"},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
-		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "listing", "repair", "rebalance", "api", "telemetry"},
+		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "repair", "rebalance", "api", "telemetry"},
 		"node":         {anyPackage},
 		// entry: the command line
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "key"},
-		"config":  {"ring", "textfile"},
-		"cli":     {"archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
+		"config":  {"expiry", "ring", "textfile"},
+		"cli":     {"expiry", "archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

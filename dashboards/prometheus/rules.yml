@@ -329,9 +329,29 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The clocks of the nodes are {{ $value | humanizeDuration }} apart.'
-          description: 'No guarantee depends on clocks, but deleted keys keep their files longer. If the skew exceeds a day, nodes refuse each other.'
+          description: 'No write is at risk, but deleted keys keep their files longer, and keys with a ttl depend on the other clocks. If the skew exceeds a day, nodes refuse each other.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclocksdiffer
           dashboard: '/d/estorajed-cluster?viewPanel=50&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedClockOffMedian
+        expr: abs(estorajed_expiry_clock_offset_seconds) > 5
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off the median of the nodes.'
+          description: 'One wrong clock ends no key early, but a second one can.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclockoffmedian
+          dashboard: '/d/estorajed-expiry?viewPanel=20&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedExpiryBehind
+        expr: estorajed_expiry_overdue_seconds > 300
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} has not swept a key that was due {{ $value | humanizeDuration }} ago.'
+          description: 'Reads do not get due keys, but these keys take up room and appear in lists.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedexpirybehind
+          dashboard: '/d/estorajed-expiry?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedCertificateExpires
         expr: (estorajed_tls_expiry_timestamp_seconds > 0) - time() < 30 * 86400

@@ -428,6 +428,33 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedClocksDiffer",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "A clock is a second behind the median, and later a minute."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_expiry_clock_offset_seconds{job="estorajed",instance="node_1"}', values: '-1x20 -60x40'}
+      - {series: 'estorajed_expiry_clock_offset_seconds{job="estorajed",instance="node_2"}', values: '0x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: EstorajedClockOffMedian}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedClockOffMedian",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
+
+  - name: "The sweep catches up after a long stop. Later it falls behind for good."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_expiry_overdue_seconds{job="estorajed",instance="node_1"}', values: '3600-360x10 0x9 0+60x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EstorajedExpiryBehind}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 50m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedExpiryBehind",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
+
   - name: "A disk hangs for a moment, and later for good."
     interval: 1m
     input_series:

@@ -38,6 +38,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
@@ -72,6 +73,8 @@ type Config struct {
 	// TimeLeft returns how long it takes until a read finds the record's value expired. The result is positive, so a
 	// waiter may sleep that long and then read again. For a record that never expires, ok is false. It may be nil.
 	TimeLeft func(*register.Record) (left time.Duration, ok bool)
+	// Expire returns the lifetimes of writes without ?ttl. Its result may change at any time. It may be nil.
+	Expire func() expiry.Rules
 	// Outdated returns the names of the members whose release lacks expiry and waiting. It may be nil.
 	Outdated func() []string
 

@@ -65,6 +65,9 @@ func (m *memKeys) Write(ctx context.Context, k key.Key, c register.Change, body 
 	if !c.Condition.Holds(&old.record) {
 		return register.Outcome{}, fmt.Errorf("write: %w", register.ErrPrecondition)
 	}
+	if c.Lifetime.TTL != 0 {
+		c.Metadata = c.Lifetime.Begin(c.Metadata, ttlEpoch)
+	}
 	m.clock++
 	version := register.Stamp{Time: m.clock, Node: 1}
 	if m.values == nil {

@@ -3,13 +3,14 @@ package api
 import (
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 )
 
 // wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and
-// it affects only reads. Reads ignore all other parameters. Writes reject them. Otherwise, writes to /a?1 and /a?2
-// would both go to the key "a", although the client probably means two keys.
-func wantsEventual(u *url.URL, isWrite bool) (bool, error) {
+// it affects only reads. Reads ignore all other parameters. Writes reject them, except those in allowed. Otherwise,
+// writes to /a?1 and /a?2 would both go to the key "a", although the client probably means two keys.
+func wantsEventual(u *url.URL, isWrite bool, allowed ...string) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && isWrite {
 			return false, unknownQueryError("")
@@ -23,7 +24,7 @@ func wantsEventual(u *url.URL, isWrite bool) (bool, error) {
 	}
 	if isWrite {
 		for name := range query {
-			if name != "consistency" {
+			if name != "consistency" && !slices.Contains(allowed, name) {
 				return false, unknownQueryError(u.RawQuery)
 			}
 		}
@@ -45,7 +46,7 @@ func wantsEventual(u *url.URL, isWrite bool) (bool, error) {
 
 func unknownQueryError(query string) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest,
-		"?%.64s is not part of the key, and writes accept no query parameter except consistency: if the key contains a question mark, encode it as %%3F; nothing was done", query)
+		"?%.64s is not part of the key, and writes accept no query parameter except consistency and, with PUT, POST and PATCH, ttl: if the key contains a question mark, encode it as %%3F; nothing was done", query)
 }
 
 // keyOptions answers OPTIONS for a key.

@@ -11,7 +11,7 @@ import (
 )
 
 // The Allow headers of keys and of most endpoints.
-const keyMethods, endpointMethods = "GET, HEAD, PUT, POST, DELETE, OPTIONS", "GET, HEAD, OPTIONS"
+const keyMethods, endpointMethods = "GET, HEAD, PUT, POST, PATCH, DELETE, OPTIONS", "GET, HEAD, OPTIONS"
 
 func TestEachPathIsASeparateKey(t *testing.T) {
 	keysByPath := map[string]key.Key{
@@ -96,16 +96,15 @@ func TestMethodsOnKeys(t *testing.T) {
 func TestUnknownMethodGetsAllowHeader(t *testing.T) {
 	addr := startServer(t, testConfig(&memKeys{}, newEventRecorder()))
 	for _, tc := range []struct{ method, target, allow string }{
-		{"PATCH", "/k", keyMethods},
 		{"TRACE", "/k", keyMethods},
 		{"CONNECT", "host:80", keyMethods},
 		{"CONNECT", "/k", keyMethods},
 		{"BREW", "/k", keyMethods},
 		{"get", "/k", keyMethods},
-		{"PATCH", "/", keyMethods},
+		{"TRACE", "/", keyMethods},
 		{"PATCH", "/_health", endpointMethods},
 		{"DELETE", "/_health", endpointMethods},
-		{"PATCH", "/_nothing", endpointMethods},
+		{"TRACE", "/_nothing", endpointMethods},
 	} {
 		r := doRequest(t, addr, tc.method, tc.target, nil, "")
 		if r.StatusCode != 405 || r.Header.Get("Allow") != tc.allow {

@@ -47,7 +47,7 @@ func (l *jsonList) appendItem(b []byte, item *listing.Item) []byte {
 	entry := apitypes.ListEntry{Key: string(item.Key), Path: string(appendEscaped(nil, item.Key)), Folder: item.Folder, Damaged: item.Damaged}
 	if !item.Folder && !item.Damaged {
 		entry.Size, entry.Type, entry.ETag = &item.Length, item.Type, entityTag(item.Version)
-		entry.Time = item.Version.Time.Wall().UTC().Format(time.RFC3339)
+		entry.Time, entry.Expires = item.Version.Time.Wall().UTC().Format(time.RFC3339), item.Deadline.String()
 	}
 	if l.hasEntry {
 		b = append(b, ',')

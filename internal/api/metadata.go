@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -60,6 +61,7 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 func removeValueHeaders(h http.Header) {
 	for _, name := range [...]string{
 		"Accept-Ranges", "Cache-Control", "Content-Encoding", "Content-Length", "Content-Range", etagHeader, "Last-Modified", "Repr-Digest", "X-Content-Type-Options",
+		apitypes.TTLHeader,
 	} {
 		delete(h, name)
 	}

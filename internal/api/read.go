@@ -40,6 +40,7 @@ func (x *exchange) get() error {
 	if value == nil {
 		return errors.New("the key exists, but Keys.Read returned no reader for its value")
 	}
+	x.setTTL(&record)
 	switch condition.readStatus(&record) {
 	case http.StatusPreconditionFailed:
 		return register.ErrPrecondition

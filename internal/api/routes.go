@@ -26,6 +26,7 @@ func routes(c *Config) []route {
 	return []route{
 		{pattern: keyPattern, methods: get, grant: readKey, limit: inFlight, label: RouteKey, handle: (*exchange).get},
 		{pattern: keyPattern, methods: put, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).put},
+		{pattern: keyPattern, methods: []string{http.MethodPatch}, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).patch},
 		{pattern: keyPattern, methods: del, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).delete},
 		{pattern: keyPattern, methods: options, grant: anyToken, limit: noLimit, label: RouteKey, handle: (*exchange).keyOptions},
 		{pattern: "/_keys", methods: get, grant: listKeys, limit: lists, label: RouteList, handle: (*exchange).list, disabled: c.List == nil},

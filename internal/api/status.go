@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/httpconn"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -118,6 +119,12 @@ func responseForNodeError(err error) errorResponse {
 		return errorResponse{
 			status: http.StatusServiceUnavailable, retryAfter: retryLater, report: true,
 			text: fmt.Sprintf("%v; try again in %ds", u, ceilSeconds(retryLater)),
+		}
+	}
+	if u, ok := errors.AsType[*expiry.UnavailableError](err); ok {
+		return errorResponse{
+			status: http.StatusServiceUnavailable, retryAfter: retrySoon, report: true,
+			text: u.Why + "; nothing was changed; try again in 1s, or try another node",
 		}
 	}
 	if q, ok := errors.AsType[*register.QuorumError](err); ok {

@@ -10,10 +10,14 @@ import (
 
 // put answers PUT and POST, both of which write the key's value.
 func (x *exchange) put() error {
-	if _, err := wantsEventual(x.request.URL, true); err != nil {
+	if _, err := wantsEventual(x.request.URL, true, ttlParameter); err != nil {
 		return err
 	}
-	change := register.Change{Kind: register.Data}
+	lifetime, _, err := x.lifetime()
+	if err != nil {
+		return err
+	}
+	change := register.Change{Kind: register.Data, Lifetime: lifetime}
 	if err := x.precheck(&change); err != nil {
 		return err
 	}
@@ -25,6 +29,7 @@ func (x *exchange) put() error {
 		return x.rootCause(err)
 	}
 	x.Header()[etagHeader] = []string{entityTag(outcome.Version)}
+	x.setTTLHeader(lifetime.TTL)
 	if outcome.Replaced {
 		x.WriteHeader(http.StatusOK)
 		return nil

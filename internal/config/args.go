@@ -24,7 +24,7 @@ type Args struct {
 //
 // A flag is written -flag value or -flag=value, with one or two dashes, before or after the words. All that follows
 // "--" is a word. A boolean setting needs no value, but consumes the next argument if that is "true" or "false". If a
-// setting is given twice, the last value wins.
+// setting is given twice, the last value wins; those of -expire add up.
 //
 // SplitArgs reads on after a mistake, so that the result shows a -help behind it. The error names the first mistake.
 func SplitArgs(args []string, own []Flag) (a Args, firstErr error) {
@@ -107,7 +107,9 @@ func (f Flag) takeValue(args []string, known []Flag) (string, []string, error) {
 func (a *Args) add(f Flag, text string) error {
 	s := Setting{Name: f.Name, Text: text, From: "-" + f.Name, rank: rankFlag}
 	if f.isSetting() {
-		if prev, repeated := a.settings[f.Name]; repeated && prev.Text != text {
+		if prev, repeated := a.settings[f.Name]; repeated && f.Name == expireFlag {
+			s.Text = prev.Text + " " + text
+		} else if repeated && prev.Text != text {
 			s.overridden = prev.Text
 		}
 		a.settings[f.Name] = s

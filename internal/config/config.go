@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/expiry"
 )
 
 // A Config holds the parsed and validated settings from the command line, the environment and the configuration file.
@@ -31,7 +33,8 @@ type Config struct {
 	TokenFile    string        // empty if clients need no token
 	OpenMetrics  bool
 	MaxValueSize int64 // bytes
-	Partitions   int   // a power of two
+	Expire       expiry.Rules
+	Partitions   int // a power of two
 
 	LogLevel     string // an hclog level in lower case
 	LogFormat    string // text or json

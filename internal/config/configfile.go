@@ -66,6 +66,9 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, line := pair[0].Value, pair[0].Line
 		location := fmt.Sprintf("%s, line %d", file, line)
+		if name == expireFlag {
+			joinList(pair[1])
+		}
 		switch _, known := LookupFlag(name); {
 		case !known:
 			return nil, fmt.Errorf("%s: %s is not a setting%s%s", location, Quote(name), suggestFlag(name, AllFlags(), func(f Flag) string { return f.Name }), confusableHint(name))
@@ -82,6 +85,20 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 		found[name] = Setting{Name: name, Text: pair[1].Value, From: location, rank: rankFile}
 	}
 	return found, nil
+}
+
+// joinList turns a list of plain values into one value, separated by spaces. It leaves other nodes unchanged.
+func joinList(n *yaml.Node) {
+	var items []string
+	for _, item := range n.Content {
+		if item.Kind != yaml.ScalarNode {
+			return
+		}
+		items = append(items, item.Value)
+	}
+	if n.Kind == yaml.SequenceNode {
+		n.SetString(strings.Join(items, " "))
+	}
 }
 
 // findMistake looks for common typing and copy-paste mistakes. It returns the first line with such a mistake, and says

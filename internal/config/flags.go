@@ -3,6 +3,7 @@ package config
 import (
 	"time"
 
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -26,6 +27,9 @@ type FlagGroup struct {
 }
 
 const FileFlag = "config"
+
+// expireFlag is the one setting that takes a list. Its items are joined with spaces.
+const expireFlag = "expire"
 
 // The values of -tls.
 const (
@@ -122,6 +126,11 @@ func FlagGroups() []FlagGroup {
 				"max-value-size", "SIZE", "64MiB", "",
 				"maximum size of a value, up to 1GiB; larger request bodies get 413",
 				fieldSetter(inRange(parseSize, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
+			},
+			{
+				expireFlag, "RULE", "", "none, so only keys written with ?ttl expire",
+				"lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces",
+				fieldSetter(expiry.ParseRules, func(c *Config) *expiry.Rules { return &c.Expire }),
 			},
 			{
 				"partitions", "N", "1024", "",

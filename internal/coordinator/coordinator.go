@@ -97,6 +97,8 @@ type Config struct {
 	// OnMissedWrite is called when a replica may lack a write: the replica did not answer the accept, or is in another
 	// ring epoch. The callback may run after the write has ended. It must not block, and may be nil.
 	OnMissedWrite func(node ring.NodeID, k key.Key)
+	// StartTTL returns the time at which a TTL begins. It is required if a write has a lifetime.
+	StartTTL func(context.Context) (time.Time, error)
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
 	Jitter        func(limit time.Duration) time.Duration
 	MaxOperations int           // limit of concurrent operations; defaults to OperationsMax
@@ -116,6 +118,7 @@ type Coordinator struct {
 	onNewerEpoch  func(uint64)               // never nil
 	tableOutdated func() bool                // never nil
 	onMissedWrite func(ring.NodeID, key.Key) // never nil
+	startTTL      func(context.Context) (time.Time, error)
 	jitter        func(time.Duration) time.Duration
 	maxOperations int64
 	timeout       time.Duration
@@ -170,6 +173,7 @@ func New(c Config) *Coordinator {
 		onNewerEpoch:  c.OnNewerEpoch,
 		tableOutdated: c.Outdated,
 		onMissedWrite: c.OnMissedWrite,
+		startTTL:      c.StartTTL,
 		jitter:        c.Jitter,
 		maxOperations: int64(c.MaxOperations),
 		timeout:       c.Timeout,

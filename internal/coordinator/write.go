@@ -41,6 +41,14 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	if err != nil {
 		return register.Outcome{}, err
 	}
+	if change.Lifetime.TTL != 0 { // only now, so that a slow upload does not use up the TTL
+		now, err := c.startTTL(ctx)
+		if err != nil {
+			c.unstage(set, value, false)
+			return register.Outcome{}, err
+		}
+		change.Metadata = change.Lifetime.Begin(change.Metadata, now)
+	}
 	began := time.Now()
 	var report register.Report
 	if c.isSoleReplica(set) {

@@ -42,6 +42,11 @@ type Summary struct {
 	Deadline        register.Deadline
 }
 
+// SummaryOf returns the summary of a record.
+func SummaryOf(k key.Key, rec *register.Record) Summary {
+	return Summary{Key: k, Kind: rec.Kind, Ballot: rec.Ballot, Version: rec.Version, Length: rec.Value.Length, Type: rec.MediaType(), Deadline: rec.Deadline()}
+}
+
 // ErrIndexBuilding is the answer to a ScanRequest while the node builds its index.
 var ErrIndexBuilding = errors.New("its index of keys is being built")
 

@@ -152,9 +152,7 @@ func findAgreed(set ring.Set, votes []vote) *inventory.Summary {
 func (c *Candidate) Resolve(rec register.Record, err error) error {
 	switch {
 	case err == nil:
-		c.Summary = inventory.Summary{
-			Key: c.Key, Kind: rec.Kind, Ballot: rec.Ballot, Version: rec.Version, Length: rec.Value.Length, Type: rec.MediaType(),
-		}
+		c.Summary = inventory.SummaryOf(c.Key, &rec)
 	case !isOnlyDamage(err):
 		return readFailure(err)
 	case !c.deleted:

@@ -70,7 +70,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		TimeLeft: n.timeLeft, Outdated: n.outdatedMembers,
+		TimeLeft: n.timeLeft, Expire: n.expireRules, Outdated: n.outdatedMembers,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
@@ -99,11 +99,11 @@ func (n *Node) build(view *cluster.View) (err error) {
 		return err
 	}
 	p.replica = replica.New(replica.Config{
-		Node: n.identity.Node, Store: o.Store(p.store), Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
+		Node: n.identity.Node, Store: sweptStore{o.Store(p.store), n.expirer}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
-		Node: n.identity.Node, Local: p.replica, Clock: p.replica, Peer: n.peerFor, OnNewerEpoch: n.onPeerEpoch,
+		Node: n.identity.Node, Local: p.replica, Clock: p.replica, StartTTL: n.clock.Start, Peer: n.peerFor, OnNewerEpoch: n.onPeerEpoch,
 		Outdated: func() bool { return n.outdatedTable() != nil },
 		Table:    n.table, Hash: n.hash, Name: n.nameOf, Events: o.CoordinatorEvents(n.identity.Node),
 		OnMissedWrite: func(node ring.NodeID, k key.Key) { p.repair.Missed(node, k) },
@@ -134,6 +134,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Local: o.Local(localHandler{p.replica, p.coord, n}),
 		// The other nodes.
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
+		Wall: p.replica.Wall, OnClock: n.clock.Hear,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
 		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.
@@ -147,6 +148,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Repair: p.repair.Status, Rebalancer: p.rebalancer.Status,
 	})
 	n.parts.Store(p)
+	o.RegisterStatus(observe.Status{Expiry: n.expirer.Status}) // it reads n.parts
 	if joining := n.joiningPartitions(view.Table); len(joining) > 0 {
 		n.tables.joining.Store(&joining)
 	}

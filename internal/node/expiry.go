@@ -1,19 +1,72 @@
 package node
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/replica"
 )
 
+// initExpiry builds the expirer, which the API needs before the node knows its cluster. The functions below are called
+// only once n.parts is set.
+func (n *Node) initExpiry() {
+	n.SetExpire(n.config.Expire)
+	n.clock = &expiry.Clock{
+		Own:        func() time.Time { return n.parts.Load().replica.Wall() },
+		Standalone: func() bool { return len(n.view.Load().Members) == 1 },
+	}
+	n.expirer = expiry.New(expiry.Config{
+		Keys: readiness{n}, Clock: n.clock, Sweeps: n.sweeps,
+		Scan:      func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
+		OnExpired: func() { n.parts.Load().repair.Expired() },
+	})
+}
+
+// SetExpire changes the lifetimes of prefixes; see Config.Expire.
+func (n *Node) SetExpire(rules expiry.Rules) { n.expire.Store(&rules) }
+
+func (n *Node) expireRules() expiry.Rules { return *n.expire.Load() }
+
 // keys returns the operations on keys as clients see them.
-func (n *Node) keys() api.Keys { return n.observer.Keys(readiness{n}) }
+func (n *Node) keys() api.Keys { return n.observer.Keys(n.expirer) }
 
 // timeLeft implements api.Config.TimeLeft.
-func (n *Node) timeLeft(rec *register.Record) (time.Duration, bool) {
-	return max(time.Until(rec.Deadline().Time()), time.Millisecond), rec.Deadline() != 0
+func (n *Node) timeLeft(rec *register.Record) (time.Duration, bool) { return n.expirer.TimeLeft(rec) }
+
+// sweeps implements expiry.Config.Sweeps.
+func (n *Node) sweeps(k key.Key) bool {
+	_, part := n.locate(k)
+	for _, id := range n.table().Sets[part].Current {
+		if id == n.identity.Node {
+			return true
+		}
+		if m, _ := n.member(id); m.SupportsExpiry {
+			if p := n.peerFor(id); p != nil && p.Ready() {
+				return false
+			}
+		}
+	}
+	return false
+}
+
+// sweptStore tells the expirer of each record that is stored.
+type sweptStore struct {
+	replica.Store
+	expirer *expiry.Expirer
+}
+
+func (s sweptStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
+	err := s.Store.Put(ctx, k, epoch, rec)
+	if err == nil {
+		s.expirer.Stored(k, &rec)
+	}
+	return err
 }
 
 // outdatedMembers returns the sorted names of the members whose release lacks expiry and waiting.

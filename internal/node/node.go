@@ -36,6 +36,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/exclusive"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -79,6 +80,7 @@ type Config struct {
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long
 	ScrubPeriod  time.Duration // every file is checked for damage once per ScrubPeriod
 	RepairRate   int64         // bytes per second that repair may bring to this node; 0 means no limit
+	Expire       expiry.Rules  // lifetimes of the writes without ?ttl that this node receives; may be nil
 	TraceSample  float64
 	OTLPEndpoint string // may be ""
 	Getenv       func(string) string
@@ -103,6 +105,8 @@ type Node struct {
 	tracer        *telemetry.Tracer
 	observer      instrumentation
 	server        *api.Server
+	clock         *expiry.Clock
+	expirer       *expiry.Expirer
 	cluster       *cluster.Cluster
 	stopCluster   func()         // stops n.cluster; idempotent
 	initialMember cluster.Member // this node's member record, for use until the cluster has formed
@@ -111,6 +115,7 @@ type Node struct {
 	// StateReadOnly, are derived instead; see reportedState.
 	state           atomic.Int32
 	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
+	expire          atomic.Pointer[expiry.Rules] // Config.Expire, or what SetExpire has set
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
@@ -170,6 +175,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.initObserver()
+	n.initExpiry()
 	if n.server, err = n.newAPIServer(); err != nil {
 		return nil, err
 	}

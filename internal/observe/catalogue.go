@@ -106,6 +106,14 @@ type families struct {
 	ListScanDuration telemetry.Histograms // seconds
 	ListReads        telemetry.Counters
 
+	Expired        telemetry.ScrapedCounter // by
+	ExpiryFailures telemetry.ScrapedCounter
+	ExpiryRenewals telemetry.ScrapedCounter // result
+	ExpiryQueue    telemetry.ScrapedGauge
+	ExpiryOverdue  telemetry.ScrapedGauge
+	ExpiryClocks   telemetry.ScrapedGauge
+	ExpiryOffset   telemetry.ScrapedGauge
+
 	RegisterConflicts  telemetry.Counters // phase
 	RegisterRetries    telemetry.Counters
 	RegisterSettles    telemetry.Counters
@@ -250,7 +258,7 @@ type families struct {
 // table returns one catalogue row per metric. Each row refers to that metric's field in f.
 func (f *families) table(build Build) []telemetry.Metric {
 	return slices.Concat(
-		f.http(), f.coordinator(), f.list(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
+		f.http(), f.coordinator(), f.list(), f.expiry(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
 		f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build),
 	)
 }

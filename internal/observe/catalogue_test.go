@@ -18,7 +18,7 @@ import (
 
 // seriesBudget is the maximum number of series that one node may export, including classic buckets. Per-peer metrics
 // are extra; with them, the budget is 4,000.
-const seriesBudget = 1700
+const seriesBudget = 1900
 
 func TestGatheredMetricsMatchCatalogue(t *testing.T) {
 	families := gather(t, newTestMetrics())
@@ -317,9 +317,9 @@ func newTestMetrics() *observe.Metrics {
 					s.PeerCounter(h, 0, "n2")
 					continue
 				}
-				if f.Name == "RingMoves" {
-					s.Counter(h, 0, observe.MoveCompleted)
-					s.Counter(h, 0, observe.MoveRolledBack)
+				if f.Name == "RingMoves" || f.Name == "Expired" || f.Name == "ExpiryRenewals" { // one label with two values
+					s.Counter(h, 0, 0)
+					s.Counter(h, 0, 1)
 					continue
 				}
 				s.Counter(h, 0)

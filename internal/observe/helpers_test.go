@@ -23,6 +23,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
@@ -83,6 +84,7 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 		Repair: func() repair.Status {
 			return repair.Status{Peers: []repair.PeerStatus{{Node: 2, AgreedAt: time.Now()}}}
 		},
+		Expiry:        func() expiry.Status { return expiry.Status{} },
 		Cluster:       func() cluster.Status { return cluster.Status{} },
 		Node:          func() (string, bool) { return "serving", true },
 		Verdict:       func() (ring.Assessment, bool) { return ring.Assessment{}, true },

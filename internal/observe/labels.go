@@ -24,6 +24,7 @@ const (
 	MethodPost
 	MethodPut
 	MethodDelete
+	MethodPatch
 	MethodOther
 )
 
@@ -194,7 +195,7 @@ func messageKinds() (names []string) {
 var (
 	Routes  = label("route", api.Routes())
 	Methods = label("method", []string{
-		MethodGet: "GET", MethodHead: "HEAD", MethodPost: "POST", MethodPut: "PUT", MethodDelete: "DELETE", MethodOther: "_OTHER",
+		MethodGet: "GET", MethodHead: "HEAD", MethodPost: "POST", MethodPut: "PUT", MethodDelete: "DELETE", MethodPatch: "PATCH", MethodOther: "_OTHER",
 	})
 	Codes = label("code", []string{
 		"200", "201", "202", "204", "206", "304", "400", "401", "403", "404", "405", "408", "409", "411", "412", "413", "416", "417", "429", "431", "499",

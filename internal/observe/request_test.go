@@ -39,7 +39,7 @@ func TestRequestsAreCounted(t *testing.T) {
 	s.do(t, "GET", "/none", "")
 	s.do(t, "DELETE", "/k", "")
 	s.do(t, "DELETE", "/k", "")
-	s.do(t, "PATCH", "/k", "")
+	s.do(t, "TRACE", "/k", "")
 	s.do(t, "PUT", "/_x", "")
 	s.do(t, "PUT", "/k", "", "If-Match", `"1-1"`)
 	entries := func() float64 { return metricValue(t, s.metrics, "journal_batch_entries") }

@@ -9,6 +9,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/telemetry"
@@ -34,6 +35,9 @@ func resultOf(err error) int {
 		return ResultOverload
 	}
 	if _, noQuorum := errors.AsType[*register.QuorumError](err); noQuorum {
+		return ResultUnavailable
+	}
+	if _, undecided := errors.AsType[*expiry.UnavailableError](err); undecided {
 		return ResultUnavailable
 	}
 	if _, notReady := errors.AsType[*register.NotReadyError](err); notReady {

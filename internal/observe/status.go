@@ -7,6 +7,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/repair"
@@ -22,6 +23,7 @@ type Status struct {
 	Replica       func() replica.Status
 	Coordinator   func() coordinator.Status
 	Peers         func() []peer.Status
+	Expiry        func() expiry.Status
 	Repair        func() repair.Status
 	Cluster       func() cluster.Status
 	Rebalancer    func() rebalance.Status
@@ -58,6 +60,9 @@ func (o *Observer) RegisterStatus(parts Status) {
 	}
 	if read := parts.Peers; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapePeers(s, read()) })
+	}
+	if read := parts.Expiry; read != nil {
+		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeExpiry(s, read()) })
 	}
 	if read := parts.Repair; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeRepair(s, read()) })

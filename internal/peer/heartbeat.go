@@ -81,6 +81,9 @@ func (s *session) receiveHeartbeats() {
 		s.recordPeerState(beat.GetState())
 		sent := s.sentAt[beat.GetNumber()%uint64(len(s.sentAt))].Load()
 		rtt := max(time.Now().UnixNano()-sent, 0)
+		if onClock, wall := s.peer.peers.config.OnClock, beat.GetState().GetWall(); onClock != nil && wall != 0 {
+			onClock(s.peer.node, time.UnixMicro(wall), time.Duration(rtt))
+		}
 		if smoothed := s.rtt.Load(); smoothed > 0 {
 			rtt = smoothed + (rtt-smoothed)/rttSmoothing
 		}
@@ -114,9 +117,12 @@ func (s *session) state() State {
 
 // state returns the state that this node reports to its peers.
 func (p *Peers) state() *wire.State {
-	s := p.config.Local.State()
+	s, wall := p.config.Local.State(), int64(0)
+	if p.config.Wall != nil {
+		wall = p.config.Wall().UnixMicro()
+	}
 	return &wire.State{
-		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn(),
+		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn(), Wall: wall,
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
 		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind),
 	}

@@ -123,6 +123,10 @@ type Config struct {
 	// State.Clock. Otherwise a write that this node forwards to the other node could arrive already expired, because
 	// this node computes the write's deadline from its own clock. May be nil.
 	OnPeerState func(State)
+	// Wall returns the wall clock that this node's heartbeats report. OnClock is called with that of another node, and
+	// with the round-trip time of the heartbeat that brought it. Both may be nil.
+	Wall    func() time.Time
+	OnClock func(node ring.NodeID, wall time.Time, rtt time.Duration)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
 	OnOutdated func(sender ring.NodeID, reason error)

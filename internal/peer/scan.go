@@ -89,6 +89,12 @@ func encodeScanAnswer(a *inventory.ScanAnswer) *wire.ScanAnswer {
 		w.BallotTimes[i], w.BallotNodes[i] = uint64(e.Ballot.Time), uint32(e.Ballot.Node)
 		w.VersionTimes[i], w.VersionNodes[i] = uint64(e.Version.Time), uint32(e.Version.Node)
 		w.Lengths[i], w.TypeIndexes[i] = e.Length, typeIndex
+		if e.Deadline != 0 {
+			if w.Deadlines == nil {
+				w.Deadlines = make([]int64, n)
+			}
+			w.Deadlines[i] = int64(e.Deadline)
+		}
 	}
 	return w
 }
@@ -121,6 +127,9 @@ func decodeScanAnswer(w *wire.ScanAnswer, r inventory.ScanRequest) (inventory.Sc
 func decodeSummaries(w *wire.ScanAnswer) ([]inventory.Summary, error) {
 	n := len(w.KeyLengths)
 	columns := []int{len(w.Kinds), len(w.BallotTimes), len(w.BallotNodes), len(w.VersionTimes), len(w.VersionNodes), len(w.Lengths), len(w.TypeIndexes)}
+	if len(w.Deadlines) > 0 {
+		columns = append(columns, len(w.Deadlines))
+	}
 	if n > inventory.ScanEntriesMax || len(w.Types) > n || slices.Min(columns) != n || slices.Max(columns) != n {
 		return nil, malformed("the scan's columns differ in length or exceed the limit")
 	}
@@ -139,6 +148,9 @@ func decodeSummaries(w *wire.ScanAnswer) ([]inventory.Summary, error) {
 		entries[i] = inventory.Summary{
 			Key: keys[:length], Kind: register.Kind(w.Kinds[i]), Length: w.Lengths[i], Type: types[w.TypeIndexes[i]],
 			Ballot: decodeStamp(w.BallotTimes[i], w.BallotNodes[i]), Version: decodeStamp(w.VersionTimes[i], w.VersionNodes[i]),
+		}
+		if len(w.Deadlines) > 0 {
+			entries[i].Deadline = register.Deadline(w.Deadlines[i])
 		}
 		keys = keys[length:]
 	}

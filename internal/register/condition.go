@@ -33,6 +33,7 @@ func (c Condition) Holds(current *Record) bool {
 type Change struct {
 	Kind      Kind // Data or Tombstone
 	Metadata  []Field
+	Lifetime  Lifetime // the entry node adds it to Metadata once it has the value
 	Condition Condition
 }
 

@@ -53,16 +53,17 @@ func (r *Record) number(name string) int64 {
 	return 0
 }
 
-// Begin returns a copy of a value's metadata in which the lifetime begins at now. It replaces any earlier deadline.
+// Begin returns a copy of a value's metadata in which the lifetime begins at now. The TTL must not be zero.
 func (l Lifetime) Begin(metadata []Field, now time.Time) []Field {
-	fields := slices.DeleteFunc(slices.Clone(metadata), func(f Field) bool { return f.Name == deadlineField || f.Name == renewField })
-	if l.TTL == 0 {
-		return fields
-	}
 	// Round up, so that no value ends early.
-	fields = append(fields, Field{deadlineField, strconv.FormatInt(now.Add(l.TTL+time.Millisecond-1).UnixMilli(), 10)})
+	fields := append(WithoutDeadline(metadata), Field{deadlineField, strconv.FormatInt(now.Add(l.TTL+time.Millisecond-1).UnixMilli(), 10)})
 	if l.Renew {
 		fields = append(fields, Field{renewField, strconv.FormatInt(l.TTL.Milliseconds(), 10)})
 	}
 	return fields
+}
+
+// WithoutDeadline returns a copy of a value's metadata in which the value never expires.
+func WithoutDeadline(metadata []Field) []Field {
+	return slices.DeleteFunc(slices.Clone(metadata), func(f Field) bool { return f.Name == deadlineField || f.Name == renewField })
 }

@@ -14,16 +14,43 @@ import (
 const (
 	purgeInterval     = 30 * time.Second // interval between purge passes over a partition
 	purgeRetryTimeout = 2 * time.Second  // time limit for one pass over the purge retries
+	purgePassMax      = 1 << 15          // tombstones of one partition in one pass
+
+	// Keys may expire faster than the rate limit grants purges. So each expiry earns purges that bypass the limit: its
+	// own, and one that works off a backlog.
+	creditPerExpiry = 2
+	purgeCreditMax  = 1 << 19 // purges; more than the tombstones that wait for their age at 5,000 expiries a second
 )
+
+// Expired notes that this node has deleted a key whose time was up.
+func (r *Repairer) Expired() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.purgeCredit = min(r.purgeCredit+creditPerExpiry, purgeCreditMax)
+}
+
+// spendPurgeCredit reports whether expiries have earned one more purge.
+func (r *Repairer) spendPurgeCredit() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.purgeCredit == 0 {
+		return false
+	}
+	r.purgeCredit--
+	return true
+}
 
 // purgeLoop purges the tombstones that every replica holds: it tells the replicas to remove them from their disks. For
 // each partition, only the first node of the replica set starts purges.
 func (r *Repairer) purgeLoop(ctx context.Context) {
-	visited := map[int]time.Time{} // when each partition was last scanned for tombstones
+	visited := map[int]time.Time{} // the interval in which each partition was last scanned for tombstones
 	for sleep(ctx, pollInterval) {
-		for part, set := range r.config.Table().Sets {
-			if ctx.Err() == nil && time.Since(visited[part]) >= purgeInterval && r.mayPurge(set) {
-				visited[part] = time.Now()
+		sets := r.config.Table().Sets
+		for part, set := range sets {
+			// The partitions' intervals are staggered, so that purges come as a steady stream.
+			interval := time.Now().Add(-purgeInterval / time.Duration(len(sets)) * time.Duration(part)).Truncate(purgeInterval)
+			if ctx.Err() == nil && !interval.Equal(visited[part]) && r.mayPurge(set) {
+				visited[part] = interval
 				r.purgePartition(ctx, part, set)
 			}
 		}
@@ -52,7 +79,7 @@ func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 	g.SetLimit(purgeConcurrency)
 	for _, k := range tombstones {
 		g.Go(func() error {
-			if r.acquirePurgeToken(ctx) {
+			if r.spendPurgeCredit() || r.acquirePurgeToken(ctx) {
 				r.proveAndPurge(ctx, k, set)
 			}
 			return nil
@@ -61,7 +88,7 @@ func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 	_ = g.Wait()
 }
 
-// oldTombstones returns up to purgeMax keys whose tombstones are old enough to purge. Any others are left for the
+// oldTombstones returns up to purgePassMax keys whose tombstones are old enough to purge. Any others are left for the
 // partition's next scan.
 func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key) {
 	cutoff := register.TimeOf(time.Now().Add(-r.config.TombstoneAge))
@@ -69,7 +96,7 @@ func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key)
 		if ballot.Time < cutoff {
 			keys = append(keys, k)
 		}
-		if len(keys) >= purgeMax {
+		if len(keys) >= purgePassMax {
 			return errTruncated
 		}
 		return nil

@@ -228,3 +228,19 @@ func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 		})
 	}
 }
+
+// The rate limit grants far fewer purges than keys can expire.
+func TestPurgesKeepUpWithExpiries(t *testing.T) {
+	const keys = 2000
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
+		for _, m := range c.nodes {
+			m.rate.Store(4 << 10) // one key a second
+		}
+		for i := range keys {
+			c.nodes[0].put(t, testKey(i), []byte("value"))
+			c.nodes[0].remove(t, testKey(i))
+			c.nodes[0].Expired()
+		}
+		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+	})
+}

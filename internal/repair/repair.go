@@ -32,7 +32,7 @@
 //
 // On idle nodes, repair runs as fast as it can, unless the operator limits its rate (ratelimit.go). Client requests
 // take priority. While this node or a peer is busy, the rate follows the clients' latency (latency.go, governor.go).
-// Purges have the lowest priority of all.
+// Purges have the lowest priority of all, except that they keep up with keys that expire.
 //
 // The decision logic is in these types: hints, schedule, Filler, Comparison, BulkCopy, CopyRepair, LeafRepair,
 // PurgeRetries and governor. They start no goroutine and read no clock, so package simulation can run them too. The
@@ -65,7 +65,7 @@ const (
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
 	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
 
-	purgeMax = 1 << 10 // tombstones per partition in one purge pass; also the limit for queued purge retries
+	purgeMax = 1 << 10 // queued purge retries
 )
 
 // TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its
@@ -116,6 +116,7 @@ type Repairer struct {
 	filler       *Filler
 	fellBehind   bool // FellBehind was called since the last poll of fillLoop
 	purgeRetries PurgeRetries
+	purgeCredit  int              // purges that may bypass the rate limit; see Expired
 	blocked      map[Obstacle]int // damaged keys that sweepLoop could not repair in its latest pass, by obstacle
 }
 

@@ -56,6 +56,13 @@ func (r *Replica) tick(ctx context.Context) {
 	_ = r.raiseCeiling(ctx, now.Add(minCeilingLead), false) // errors go to Events.CeilingRaised; requests retry on demand
 }
 
+// Wall returns this node's wall clock. Unlike the hybrid clock, it does not follow other nodes.
+func (r *Replica) Wall() time.Time {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.wall.now()
+}
+
 // Stamp generates a new stamp: a unique timestamp from this node's hybrid clock. The result lies above the given time,
 // and above every stamp that this node has generated or received. The call blocks until the durable ceiling lies above
 // the result. Errors: *register.SkewError; those of Unfit, the store or ctx.

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	purgesMax    = 1 << 10 // tombstones removed per tick of Run
+	purgesMax    = 1 << 13 // tombstones removed per tick of Run
 	purgeWorkers = 64      // tombstones removed at the same time; they share syncs
 )
 

@@ -43,6 +43,7 @@ flags=(
 	'(-token-file --token-file)'{-,--}token-file'=[file of hashed client tokens, written by '\''estorajed token'\''; reloaded when it changes (default\: none, so clients need no token)]:FILE:_files'
 	'(-open-metrics --open-metrics)'{-,--}open-metrics'=-[/metrics needs no token (default\: false)]::VALUE:(true false)'
 	'(-max-value-size --max-value-size)'{-,--}max-value-size'=[maximum size of a value, up to 1GiB; larger request bodies get 413 (default\: 64MiB)]:SIZE: '
+	'(-expire --expire)'{-,--}expire'=[lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces (default\: none, so only keys written with ?ttl expire)]:RULE: '
 	'(-partitions --partitions)'{-,--}partitions'=[partitions of the hash space, a power of two; fixed when the cluster is created (default\: 1024)]:N: '
 	'(-scrub-period --scrub-period)'{-,--}scrub-period'=[every file is read and verified once per period (default\: 7d)]:TIME: '
 	'(-repair-rate --repair-rate)'{-,--}repair-rate'=[bytes a second that repairs and moves may bring to this node; a key counts as at least 4KiB (default\: no limit)]:SIZE: '

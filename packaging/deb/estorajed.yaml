@@ -54,6 +54,9 @@ dataPath: /var/lib/estorajed
 # maximum size of a value, up to 1GiB; larger request bodies get 413 (default: 64MiB)
 #max-value-size: 64MiB
 
+# lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces (default: none, so only keys written with ?ttl expire)
+#expire: ""
+
 # partitions of the hash space, a power of two; fixed when the cluster is created (default: 1024)
 #partitions: 1024
 

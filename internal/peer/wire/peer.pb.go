@@ -602,6 +602,7 @@ type State struct {
 	Damaged       []byte   `protobuf:"bytes,8,opt,name=damaged,proto3" json:"damaged,omitempty"`                 // the partitions in which the node has damaged keys, in the same form
 	Unreachable   []uint32 `protobuf:"varint,9,rep,packed,name=unreachable,proto3" json:"unreachable,omitempty"` // the members that the node cannot reach
 	Behind        []uint32 `protobuf:"varint,10,rep,packed,name=behind,proto3" json:"behind,omitempty"`          // the members that have yet to receive writes that they missed, from this node
+	Wall          int64    `protobuf:"varint,11,opt,name=wall,proto3" json:"wall,omitempty"`                     // the node's wall clock, in Unix microseconds; older releases leave it 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -704,6 +705,13 @@ func (x *State) GetBehind() []uint32 {
 		return x.Behind
 	}
 	return nil
+}
+
+func (x *State) GetWall() int64 {
+	if x != nil {
+		return x.Wall
+	}
+	return 0
 }
 
 // A Beat is a heartbeat, or the answer to one.
@@ -1120,6 +1128,7 @@ type ScanAnswer struct {
 	Lengths       []int64                `protobuf:"varint,12,rep,packed,name=lengths,proto3" json:"lengths,omitempty"`                            // of the values, in bytes
 	TypeIndexes   []uint32               `protobuf:"varint,13,rep,packed,name=type_indexes,json=typeIndexes,proto3" json:"type_indexes,omitempty"` // into types
 	Types         [][]byte               `protobuf:"bytes,14,rep,name=types,proto3" json:"types,omitempty"`                                        // the distinct content types
+	Deadlines     []int64                `protobuf:"varint,15,rep,packed,name=deadlines,proto3" json:"deadlines,omitempty"`                        // register.Deadline; empty if no entry has one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1248,6 +1257,13 @@ func (x *ScanAnswer) GetTypeIndexes() []uint32 {
 func (x *ScanAnswer) GetTypes() [][]byte {
 	if x != nil {
 		return x.Types
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetDeadlines() []int64 {
+	if x != nil {
+		return x.Deadlines
 	}
 	return nil
 }
@@ -2912,7 +2928,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\xf9\x01\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\x8d\x02\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -2926,7 +2942,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\adamaged\x18\b \x01(\fR\adamaged\x12 \n" +
 	"\vunreachable\x18\t \x03(\rR\vunreachable\x12\x16\n" +
 	"\x06behind\x18\n" +
-	" \x03(\rR\x06behind\"d\n" +
+	" \x03(\rR\x06behind\x12\x12\n" +
+	"\x04wall\x18\v \x01(\x03R\x04wall\"d\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +
@@ -2965,7 +2982,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\fR\x04from\x12\x1c\n" +
 	"\tdelimiter\x18\x04 \x01(\fR\tdelimiter\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\rR\x05limit\"\x98\x03\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\"\xb6\x03\n" +
 	"\n" +
 	"ScanAnswer\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
@@ -2983,7 +3000,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\rversion_nodes\x18\v \x03(\rR\fversionNodes\x12\x18\n" +
 	"\alengths\x18\f \x03(\x03R\alengths\x12!\n" +
 	"\ftype_indexes\x18\r \x03(\rR\vtypeIndexes\x12\x14\n" +
-	"\x05types\x18\x0e \x03(\fR\x05types\"M\n" +
+	"\x05types\x18\x0e \x03(\fR\x05types\x12\x1c\n" +
+	"\tdeadlines\x18\x0f \x03(\x03R\tdeadlines\"M\n" +
 	"\aInquiry\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05depth\x18\x02 \x01(\rR\x05depth\x12\x16\n" +

@@ -26,16 +26,13 @@ import (
 // key's entries in older sources.
 type Entry struct {
 	inventory.Summary
-	Part    int
-	Gen     uint32        // the partition's generation when the record was accepted
-	Expires register.Time // zero if the record never expires
+	Part int
+	Gen  uint32 // the partition's generation when the record was accepted
 }
 
 // EntryOf returns the entry for a record.
 func EntryOf(k key.Key, rec *register.Record, part int, gen uint32) Entry {
-	return Entry{Part: part, Gen: gen, Summary: inventory.Summary{
-		Key: k, Kind: rec.Kind, Ballot: rec.Ballot, Version: rec.Version, Length: rec.Value.Length, Type: rec.MediaType(),
-	}}
+	return Entry{Part: part, Gen: gen, Summary: inventory.SummaryOf(k, rec)}
 }
 
 // Unknown returns the entry for a key whose record cannot be told. It has no ballot, so it never counts as a vote.
@@ -67,7 +64,7 @@ func (e *Entry) append(b []byte) []byte {
 	if e.Version != e.Ballot {
 		flags |= flagVersion
 	}
-	if e.Expires != 0 {
+	if e.Deadline != 0 {
 		flags |= flagExpires
 	}
 	b = append(b, flags)
@@ -78,7 +75,7 @@ func (e *Entry) append(b []byte) []byte {
 		b = e.Version.Append(b)
 	}
 	if flags&flagExpires != 0 {
-		b = binary.AppendUvarint(b, uint64(e.Expires))
+		b = binary.AppendUvarint(b, uint64(e.Deadline))
 	}
 	b = binary.AppendUvarint(b, uint64(e.Length))
 	return append(b, e.Type[:min(len(e.Type), typeBytesMax)]...)
@@ -91,12 +88,12 @@ func (e *Entry) decode(b []byte) (mediaType []byte, err error) {
 	e.Kind = register.Kind(flags & kindMask)
 	e.Part, e.Gen = int(d.number(math.MaxInt32)), uint32(d.number(math.MaxUint32))
 	e.Ballot = d.stamp()
-	e.Version, e.Expires = e.Ballot, 0
+	e.Version, e.Deadline = e.Ballot, 0
 	if flags&flagVersion != 0 {
 		e.Version = d.stamp()
 	}
 	if flags&flagExpires != 0 {
-		e.Expires = register.Time(d.number(math.MaxUint64))
+		e.Deadline = register.Deadline(d.number(math.MaxInt64))
 	}
 	e.Length = int64(d.number(math.MaxInt64))
 	if d.failed || e.Kind != register.None && e.Kind != register.Data && e.Kind != register.Tombstone {

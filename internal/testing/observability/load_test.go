@@ -48,7 +48,7 @@ var requestMix = []request{
 	{percent: 9, method: http.MethodGet, path: "/contended"},
 	{percent: 4, method: http.MethodDelete, path: "/load/%d"},
 	{percent: 2, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"If-None-Match", "*"}},
-	{percent: 1, method: http.MethodPatch, path: "/load/%d"},
+	{percent: 1, method: http.MethodPatch, path: "/load/%d?ttl=1s"},
 	{percent: 1, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"Content-Digest", "nonsense"}},
 }
 

@@ -88,6 +88,10 @@ func (c *client) runOp(ctx context.Context, n *incarnation, slot int, kind histo
 		_ = c.read(ctx, n, k)
 		return
 	}
+	if kind == history.Renew {
+		c.renew(ctx, n, slot)
+		return
+	}
 	op := history.Operation{Key: string(k), Kind: kind}
 	var condition register.Condition
 	switch kind {
@@ -99,18 +103,20 @@ func (c *client) runOp(ctx context.Context, n *incarnation, slot int, kind histo
 			last = observation{math.MaxUint64, register.Stamp{Time: 1, Node: 1}}
 		}
 		op.Expected, condition.IfMatch = last.value, register.Tags{Sent: true, Versions: []register.Stamp{last.version}}
+		op.IfMatch = last.version.String()
 	}
 	var body io.Reader
 	change, size := register.Change{Kind: register.Tombstone, Condition: condition}, int64(-1)
 	if kind.IsPut() {
 		c.seq++
 		op.Value, change.Kind = uint64(c.id)<<32|c.seq, register.Data
-		change.Metadata = numbered(op.Value)
+		op.TTL = c.drawTTL()
+		change.Metadata, change.Lifetime.TTL = numbered(op.Value), op.TTL
 		b := c.newValue(op.Value)
 		body, size = c.upload(b), pick(c.rng, int64(len(b)), -1)
 	}
-	began := c.logicalClock.Add(1)
-	out, answered, err := write(ctx, n, k, change, body, size)
+	began := c.tick()
+	out, answered, err := send(n, func() (register.Outcome, error) { return n.expirer.Write(ctx, k, change, body, size) })
 	c.recordOutcome(&op, n, out, answered, err)
 	if op.Result == history.Done && kind.IsPut() {
 		c.seen[k] = observation{op.Value, out.Version}
@@ -120,16 +126,19 @@ func (c *client) runOp(ctx context.Context, n *incarnation, slot int, kind histo
 		// if a read returns its value.
 		return
 	}
-	ended := c.logicalClock.Add(1)
+	ended := c.tick()
 	if op.Result == history.Unknown {
 		c.unknownOutcomes[slot].Add(1)
 		ended = math.MaxInt64
 	}
 	c.recordOp(porcupine.Operation{ClientId: c.id, Input: op, Call: began, Return: ended})
+	if c.profile.holdsLeases && op.Result == history.Done {
+		c.holdLease(slot, op.TTL)
+	}
 }
 
-// write sends a change to a node, and waits until the node has answered or died.
-func write(ctx context.Context, n *incarnation, k key.Key, change register.Change, body io.Reader, size int64) (out register.Outcome, answered bool, err error) {
+// send runs a write at a node, and waits until the node has answered or died.
+func send(n *incarnation, write func() (register.Outcome, error)) (out register.Outcome, answered bool, err error) {
 	type answer struct {
 		out register.Outcome
 		err error
@@ -137,7 +146,7 @@ func write(ctx context.Context, n *incarnation, k key.Key, change register.Chang
 	answers := make(chan answer, 1)
 	n.clients.Go(func() {
 		n.waitWhileFrozen(n.ctx)
-		out, err := n.coord.Write(ctx, k, change, body, size)
+		out, err := write()
 		n.waitWhileFrozen(n.ctx)
 		answers <- answer{out, err}
 	})
@@ -177,7 +186,7 @@ func (c *client) recordOutcome(op *history.Operation, n *incarnation, out regist
 
 // read performs a linearizable read and, if it succeeds, adds it to the history.
 func (c *client) read(ctx context.Context, n *incarnation, k key.Key) error {
-	began := c.logicalClock.Add(1)
+	began := c.tick()
 	got, version, err := c.get(ctx, n, k, false)
 	if err != nil {
 		return err
@@ -188,7 +197,7 @@ func (c *client) read(ctx context.Context, n *incarnation, k key.Key) error {
 		delete(c.seen, k)
 	}
 	op := history.Operation{Key: string(k), Kind: history.Get, Result: history.Done, Got: got}
-	c.recordOp(porcupine.Operation{ClientId: c.id, Input: op, Call: began, Return: c.logicalClock.Add(1)})
+	c.recordOp(porcupine.Operation{ClientId: c.id, Input: op, Call: began, Return: c.tick()})
 	return nil
 }
 
@@ -204,7 +213,7 @@ func (c *client) get(ctx context.Context, n *incarnation, k key.Key, eventual bo
 	answers := make(chan answer, 1)
 	n.clients.Go(func() {
 		n.waitWhileFrozen(n.ctx)
-		rec, body, err := n.coord.Read(ctx, k, eventual)
+		rec, body, err := n.expirer.Read(ctx, k, eventual)
 		var b []byte
 		if body != nil {
 			b, err = io.ReadAll(body)

@@ -23,6 +23,7 @@ const (
 // left.
 func (w *world) checkConvergence() {
 	w.waitUntilResolved(convergeTimeout, w.describeDivergence)
+	w.waitUntilResolved(convergeTimeout, w.describeUnswept)
 	reader := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}
 	for _, k := range w.allKeys() {
 		for _, m := range w.machines {

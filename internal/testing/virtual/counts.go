@@ -51,7 +51,7 @@ func (c *Counts) String() string {
 func RequiredEvents() []string {
 	list := []string{
 		"operations", "told done", "told refused", "told nothing there", "told unknown", "told nothing happened", "reads", "eventual reads",
-		"lists", "reads for lists",
+		"lists", "reads for lists", "keys expired", "renewals",
 		"clients who hung up", "slow uploads", "uploads broken off",
 		"coordinator: hedges", "coordinator: takeovers", "coordinator: forwarded", "coordinator: conflicts", "coordinator: settled", "coordinator: waited",
 		"staged", "unstaged", "fetched from others", "ceilings", "checkpoints",

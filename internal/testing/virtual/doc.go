@@ -14,6 +14,7 @@
 // different timeouts (clients.go, faults.go).
 //
 // Porcupine checks that the clients' history is linearizable, including what their lists showed (lists.go).
+// In some runs keys expire and are renewed, while one node's clock is wrong by hours (expiry.go).
 // When the faults are over, the cluster must converge:
 // every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle
 // (converge.go). No goroutine may leak.

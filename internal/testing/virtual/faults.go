@@ -85,6 +85,9 @@ func (w *world) injectFault(r *rng, f fault) {
 	case nodeFreeze:
 		m.freeze(r.duration(w.profile.maxFreeze))
 	case clockJump:
+		if w.profile.maxTTL != 0 {
+			m = w.corruptible // a second wrong clock may end keys early
+		}
 		m.skew.Store(int64(r.duration(2*w.profile.maxSkew) - w.profile.maxSkew))
 	case diskFull:
 		w.setFlagFor(&m.noSpace, duration)

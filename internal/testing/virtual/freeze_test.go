@@ -40,7 +40,9 @@ func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 								k, began := key.Key(fmt.Sprintf("s%d.%d", i, n)), time.Now()
 								opName, err := "a write", error(nil)
 								if seq%2 == 0 {
-									_, _, err = write(context.Background(), m.incarnation.Load(), k, register.Change{Kind: register.Data}, bytes.NewReader(c.newValue(uint64(seq+1))), -1)
+									_, _, err = send(m.incarnation.Load(), func() (register.Outcome, error) {
+										return m.incarnation.Load().coord.Write(context.Background(), k, register.Change{Kind: register.Data}, bytes.NewReader(c.newValue(uint64(seq+1))), -1)
+									})
 								} else {
 									opName = "a read"
 									_, _, err = c.get(context.Background(), m.incarnation.Load(), k, false)

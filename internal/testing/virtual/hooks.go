@@ -17,12 +17,16 @@ import (
 // same version at all replicas.
 type checkedStore struct {
 	*store.Store
-	machine *machine
+	node *incarnation
 }
 
 func (s checkedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
-	s.machine.checkProposal(k, &rec)
-	return s.Store.Put(ctx, k, epoch, rec)
+	s.node.checkProposal(k, &rec)
+	err := s.Store.Put(ctx, k, epoch, rec)
+	if err == nil {
+		s.node.expirer.Stored(k, &rec)
+	}
+	return err
 }
 
 // checkProposal fails the run if rec.Ballot was already used for k with a different version.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
@@ -74,6 +75,8 @@ type incarnation struct {
 	replica *replica.Replica
 	coord   *coordinator.Coordinator
 	repair  *repair.Repairer
+	median  *expiry.Clock
+	expirer *expiry.Expirer
 
 	ctx      context.Context // ends when the process does
 	cancel   context.CancelFunc
@@ -136,8 +139,9 @@ func (in *incarnation) build(restart bool) (err error) {
 	if err != nil {
 		return err
 	}
+	in.median = &expiry.Clock{Own: func() time.Time { return in.replica.Wall() }, Standalone: func() bool { return false }}
 	in.replica = replica.New(replica.Config{
-		Node: in.id, Store: checkedStore{in.store, in.machine}, Epoch: func(key.Key) uint64 { return epoch }, Fetch: in.fetch,
+		Node: in.id, Store: checkedStore{in.store, in}, Epoch: func(key.Key) uint64 { return epoch }, Fetch: in.fetch,
 		WallClock: func() time.Time { return time.Now().Add(time.Duration(in.skew.Load())) }, Events: in.replicaEvents(),
 	})
 	table := func() *ring.Table { return in.table }
@@ -150,19 +154,20 @@ func (in *incarnation) build(restart bool) (err error) {
 			return in.linkTo(to)
 		},
 		OnMissedWrite: func(node ring.NodeID, k key.Key) { in.repair.Missed(node, k) },
-		Jitter:        in.rng.duration, Events: in.coordinatorEvents(),
+		Jitter:        in.rng.duration, Events: in.coordinatorEvents(), StartTTL: in.median.Start,
 	})
 	in.repair = repair.New(repair.Config{
 		Node: in.id, Store: in.store, Replica: in.replica, Coordinator: in.coord, Clock: clock{in.replica, in}, Table: table, Hash: hash,
 		Peer: func(to ring.NodeID) repair.Peer { return in.linkTo(to) }, Busy: func() bool { return in.coord.Status().Operations > 0 }, P99: in.coord.P99,
 		Jitter: in.rng.duration, TombstoneAge: in.profile.tombstoneAge, Events: in.repairEvents(),
 	})
+	in.expirer = in.newExpirer()
 	return nil
 }
 
-// serve starts the store, the replica and the repairer. They run until the process ends.
+// serve starts the store, the replica, the repairer and the expirer. They run until the process ends.
 func (in *incarnation) serve() {
-	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run} {
+	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run, in.expirer.Run} {
 		in.wg.Go(func() { _ = run(in.ctx) })
 	}
 	in.coordinators = append(in.coordinators, in.coord)

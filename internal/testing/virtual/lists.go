@@ -61,7 +61,7 @@ func (in *incarnation) scan(tableEpoch uint64, r inventory.ScanRequest) (invento
 
 // list lists all keys at a node. What it shows of each key joins the history, as a read that lasted as long as the list.
 func (c *client) list(ctx context.Context, n *incarnation) error {
-	began := c.logicalClock.Add(1)
+	began := c.tick()
 	var all listing.Page
 	finished := make(chan error, 1)
 	n.clients.Go(func() {
@@ -83,7 +83,7 @@ func (c *client) list(ctx context.Context, n *incarnation) error {
 		return errDied
 	}
 	c.counts.inc("lists")
-	ended := c.logicalClock.Add(1)
+	ended := c.tick()
 	for _, k := range c.allKeys() {
 		op := history.Operation{Key: string(k), Kind: history.List, Result: history.Done}
 		switch i := slices.IndexFunc(all.Items, func(item listing.Item) bool { return item.Key == k }); {

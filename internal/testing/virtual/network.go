@@ -69,6 +69,7 @@ func (path *netPath) sendHeartbeat() {
 		path.dropSession(s) // one of the nodes is down or has restarted
 	case reachable:
 		path.lastHeartbeat = now
+		from.median.Hear(to.id, to.replica.Wall(), 0)
 	case s != nil && now.Sub(path.lastHeartbeat) > downAfter:
 		path.dropSession(s)
 	}

@@ -28,6 +28,10 @@ type profile struct {
 	maxFreeze     time.Duration // the longest freeze
 	maxSkew       time.Duration // the largest error of a clock
 	tombstoneAge  time.Duration // age at which tombstones are purged
+
+	maxTTL      time.Duration // 0 if no key expires
+	holdsLeases bool          // a client keeps renewing what it has put
+	initialSkew time.Duration // the error of one node's clock at the start
 }
 
 const ms = time.Millisecond
@@ -53,6 +57,9 @@ func newProfile(seed uint64) profile {
 	if r.chance(500) { // all clients contend for one key, and late messages arrive during later Paxos rounds
 		p.keys, p.clients, p.thinkTime = 1, 8, 5*ms
 		p.lateRate, p.maxLateDelay, p.faultInterval, p.maxDowntime = pick(r, 50, 150), pick(r, 1500*ms, 3*time.Second), pick(r, 1500*ms, 5*time.Second), time.Second
+	}
+	if r.chance(333) {
+		return p.withExpiry(r)
 	}
 	return p
 }

@@ -67,10 +67,14 @@ func missingEvents(counts *Counts) (events []string) {
 
 // runSeed runs one seed and checks that its history is linearizable.
 func runSeed(t *testing.T, seed uint64, counts *Counts) {
+	runProfile(t, seed, newProfile(seed), counts)
+}
+
+func runProfile(t *testing.T, seed uint64, p profile, counts *Counts) {
 	var w *world
 	began := time.Now()
 	synctest.Test(t, func(*testing.T) {
-		w = newWorld(seed, newProfile(seed), counts)
+		w = newWorld(seed, p, counts)
 		w.run()
 	})
 	took := time.Since(began)

@@ -40,10 +40,10 @@ type world struct {
 	began           time.Time
 	table           *ring.Table
 	machines        []*machine
-	corruptible     *machine // the only node whose files get corrupted
+	corruptible     *machine // the only node whose files get corrupted; if keys expire, also the only one with a wrong clock
 	paths           []*netPath
 	unknownOutcomes []atomic.Int64 // number of writes with an unknown outcome, for each key slot (see keyAt)
-	logicalClock    atomic.Int64   // the clients' shared logical clock
+	lastTick        atomic.Int64   // see tick
 	healed          atomic.Bool    // the faults are over
 
 	traffic    sync.WaitGroup // goroutines that deliver and handle messages
@@ -89,6 +89,7 @@ func newWorld(seed uint64, p profile, counts *Counts) *world {
 	}
 	r := rand.New(rand.NewPCG(seed, 1))
 	w.corruptible = w.machines[r.IntN(p.nodes)]
+	w.corruptible.skew.Store(int64(p.initialSkew))
 	w.table = &ring.Table{Epoch: epoch, Sets: make([]ring.Set, partitions)}
 	for i := range w.table.Sets {
 		r.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })

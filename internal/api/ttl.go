@@ -1,0 +1,89 @@
+package api
+
+import (
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+const ttlParameter = "ttl"
+
+// lifetime returns the lifetime that a write asks for: that of ?ttl, or else that of the key's prefix. found is false
+// if there is neither.
+func (x *exchange) lifetime() (l register.Lifetime, found bool, err error) {
+	var values []string
+	if x.request.URL.RawQuery != "" {
+		values = x.request.URL.Query()[ttlParameter]
+	}
+	feature := "?ttl"
+	if found = values != nil; found {
+		text := strings.Join(values, ",")
+		if l.TTL, err = expiry.ParseTTL(text); err != nil {
+			return l, found, refuse(http.StatusBadRequest, ReasonBadRequest, "ttl=%.64q is not valid: %v; nothing was changed", text, err)
+		}
+	} else if rules := x.server.config.Expire; rules != nil {
+		l, found = rules().For(x.key)
+		feature = "-expire, which covers this key,"
+	}
+	if l.TTL != 0 {
+		err = x.requireUpgrade(feature)
+	}
+	return l, found, err
+}
+
+// patch answers PATCH, which gives a value a new lifetime.
+func (x *exchange) patch() error {
+	if _, err := wantsEventual(x.request.URL, true, ttlParameter); err != nil {
+		return err
+	}
+	lifetime, found, err := x.lifetime()
+	if err != nil {
+		return err
+	}
+	if !found {
+		return refuse(http.StatusBadRequest, ReasonBadRequest, "PATCH renews a key, and needs a time: add ?ttl=30s or ?ttl=never; nothing was changed")
+	}
+	if n, _ := x.body.Read(make([]byte, 1)); n > 0 || x.request.ContentLength > 0 {
+		return refuse(http.StatusBadRequest, ReasonBadRequest, "PATCH only renews a key, and takes no body: write a new value with PUT; nothing was changed")
+	}
+	condition, err := writeConditionOf(x.request.Header)
+	if err != nil {
+		return err
+	}
+	outcome, err := expiry.Renew(x.ctx, x.server.config.Keys, x.key, lifetime, func(current *register.Record) error {
+		if _, err := condition.checkWrite(current); err != nil {
+			return err
+		}
+		return x.acquireTransfer(current.Value.Length)
+	})
+	if errors.Is(err, expiry.ErrAbsent) {
+		return refuse(http.StatusNotFound, "", "the key has no value: it has expired, was deleted or never existed; nothing was changed")
+	}
+	if err != nil {
+		return err
+	}
+	x.Header()[etagHeader] = []string{entityTag(outcome.Version)}
+	x.setTTLHeader(lifetime.TTL)
+	x.WriteHeader(http.StatusOK)
+	return nil
+}
+
+// setTTL tells the client how long a value that was read has left, if it expires.
+func (x *exchange) setTTL(record *register.Record) {
+	if timeLeft := x.server.config.TimeLeft; timeLeft != nil {
+		left, _ := timeLeft(record)
+		x.setTTLHeader(left)
+	}
+}
+
+func (x *exchange) setTTLHeader(left time.Duration) {
+	if left > 0 {
+		x.Header()[apitypes.TTLHeader] = []string{strconv.FormatInt(max(int64(left.Round(time.Second)/time.Second), 1), 10)}
+	}
+}

@@ -1,0 +1,96 @@
+package expiry
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/ring"
+)
+
+const (
+	heardFor     = 3 * time.Second // how long a heartbeat's time counts
+	clockWaitMax = time.Second     // how long a write waits for a second clock, which comes with the next heartbeat
+	clockPoll    = 20 * time.Millisecond
+)
+
+// A Clock tells the time by the median of the wall clocks of all nodes that are heard.
+//
+// With an even number of clocks there are two medians. A TTL begins at the upper one, and ends by the lower one. So no
+// key ends early while at least half of the clocks are right. One clock alone proves nothing, unless the cluster has
+// only one node. The hybrid clock would not do, because it follows the fastest node.
+//
+// A Clock is safe for concurrent use.
+type Clock struct {
+	Own        func() time.Time // this node's wall clock
+	Standalone func() bool      // whether this node is the only member
+
+	mu    sync.Mutex // guards the field below
+	heard map[ring.NodeID]sample
+}
+
+// A sample is a reading of another node's clock. It was taken between two times of this node's monotonic clock.
+type sample struct{ wall, asked, answered time.Time }
+
+// Hear notes another node's time. rtt is how long ago this node asked for it.
+func (c *Clock) Hear(node ring.NodeID, wall time.Time, rtt time.Duration) {
+	now := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.heard == nil {
+		c.heard = map[ring.NodeID]sample{}
+	}
+	c.heard[node] = sample{wall.Round(0), now.Add(-rtt), now}
+}
+
+// A reading is what the clocks say at one moment.
+type reading struct {
+	own, lower, upper time.Time
+	clocks            int
+	trusted           bool
+}
+
+// read takes the medians. An answer may have been delayed, so each median uses the end of its samples that errs on the
+// safe side.
+func (c *Clock) read() reading {
+	own := c.Own().Round(0) // without the monotonic reading, which comparisons would prefer
+	earliest, latest := []time.Time{own}, []time.Time{own}
+	c.mu.Lock()
+	now := time.Now()
+	for node, s := range c.heard {
+		if now.Sub(s.asked) > heardFor {
+			delete(c.heard, node)
+			continue
+		}
+		earliest, latest = append(earliest, s.wall.Add(now.Sub(s.answered))), append(latest, s.wall.Add(now.Sub(s.asked)))
+	}
+	c.mu.Unlock()
+	slices.SortFunc(earliest, time.Time.Compare)
+	slices.SortFunc(latest, time.Time.Compare)
+	n := len(earliest)
+	return reading{own: own, lower: earliest[(n-1)/2], upper: latest[n/2], clocks: n, trusted: n > 1 || c.Standalone()}
+}
+
+// Start returns the time at which a TTL that is given now begins. Errors: *UnavailableError, those of ctx.
+func (c *Clock) Start(ctx context.Context) (time.Time, error) {
+	for began := time.Now(); time.Since(began) < clockWaitMax; {
+		if now := c.read(); now.trusted {
+			return now.upper, nil
+		}
+		if !sleep(ctx, clockPoll) {
+			return time.Time{}, ctx.Err()
+		}
+	}
+	return time.Time{}, &UnavailableError{"a ttl needs the clocks of two nodes, but this node hears no other node"}
+}
+
+// Until returns how long it takes until a deadline has passed. If the result is not trusted, no key is due.
+func (c *Clock) Until(d register.Deadline) (left time.Duration, trusted bool) {
+	now := c.read()
+	return d.Time().Sub(now.lower), now.trusted
+}
+
+// deadlineAt returns the latest deadline that has passed at t.
+func deadlineAt(t time.Time) register.Deadline { return register.Deadline(t.UnixMilli()) }

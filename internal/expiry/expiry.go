@@ -1,0 +1,176 @@
+// Package expiry ends keys whose time is up.
+//
+// An expiry is an ordinary delete, conditional on the version that carries the deadline. Clocks only decide when that
+// delete is sent. So a key that a linearizable read saw gone never returns, whatever the clocks do. A renewal is a
+// conditional write of the same value, so Paxos decides each race between a renewal and an expiry.
+//
+// A key is due once its deadline has passed by the Clock, which takes the median of the nodes' clocks (clock.go). A read
+// of a due key deletes it (this file). The sweep deletes the keys that nobody reads (sweep.go, queue.go). rules.go parses
+// TTLs and the defaults for prefixes, and renew.go starts a TTL anew.
+package expiry
+
+import (
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// Keys carries out operations on keys; see coordinator.Coordinator.
+type Keys interface {
+	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
+	Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error)
+}
+
+// Config has the dependencies of an Expirer. All fields are required.
+type Config struct {
+	Keys  Keys // knows nothing of deadlines that have passed
+	Clock *Clock
+	// Sweeps reports whether this node is the first of the key's replicas that works.
+	Sweeps func(key.Key) bool
+	// Scan reads this node's index.
+	Scan func(inventory.ScanRequest) (inventory.Scan, error)
+	// OnExpired is called for each key that this node has deleted. It must be quick.
+	OnExpired func()
+}
+
+// An Expirer wraps Keys, so that due keys are absent. It is safe for concurrent use.
+type Expirer struct {
+	config   Config
+	queue    *queue
+	deletes  singleflight.Group // by key and version
+	renewals chan renewal
+	renewing sync.Map // the renewals that are queued or under way
+	counts   counts
+}
+
+// New makes an Expirer; it starts nothing.
+func New(c Config) *Expirer {
+	return &Expirer{config: c, queue: newQueue(queueMax), renewals: make(chan renewal, renewalsMax)}
+}
+
+// Run sweeps, and renews keys that were read, until ctx ends.
+func (e *Expirer) Run(ctx context.Context) error {
+	var wg sync.WaitGroup
+	wg.Go(func() { e.scanLoop(ctx) })
+	wg.Go(func() { e.sweepLoop(ctx) })
+	for range renewConcurrency {
+		wg.Go(func() { e.renewLoop(ctx) })
+	}
+	wg.Wait()
+	return nil
+}
+
+// An UnavailableError says that a request cannot be decided now. The request has changed nothing.
+type UnavailableError struct{ Why string }
+
+func (e *UnavailableError) Error() string { return e.Why }
+
+// readsMax bounds how often one read starts over because a due key changed before its delete.
+const readsMax = 8
+
+// Read is Keys.Read, except that a due key is absent. A linearizable read deletes that key before it answers. To hide
+// the key would not do: a renewal under way, or a slower clock, could bring it back.
+func (e *Expirer) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
+	for range readsMax {
+		rec, body, err := e.config.Keys.Read(ctx, k, eventual)
+		if err != nil || rec.Deadline() == 0 {
+			return rec, body, err
+		}
+		left, trusted := e.config.Clock.Until(rec.Deadline())
+		if left > 0 || !trusted {
+			e.queueRenewal(k, &rec, left)
+			return rec, body, nil
+		}
+		if body != nil {
+			body.Close()
+		}
+		if eventual {
+			return register.Record{}, nil, nil
+		}
+		switch err := e.expire(ctx, k, rec.Version, &e.counts.expiredByReads); {
+		case err == nil:
+			return register.Record{}, nil, nil
+		case ctx.Err() != nil:
+			return register.Record{}, nil, ctx.Err()
+		case errors.Is(err, register.ErrPrecondition): // renewed, replaced or deleted meanwhile
+		case errors.Is(err, context.Canceled): // the request that this one shared the delete with has left
+		default:
+			return register.Record{}, nil, notDeleted(err)
+		}
+	}
+	return register.Record{}, nil, &UnavailableError{"the key's time is up, but other writes keep replacing it"}
+}
+
+// notDeleted returns the error of a read whose delete failed. An unknown outcome concerns the delete, not the client.
+func notDeleted(err error) error {
+	if _, unknown := errors.AsType[*register.UnknownError](err); unknown || errors.Is(err, register.ErrFull) || errors.Is(err, context.DeadlineExceeded) {
+		return &UnavailableError{"the key's time is up, but too few of its replicas have stored its delete"}
+	}
+	return err
+}
+
+// Write is Keys.Write, except that If-None-Match takes a due key for absent. If-Match may still win against the delete,
+// because nobody has seen the key gone.
+func (e *Expirer) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
+	if change.Condition.IfNoneMatch.Sent {
+		_, value, err := e.Read(ctx, k, false)
+		if value != nil {
+			value.Close()
+		}
+		if err != nil {
+			return register.Outcome{}, err
+		}
+	}
+	return e.config.Keys.Write(ctx, k, change, body, size)
+}
+
+// TimeLeft returns how long it takes until the record's value is due. The result is positive, so that a caller may
+// sleep that long and read again. For a value that never expires, ok is false.
+func (e *Expirer) TimeLeft(rec *register.Record) (left time.Duration, ok bool) {
+	if rec.Deadline() == 0 {
+		return 0, false
+	}
+	left, trusted := e.config.Clock.Until(rec.Deadline())
+	if !trusted {
+		return max(left, time.Second), true
+	}
+	return max(left, time.Millisecond), true
+}
+
+// expire deletes one version of a key. Concurrent callers share the delete.
+func (e *Expirer) expire(ctx context.Context, k key.Key, version register.Stamp, expired *counter) error {
+	_, err, _ := e.deletes.Do(version.String()+"/"+string(k), func() (any, error) {
+		_, err := e.config.Keys.Write(ctx, k, register.Change{Kind: register.Tombstone, Condition: ifVersion(version)}, nil, 0)
+		switch {
+		case err == nil:
+			expired.Add(1)
+			e.config.OnExpired()
+		case !errors.Is(err, register.ErrPrecondition) && ctx.Err() == nil:
+			e.counts.failed.Add(1)
+		}
+		return nil, err
+	})
+	return err
+}
+
+func ifVersion(version register.Stamp) register.Condition {
+	return register.Condition{IfMatch: register.Tags{Sent: true, Versions: []register.Stamp{version}}}
+}
+
+// sleep waits for d. It returns false if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

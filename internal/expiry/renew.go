@@ -1,0 +1,104 @@
+package expiry
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+const (
+	renewalsMax      = 1 << 12         // queued renewals; a read that finds the queue full renews nothing
+	renewConcurrency = 8               // queued renewals that run at once
+	renewTimeout     = 5 * time.Second // how long Renew starts over while other writes come between its read and write
+)
+
+// ErrAbsent says that there is no value to renew.
+var ErrAbsent = errors.New("the key has no value")
+
+// Renew gives a key's value a new lifetime, and so a new version. It reads the value and writes it again, on condition
+// that the version is unchanged. An error from check, which sees each record that is read, ends the renewal.
+//
+// Errors: ErrAbsent, *UnavailableError, those of check and of keys.
+func Renew(ctx context.Context, keys Keys, k key.Key, l register.Lifetime, check func(*register.Record) error) (register.Outcome, error) {
+	for began := time.Now(); time.Since(began) < renewTimeout; {
+		if outcome, overtaken, err := tryRenew(ctx, keys, k, l, check); !overtaken {
+			return outcome, err
+		}
+	}
+	return register.Outcome{}, &UnavailableError{"other writes keep replacing the key while it is being renewed"}
+}
+
+func tryRenew(ctx context.Context, keys Keys, k key.Key, l register.Lifetime, check func(*register.Record) error) (outcome register.Outcome, overtaken bool, err error) {
+	rec, body, err := keys.Read(ctx, k, false)
+	if body != nil {
+		defer body.Close()
+	}
+	if err != nil {
+		return outcome, false, err
+	}
+	if !rec.Present() {
+		return outcome, false, ErrAbsent
+	}
+	if err := check(&rec); err != nil {
+		return outcome, false, err
+	}
+	change := register.Change{Kind: register.Data, Metadata: register.WithoutDeadline(rec.Metadata), Lifetime: l, Condition: ifVersion(rec.Version)}
+	outcome, err = keys.Write(ctx, k, change, body, rec.Value.Length)
+	return outcome, errors.Is(err, register.ErrPrecondition), err
+}
+
+// A renewal is what a read leaves to the background.
+type renewal struct {
+	key     key.Key
+	version register.Stamp
+	ttl     time.Duration
+}
+
+// queueRenewal asks for the renewal of a value that was read in the second half of its TTL, if reads renew that value.
+func (e *Expirer) queueRenewal(k key.Key, rec *register.Record, left time.Duration) {
+	r := renewal{k, rec.Version, rec.RenewedTTL()}
+	if r.ttl == 0 || left > r.ttl/2 {
+		return
+	}
+	if _, queued := e.renewing.LoadOrStore(r, nil); queued {
+		return
+	}
+	select {
+	case e.renewals <- r:
+	default:
+		e.renewing.Delete(r)
+		e.counts.notRenewed.Add(1)
+	}
+}
+
+func (e *Expirer) renewLoop(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case r := <-e.renewals:
+			e.renew(ctx, r)
+		}
+	}
+}
+
+// renew carries out a queued renewal. It reads past the Expirer, because a key that was read in time should stay even
+// if its renewal had to wait.
+func (e *Expirer) renew(ctx context.Context, r renewal) {
+	defer e.renewing.Delete(r)
+	_, err := Renew(ctx, e.config.Keys, r.key, register.Lifetime{TTL: r.ttl, Renew: true}, func(rec *register.Record) error {
+		if rec.Version != r.version {
+			return register.ErrPrecondition
+		}
+		return nil
+	})
+	switch {
+	case err == nil:
+		e.counts.renewed.Add(1)
+	case !errors.Is(err, register.ErrPrecondition) && !errors.Is(err, ErrAbsent):
+		e.counts.notRenewed.Add(1)
+	}
+}
