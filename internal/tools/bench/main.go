@@ -98,6 +98,7 @@ func parts() []part {
 		{"repair", "A node that was away", (*bench).measureCatchUp},
 		{"rebuild", "A node that has lost its disk", (*bench).measureRebuild},
 		{"lists", "Lists and exports", (*bench).measureLists},
+		{"expiry", "Keys that expire", (*bench).measureExpiry},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
@@ -115,7 +116,7 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")

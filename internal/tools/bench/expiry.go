@@ -1,0 +1,106 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/estorajed/estorajed/internal/client"
+)
+
+const (
+	expiriesPerSecond = 1000
+	expiryWriters     = 96
+	// A row is printed after every five times -length. By default the run thus outlasts the life of a tombstone.
+	expiryRows, expiryRowLengths = 12, 5
+)
+
+// measureExpiry writes new keys with a short TTL at a fixed rate, and follows what they leave on the first node.
+func (b *bench) measureExpiry(ctx context.Context) error {
+	s, stop, err := b.startWatchedCluster(ctx, "expiry")
+	if err != nil {
+		return err
+	}
+	defer stop()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	g, ctx := errgroup.WithContext(ctx)
+	began, written := time.Now(), new(atomic.Int64)
+	for i := range expiryWriters {
+		g.Go(func() error { return b.writeExpiring(ctx, nodeURL(i%numNodes, s.targetSettings.Port), began, written) })
+	}
+	g.Go(func() error {
+		defer cancel()
+		return b.printExpiryRows(ctx, s, began)
+	})
+	return g.Wait()
+}
+
+// writeExpiring takes the next key's number, and writes that key when its turn has come. It returns nil when ctx ends.
+func (b *bench) writeExpiring(ctx context.Context, node string, began time.Time, written *atomic.Int64) error {
+	c, value := clientFor(node), strings.Repeat("v", b.manyKeysValueSize)
+	defer c.CloseIdleConnections()
+	for {
+		n := written.Add(1)
+		time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / expiriesPerSecond)))
+		resp, err := c.Call(ctx, client.Request{Method: http.MethodPut, Path: fmt.Sprint("/expiring/", n), Query: url.Values{"ttl": {"1s"}}, Body: strings.NewReader(value)})
+		if err == nil {
+			resp.Body.Close()
+		}
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func (b *bench) printExpiryRows(ctx context.Context, s *side, began time.Time) error {
+	fmt.Println("| time, s | expiries a second | oldest due key, s | keys | tombstones | files |\n| ---: | ---: | ---: | ---: | ---: | ---: |")
+	lastExpired, lastAt := 0.0, began
+	for row := 1; row <= expiryRows; row++ {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(time.Until(began.Add(time.Duration(row*expiryRowLengths) * b.duration))):
+		}
+		var expired, overdue, keys, tombstones float64
+		for i := range numNodes {
+			text, err := scrape(nodeURL(i, s.targetSettings.Port) + "/metrics")
+			if err != nil {
+				return err
+			}
+			value := func(name string) float64 {
+				v, _, _ := sumSeries(text, "estorajed_"+name, "")
+				return v
+			}
+			expired, overdue = expired+value("expiry_keys_total"), max(overdue, value("expiry_overdue_seconds"))
+			keys, tombstones = max(keys, value("store_keys")), max(tombstones, value("store_tombstones"))
+		}
+		now := time.Now()
+		fmt.Printf("| %.0f | %.0f | %.1f | %.0f | **%.0f** | **%d** |\n", now.Sub(began).Seconds(), (expired-lastExpired)/now.Sub(lastAt).Seconds(),
+			overdue, keys, tombstones, countKeyFiles(b.nodeDir(s, 0)))
+		lastExpired, lastAt = expired, now
+	}
+	return nil
+}
+
+// countKeyFiles counts the files of a running node's keys and tombstones. It skips what vanishes meanwhile.
+func countKeyFiles(dataDir string) (n int) {
+	_ = filepath.WalkDir(filepath.Join(dataDir, "keys"), func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() {
+			n++
+		}
+		return nil
+	})
+	return n
+}
