@@ -7,7 +7,7 @@
 //
 //  1. It stages a new value: it uploads the bytes to the replicas before the write begins.
 //  2. It makes a write wait for its key's turn, a per-key lock, so that a node coordinates one write of a key at a
-//     time.
+//     time. Writes that have queued up share one round if they can (fold.go).
 //  3. It sends the messages of the register.Operation, and passes answers and timeouts back to it.
 //
 // If this node is the key's only replica, an operation runs on its caller's goroutine from end to end. A read of such a
@@ -126,6 +126,7 @@ type Coordinator struct {
 
 	running      atomic.Int64 // operations under way; at most maxOperations
 	uploads      atomic.Int64 // those of them that are receiving a client's value
+	acceptTime   atomic.Int64 // how long the latest accept phase took, in nanoseconds
 	turns        turns
 	lineage      Lineage
 	slow         slowNodes
@@ -178,7 +179,7 @@ func New(c Config) *Coordinator {
 		maxOperations: int64(c.MaxOperations),
 		timeout:       c.Timeout,
 		events:        c.Events,
-		turns:         turns{queues: map[key.Key][]chan struct{}{}},
+		turns:         turns{queues: map[key.Key][]*waiter{}},
 	}
 }
 
@@ -202,26 +203,41 @@ func (c *Coordinator) reportOverload(ctx context.Context, limitName string) erro
 // for the key's turn. If this node is the key's only replica, the write has no id yet (o.Assignment.Operation is zero).
 // c.propose then generates the id, once the write has the turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
-	// If an earlier coordinator has sent an accept, the write may already be applied. Such a write goes to the front of
-	// the key's queue: if it timed out there, its outcome would stay unknown.
-	urgent := o.Assignment.SentBefore
-	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
+	op, err := c.acquireTurn(ctx, k, maxWait, o)
+	if err != nil {
 		return register.Report{Err: err}
 	}
+	if op != nil && op.Decided() {
+		return op.Report()
+	}
 	defer c.turns.release(k)
-	return c.propose(ctx, k, o, deadline)
+	if op == nil {
+		op = c.fold(ctx, k, o, deadline)
+	}
+	if op == nil {
+		return c.propose(ctx, k, o, deadline)
+	}
+	return c.runWrite(ctx, k, op, deadline)
 }
 
 // propose runs the rounds of a write. The caller must hold the key's turn.
 func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, deadline time.Time) register.Report {
-	if o.Assignment.Operation.IsZero() {
-		id, err := c.clock.Stamp(ctx, 0)
-		if err != nil {
-			return register.Report{Err: err}
-		}
-		o.Assignment.Operation = id
+	if err := c.identify(ctx, &o); err != nil {
+		return register.Report{Err: err}
 	}
-	op := register.NewWrite(o.Change, o.Value, o.Assignment)
+	return c.runWrite(ctx, k, register.NewWrite(o.Change, o.Value, o.Assignment), deadline)
+}
+
+// identify gives the write an ID, unless it has one.
+func (c *Coordinator) identify(ctx context.Context, o *register.Order) (err error) {
+	if o.Assignment.Operation.IsZero() {
+		o.Assignment.Operation, err = c.clock.Stamp(ctx, 0)
+	}
+	return err
+}
+
+// runWrite runs op until it is decided. The caller must hold the key's turn.
+func (c *Coordinator) runWrite(ctx context.Context, k key.Key, op *register.Operation, deadline time.Time) register.Report {
 	op.UseLineage(&c.lineage)
 	p := proposer{Coordinator: c, k: k, op: op, deadline: deadline}
 	defer p.close()
@@ -234,16 +250,24 @@ func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, 
 	return op.Report()
 }
 
-func (c *Coordinator) acquireTurn(ctx context.Context, k key.Key, maxWait time.Duration, urgent bool) error {
-	began := time.Now()
-	waited, err := c.turns.acquire(ctx, k, maxWait, urgent)
-	if waited && c.events.Waited != nil {
-		c.events.Waited(ctx, time.Since(began))
+// acquireTurn waits for the key's turn. If a fold has taken the write meanwhile, acquireTurn returns the write's
+// operation. The caller then has the turn only if that operation is undecided.
+func (c *Coordinator) acquireTurn(ctx context.Context, k key.Key, maxWait time.Duration, o register.Order) (*register.Operation, error) {
+	w, err := c.turns.enqueue(k, o, maxWait)
+	if w != nil {
+		began := time.Now()
+		err = c.turns.await(ctx, k, w)
+		if c.events.Waited != nil {
+			c.events.Waited(ctx, time.Since(began))
+		}
 	}
 	if errors.Is(err, register.ErrOverload) {
 		err = c.reportOverload(ctx, OverloadTurn)
 	}
-	return err
+	if w == nil || err != nil {
+		return nil, err
+	}
+	return w.op, nil
 }
 
 // locate returns the key's partition and its replica set, according to the newest ring table.

@@ -16,6 +16,8 @@ type Events struct {
 	Overloaded func(ctx context.Context, limitName string)
 	// Waited: a write had to wait for other writes of its key at this node.
 	Waited func(ctx context.Context, took time.Duration)
+	// Folded: several writes of a key tried to share one round. Unless that succeeded, each goes on alone.
+	Folded func(ctx context.Context, writes int, succeeded bool)
 	// Forwarded: another node coordinates the operation. reason is ReasonNoCopy or ReasonPreferred.
 	Forwarded func(ctx context.Context, to ring.NodeID, reason string)
 	// TakenOver: a coordinator did not finish the operation, so another coordinator takes over, possibly the local

@@ -34,16 +34,23 @@ func (l *Lineage) Note(chosen *register.Record) {
 	if len(h) < half || h[half-1].Version.Time.Add(DefaultTimeout) < chosen.Ballot.Time {
 		return
 	}
+	l.Remember(chosen)
+}
+
+// Remember remembers r and its history, whether or not the key is hot. r need not be chosen, because a version has the
+// same predecessor in every proposal.
+func (l *Lineage) Remember(r *register.Record) {
+	state, h := register.HistoryEntry{Version: r.Version, Operation: r.Operation}, r.History
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.young == nil || len(l.young)+len(h) > lineageMax {
 		l.young, l.old = map[register.HistoryEntry]register.HistoryEntry{}, l.young
 	}
-	for ; len(h) > 1; h = h[1:] {
-		if _, known := l.young[h[0]]; known {
+	for _, prev := range h {
+		if _, known := l.young[state]; known {
 			return // the older states were noted together with this one
 		}
-		l.young[h[0]] = h[1]
+		l.young[state], state = prev, prev
 	}
 }
 

@@ -25,7 +25,7 @@ func TestLineageKeepsRecentStatesOfHotKeys(t *testing.T) {
 			}
 			var l Lineage
 			for i := 9; i <= writes; i += 3 { // other nodes coordinate the writes in between
-				r := register.Record{Ballot: state(i).Version}
+				r := register.Record{Ballot: state(i).Version, Version: state(i).Version, Operation: state(i).Operation}
 				for back := range register.HistoryDepth {
 					r.History = append(r.History, state(i-1-back))
 				}

@@ -25,7 +25,7 @@ func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 		return errOnlyCopy
 	}
 	// Lock the key, so that the round does not compete with this node's own writes.
-	if err := c.acquireTurn(ctx, k, c.timeout, false); err != nil {
+	if _, err := c.acquireTurn(ctx, k, c.timeout, register.Order{}); err != nil {
 		return err
 	}
 	defer c.turns.release(k)

@@ -130,8 +130,15 @@ func (p *proposer) runPhase(ctx context.Context, out []register.Message) error {
 	} else if err := p.gather(ctx, out, began); err != nil {
 		return err
 	}
-	if p.op.Quorums() > quorums && p.events.Quorum != nil {
-		p.events.Quorum(ctx, phase, time.Since(began))
+	if p.op.Quorums() == quorums {
+		return nil
+	}
+	took := time.Since(began)
+	if phase == register.Accept {
+		p.acceptTime.Store(int64(took))
+	}
+	if p.events.Quorum != nil {
+		p.events.Quorum(ctx, phase, took)
 	}
 	return nil
 }

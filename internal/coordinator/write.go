@@ -25,7 +25,7 @@ const (
 // if unknown. For a tombstone, body is nil.
 //
 // If ctx ends before an accept was sent, nothing has happened, and Write returns the error of ctx. Once an accept was
-// sent, or the write was delegated to another node, Write waits for the outcome.
+// sent, or the write was delegated to another node or folded with other writes, Write waits for the outcome.
 //
 // Errors: those of register.Operation.Outcome, or a wrapped error from reading body. Write may also return
 // register.ErrFull, ErrFailed, ErrOverload or ErrStopped. These four mean that nothing was written and nothing will be.

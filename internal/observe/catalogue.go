@@ -87,6 +87,7 @@ type families struct {
 	CoordinatorDuration telemetry.Histograms     // op, consistency; seconds
 	QuorumDuration      telemetry.Histograms     // phase; seconds
 	ReplicaSilences     telemetry.Counters       // phase
+	FoldedWrites        telemetry.Counters       // result
 	TurnWait            telemetry.Histograms     // seconds
 	CoordinatorOverload telemetry.Counters       // name of the limit that was reached
 	CoordinatorLate     telemetry.ScrapedCounter // peer

@@ -151,6 +151,16 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 				span.Event("turn", millisKey.Float64(millis(took)))
 			}
 		},
+		Folded: func(ctx context.Context, writes int, succeeded bool) {
+			result := "split"
+			if succeeded {
+				result = "shared"
+			}
+			m.FoldedWrites.At(FoldResults.Index(result)).Add(float64(writes))
+			if span := telemetry.SpanOf(ctx); span.Recording() {
+				span.Event("fold", resultKey.String(result))
+			}
+		},
 		Forwarded: func(ctx context.Context, to ring.NodeID, reason string) {
 			m.Forwards.At(Forwards.Index(reason)).Inc()
 			setCoordinator(ctx, to)

@@ -75,6 +75,7 @@ func TestEventsAreCountedAndLogged(t *testing.T) {
 		{"unreachable", func() { coordEvents.TakenOver(ctx, 2, 1, register.ErrUnreachable) }, "coordinator_takeovers_total", []string{"cause", "unreachable"}, 1, ""},
 		{"failed", func() { coordEvents.TakenOver(ctx, 2, 1, failure) }, "coordinator_takeovers_total", []string{"cause", "failed"}, 1, ""},
 		{"hedge", func() { coordEvents.Hedged(ctx, 2) }, "coordinator_hedges_total", nil, 1, ""},
+		{"fold", func() { coordEvents.Folded(ctx, 8, true) }, "coordinator_folded_writes_total", []string{"result", "shared"}, 8, ""},
 		{"overload", func() { coordEvents.Overloaded(ctx, "turn") }, "coordinator_overloads_total", []string{"where", "turn"}, 1, ""},
 		{"wait for an earlier write", func() { coordEvents.Waited(ctx, time.Second) }, "coordinator_turn_wait_seconds", nil, 1, ""},
 		{"quorum", func() { coordEvents.Quorum(ctx, register.Prepare, time.Second) }, "coordinator_quorum_duration_seconds", []string{"phase", "prepare"}, 1, ""},

@@ -214,9 +214,10 @@ var (
 		PhaseLook: register.Look.String(), PhasePrepare: register.Prepare.String(), PhaseAccept: register.Accept.String(),
 		PhaseLearn: register.Learn.String(), PhasePurge: register.Purge.String(),
 	})
-	Overloads = label("where", []string{coordinator.OverloadOperations, coordinator.OverloadTurn, "patience", "other"})
-	Forwards  = label("reason", []string{ForwardNoCopy: coordinator.ReasonNoCopy, ForwardPreferred: coordinator.ReasonPreferred})
-	Takeovers = label("cause", []string{
+	Overloads   = label("where", []string{coordinator.OverloadOperations, coordinator.OverloadTurn, "patience", "other"})
+	FoldResults = label("result", []string{"shared", "split"})
+	Forwards    = label("reason", []string{ForwardNoCopy: coordinator.ReasonNoCopy, ForwardPreferred: coordinator.ReasonPreferred})
+	Takeovers   = label("cause", []string{
 		TakeoverUnreachable: "unreachable", TakeoverLate: "late", TakeoverLost: "lost", TakeoverFailed: "failed",
 	})
 	StoreOps = label("op", []string{

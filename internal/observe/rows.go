@@ -99,6 +99,11 @@ func (f *families) coordinator() []telemetry.Metric {
 			Use:  "High values mean that most writes go to a few keys.",
 		},
 		{
+			Name: "coordinator_folded_writes_total", Unit: "writes", Labels: []telemetry.Label{FoldResults}, Target: &f.FoldedWrites,
+			Help: "Queued writes of one key that tried to share a round, by whether the round succeeded.",
+			Use:  "'shared' rises with a hot key: up to eight writes then cost one sync. 'split' writes went on alone, because the key was new, another node was writing it, or the round failed.",
+		},
+		{
 			Name: "coordinator_overloads_total", Unit: "operations", Labels: []telemetry.Label{Overloads}, Target: &f.CoordinatorOverload,
 			Help: "Operations rejected because the node, or the queue for their key, was overloaded.",
 			Use:  "The label value 'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. The label value 'patience' is unused and always 0.",

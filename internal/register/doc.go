@@ -21,7 +21,8 @@
 //     accurate clocks. To draw a stamp is to generate a new one.
 //   - A record's version is the ballot at which the record was first proposed. Clients see the version as the ETag. A
 //     record that is proposed again gets a higher ballot but keeps its version. A write that starts over, for example
-//     because the key has changed, proposes a new record with a new version.
+//     because the key has changed, proposes a new record with a new version. Only a folded write has a version
+//     that was never a ballot; see "Folded writes" below.
 //   - A record's operation (Record.Operation) is the unique ID of its write. The node where the write entered the
 //     cluster (the entry node) draws this ID before any ballot for that write.
 //   - A record's history lists the key's last eight states before that record, each by its version and its operation. A
@@ -59,6 +60,26 @@
 //
 // An entry node that holds a copy may try one round itself before it delegates the write (Assignment.Optimistic). If
 // that round fails, the next coordinator takes over by the same rules.
+//
+// # Folded writes
+//
+// Writes of one key queue at their coordinator. Up to eight of them may share one round (see [Fold]). The round applies
+// them in order and stores only the last state. The other states appear in its history, as if each had had a round of
+// its own. So replicas and later coordinators need not know about folds. The rules are:
+//
+//  1. Each write's version is drawn after its ID and before the round's ballot. The first version must lie above the
+//     newest ballot and the floor. So versions still grow from state to state, and never exceed their record's ballot.
+//  2. The record and its history name every applied write, and the state before the first.
+//  3. Each condition is judged on the state before it. No write gets a result, not even a refusal, until the round has
+//     succeeded. The states that it was judged on do not exist before.
+//  4. The lowest ballot limit of the writes holds. A fold takes no write with an earlier attempt, no staged value and
+//     no promise from a damaged copy.
+//  5. A fold has one round. If that fails, each write goes on alone, and counts the proposal as its own attempt if it
+//     was part of it. So a write cannot be cancelled once it is in a fold.
+//  6. The coordinator's [Lineage] notes the proposal and its base once the accept is sent, even if the round fails.
+//  7. A coordinator folds only if it made the newest state and all states in its history.
+//
+// Rules 1 to 5 keep the key linearizable. Rules 6 and 7 keep outcomes from becoming unknown.
 //
 // # Structure of the package
 //

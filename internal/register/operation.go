@@ -63,6 +63,7 @@ type task struct {
 	change        Change // only writes set change, value and assignment
 	value         Value
 	assignment    Assignment
+	fold          *Fold       // set if the operation is the round of several writes; change and value are then unused
 	damagedNode   ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
 	waitForRecord bool        // wait beyond a quorum until some replica shows a record; set by NewSettle
 }

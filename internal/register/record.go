@@ -65,7 +65,7 @@ type Value struct {
 // A Record is what one replica has accepted for one key. The zero Record means 'no record'.
 type Record struct {
 	Ballot    Stamp          // ballot at which the record was accepted
-	Version   Stamp          // ballot at which this record was first proposed; clients see it as the ETag
+	Version   Stamp          // ballot of its first proposal, or a little less in a Fold; clients see it as the ETag
 	Operation Stamp          // unique ID of the write, assigned by the node that received it from the client
 	History   []HistoryEntry // the states that this record replaced, newest first; at most HistoryDepth
 	Kind      Kind

@@ -23,7 +23,7 @@ func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
 
 // isUnconditional reports whether o is a write without a condition. Only such a write may replace damaged copies.
 func (o *Operation) isUnconditional() bool {
-	return o.task.isWrite && !o.task.change.Condition.IfMatch.Sent && !o.task.change.Condition.IfNoneMatch.Sent
+	return o.task.isWrite && o.task.fold == nil && !o.task.change.Condition.IfMatch.Sent && !o.task.change.Condition.IfNoneMatch.Sent
 }
 
 // decide chooses the next step once a quorum has promised. It may finish, propose a new record, or settle the newest
@@ -32,6 +32,10 @@ func (o *Operation) decide() {
 	newest, floor := o.tally.newest()
 	if !o.task.isWrite {
 		o.settleRead(newest, floor)
+		return
+	}
+	if o.task.fold != nil {
+		o.task.fold.decide(newest, floor)
 		return
 	}
 	if o.tally.votes.Verdict() != ring.Won && !o.tally.lostBound.Less(newest.Ballot) {

@@ -99,6 +99,28 @@ func (w *world) checkSubmitted(n *node, c *checker, r *register.Record) {
 	if highest := n.durable[c]; r.Ballot.Less(highest) {
 		w.fail("%v is told to store ballot %v of %s, but already holds the higher ballot %v", n.id, r.Ballot, c.key, highest)
 	}
+	w.noteFoldedStates(c, r.History)
+	w.noteRecord(c, r)
+}
+
+// noteFoldedStates notes the states that exist only in a record's history, because a fold replaced them at once. Their
+// contents come from the clients' operations.
+func (w *world) noteFoldedStates(c *checker, history []register.HistoryEntry) {
+	for i, h := range slices.Backward(history) {
+		op := w.writes[h.Operation]
+		if op == nil || i == len(history)-1 {
+			continue // the entry stands for purged states, or its predecessor is not named
+		}
+		r := register.Record{Version: h.Version, Operation: h.Operation, History: history[i+1:], Kind: register.Tombstone}
+		if op.kind.IsPut() {
+			r.Kind, r.Value = register.Data, valueOf(c.values[op.value])
+		}
+		w.noteRecord(c, &r)
+	}
+}
+
+// noteRecord notes a version's content and predecessor, which must be the same wherever the version appears.
+func (w *world) noteRecord(c *checker, r *register.Record) {
 	old, ok := c.records[r.Version]
 	if !ok {
 		record := *r

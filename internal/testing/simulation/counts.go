@@ -20,6 +20,7 @@ type Counts struct {
 	Assignments, Takeovers, Overdue, Optimistic               int
 	Conflicts, Settles, Stale, CeilingRaises, Fetches, Staged int
 	Lists, ListReads                                          int // complete lists, and the keys or folders that their rounds left undecided
+	FoldedWrites, BrokenFolds                                 int // writes that shared a round; folds that failed after their accept was sent
 	Moves, BulkUpdates                                        int
 	Proofs, Purges, Mends                                     int
 	// MajorityDamaged counts the injected corruptions that left a key without a majority of intact copies. Such a key
@@ -99,7 +100,7 @@ func (c *Counts) fields() []*int {
 		&c.FaultlessUnknown, &c.FinalReads, &c.FinalRetries, &c.Undeterminable, &c.Late, &c.Disconnected, &c.NoNode, &c.Assignments, &c.Takeovers, &c.Overdue, &c.Optimistic, &c.Conflicts,
 		&c.Settles, &c.Stale, &c.CeilingRaises, &c.Fetches, &c.Staged, &c.Repairs, &c.Updates, &c.DamagedReads, &c.Checkpoints, &c.DiskCalls,
 		&c.Proofs, &c.Purges, &c.Mends, &c.Scrubs, &c.Slices, &c.Listings, &c.Cleared, &c.RefusedClearings, &c.MajorityDamaged, &c.Overwrites, &c.Rewrites, &c.Moves, &c.BulkUpdates,
-		&c.Lists, &c.ListReads,
+		&c.Lists, &c.ListReads, &c.FoldedWrites, &c.BrokenFolds,
 	}
 }
 
@@ -120,6 +121,7 @@ func (c *Counts) String() string {
 	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settle rounds, %d epoch mismatches\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
 	fmt.Fprintf(&b, "replicas: %d ceilings raised, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
 		c.CeilingRaises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamagedReads, c.Checkpoints, c.DiskCalls)
+	fmt.Fprintf(&b, "folds: %d writes shared a round, %d folds failed after their accept was sent\n", c.FoldedWrites, c.BrokenFolds)
 	fmt.Fprintf(&b, "lists: %d complete, %d keys or folders decided by a read\n", c.Lists, c.ListReads)
 	fmt.Fprintf(&b, "ring: %d tables in which partitions moved, %d records copied in bulk\n", c.Moves, c.BulkUpdates)
 	fmt.Fprintf(&b, "deleted: %d proofs of tombstones accepted, %d tombstones purged; %d damaged copies mended\n", c.Proofs, c.Purges, c.Mends)

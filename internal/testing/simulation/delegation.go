@@ -22,18 +22,18 @@ type assignmentID struct {
 // gets its ID, and ends when the client gets its answer.
 type entryWrite struct {
 	*world
-	n             *node
-	checker       *checker
-	op            *clientOp
-	change        register.Change
-	value         register.Value
-	id            register.Stamp
-	delegation    *register.Delegation
-	tried         []ring.NodeID // the write's coordinators so far
-	waiting       bool          // true while waiting for the latest coordinator's report
-	localProposer *proposer     // set while this node is the coordinator
-	deadline      time.Duration
-	lastErr       error // why the latest coordinator gave up
+	n          *node
+	checker    *checker
+	op         *clientOp
+	change     register.Change
+	value      register.Value
+	id         register.Stamp
+	delegation *register.Delegation
+	tried      []ring.NodeID // the write's coordinators so far
+	waiting    bool          // true while waiting for the latest coordinator's report
+	local      *waiter       // the latest assignment to this node
+	deadline   time.Duration
+	lastErr    error // why the latest coordinator gave up
 }
 
 var (
@@ -103,7 +103,7 @@ func (e *entryWrite) stage(content string) {
 func (e *entryWrite) begin() {
 	e.delegation = register.NewDelegation(e.id)
 	e.scheduleOn(e.n, e.deadline-e.now, e.expire)
-	if slices.Contains(e.checker.members, e.n.id) && e.percent(30) {
+	if slices.Contains(e.checker.members, e.n.id) && e.percent(e.world.profile.optimisticPct) {
 		e.counts.Optimistic++
 		e.waiting = true
 		e.coordinateLocally(true)
@@ -117,9 +117,13 @@ func (e *entryWrite) expire() {
 	if e.delegation.Decided() {
 		return
 	}
-	if e.localProposer != nil {
-		e.localProposer.expire() // this reports the outcome to the delegation
-	} else if e.waiting {
+	if e.local != nil {
+		e.local.expire() // this reports the outcome to the delegation, unless a fold has the write
+	}
+	if e.delegation.Decided() {
+		return
+	}
+	if e.waiting {
 		e.delegation.MarkOverdue()
 		e.waiting = false
 	}
@@ -179,17 +183,9 @@ func (e *entryWrite) coordinateLocally(optimistic bool) {
 	number, assignment := e.delegation.BeginAssignment(register.Stamp{})
 	assignment.Optimistic = optimistic
 	e.logf("%v coordinates %v itself, assignment %d", e.n.id, e.id, number)
-	e.takeTurn(e.n, e.checker, func(release func()) {
-		if e.delegation.Decided() {
-			release()
-			return
-		}
-		e.localProposer = e.coordinate(e.n, e.checker, register.Order{Assignment: assignment, Change: e.change, Value: e.value}, func(r register.Report) {
-			release()
-			e.localProposer = nil
-			e.handleReport(number, r)
-		})
-	}, func() { e.handleReport(number, register.Report{Err: register.ErrOverload}) })
+	e.local = e.coordinate(e.n, e.checker, register.Order{Assignment: assignment, Change: e.change, Value: e.value}, func(r register.Report) {
+		e.handleReport(number, r)
+	})
 }
 
 func (e *entryWrite) assignTo(to *node) {
@@ -252,28 +248,5 @@ func (w *world) beginAssignment(n *node, c *checker, id assignmentID, order regi
 		report(register.Report{Err: err})
 		return
 	}
-	w.takeTurn(n, c, func(release func()) {
-		w.coordinate(n, c, order, func(r register.Report) {
-			release()
-			report(r)
-		})
-	}, func() { report(register.Report{Err: register.ErrOverload}) })
-}
-
-// coordinate runs a write at node n. The caller must hold the key's turn (the coordinator's lock on that key).
-func (w *world) coordinate(n *node, c *checker, order register.Order, report func(register.Report)) *proposer {
-	op := register.NewWrite(order.Change, order.Value, order.Assignment)
-	op.UseLineage(n.lineage)
-	var p *proposer
-	p = w.runOperation(n, c, op, func() {
-		if p != nil && p.ballotErr != nil {
-			report(register.Report{Err: p.ballotErr, Sent: op.Sent()})
-			return
-		}
-		if chosen, err := op.State(); err == nil {
-			n.lineage.Note(&chosen)
-		}
-		report(op.Report())
-	})
-	return p
+	w.coordinate(n, c, order, report)
 }

@@ -38,6 +38,7 @@ const (
 	acceptorFile   = "register/acceptor.go"
 	operationFile  = "register/operation.go"
 	writeFile      = "register/write.go"
+	foldFile       = "register/fold.go"
 	readFile       = "register/read.go"
 	tallyFile      = "register/tally.go"
 	delegationFile = "register/delegation.go"
@@ -96,6 +97,20 @@ var mutants = []mutant{
 	{name: "lineageGap", desc: "a gap in the lineage counts as proof that a write was not applied", changes: oneChange(writeFile, "Less(oldest.Version) {\n			return nil, false", "Less(oldest.Version) {\n			return nil, true"), profile: "takeover", seeds: 2000},
 	{name: "noLineage", desc: "a coordinator remembers no lineage", changes: oneChange("coordinator/coordinator.go", "c.lineage.Note(&chosen)", "_ = chosen"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
 	{name: "optimisticDuels", desc: "an optimistic write continues after its first round", changes: oneChange(operationFile, "if o.task.assignment.Optimistic {", "if false {"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
+	{name: "foldAnyVersion", desc: "a fold does not check the order of its versions", changes: oneChange(foldFile, " || !f.versionsAscend(highest(newest.Ballot, floor))", ""), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
+	{name: "foldTooMany", desc: "a fold takes more writes than the history can name", changes: oneChange(foldFile, "const FoldMax = HistoryDepth", "const FoldMax = HistoryDepth + 2"), pkg: "register", test: "TestFoldStoresTheLastStateAndNamesTheOthers"},
+	{name: "foldNoHistory", desc: "a fold leaves its earlier writes out of the history", changes: oneChange(foldFile, "state.successorHistory(floor)", "newest.successorHistory(floor)"), profile: "hot key", seeds: 1000},
+	{name: "foldOnBase", desc: "a fold judges all conditions on the state before the round", changes: oneChange(foldFile, "Holds(&state)", "Holds(newest)"), profile: "hot key", seeds: 1000},
+	{name: "foldEarlyRefusal", desc: "a folded write is refused although the round has failed", changes: oneChange(foldFile, "\t\tif succeeded {", "\t\tif succeeded || w.result.err != nil {"), profile: "hot key", seeds: 1000},
+	{name: "foldHighestLimit", desc: "a fold obeys the highest ballot limit instead of the lowest", changes: oneChange(foldFile, "limit.Less(a.MaxBallot)", "a.MaxBallot.Less(limit)"), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
+	{name: "foldSentBefore", desc: "a fold takes a write that may have been applied", changes: oneChange(foldFile, " && !o.Assignment.SentBefore", ""), profile: "hot key", seeds: 3000},
+	{name: "foldStaged", desc: "a fold takes a staged value", changes: oneChange(foldFile, " && o.Value.Stage.IsZero()", ""), pkg: "register", test: "TestOnlyFreshShortWritesAreFolded"},
+	{name: "foldDamaged", desc: "a fold builds on a quorum that needs a damaged copy", changes: oneChange(foldFile, "o.tally.votes.Verdict() != ring.Won", "o.tally.verdict() != ring.Won"), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
+	{name: "foldRetries", desc: "a fold runs a second round", changes: oneChange(foldFile, "Assignment{Optimistic: true}", "Assignment{}"), pkg: "register", test: "TestWritesOfAFailedFoldAreAppliedOnce"},
+	{name: "foldForgetsSent", desc: "the writes of a failed fold forget that they were proposed", changes: oneChange(foldFile, "if f.op.Sent() && w.result.changed {", "if false {"), profile: "hot key", seeds: 1000},
+	{name: "foldCancelled", desc: "a folded write can be cancelled", changes: oneChange("coordinator/turns.go", "\t\treturn false\n\t}\n\ti :=", "\t\treturn true\n\t}\n\ti :="), pkg: "coordinator", test: "TestFoldedWriteCannotBeCancelled"},
+	{name: "foldNoLineage", desc: "the lineage does not note a failed fold", changes: oneChange(foldFile, "\tif !f.op.Sent() {", "\tif !f.op.Sent() || f.op.result.err != nil {"), pkg: "coordinator", test: "TestFailedFoldLeavesNoOutcomeUnknown"},
+	{name: "foldInDuel", desc: "a coordinator folds while another one writes the key", changes: oneChange(foldFile, " || !writtenOnlyBy(o.rounds.ballot.Node, newest)", ""), pkg: "register", test: "TestFoldProposesNothingIfARuleForbidsIt"},
 	{name: "createdForgotten", desc: "the entry node forgets that its proposal created the key", changes: oneChange(delegationFile, "d.optimisticOutcome = r.Outcome", "_ = r"), pkg: "register", test: "TestCompletedProposalStillReportsCreation"},
 	{name: "gaveUpForgets", desc: "a delegation that gives up reports that nothing was written", changes: oneChange(delegationFile, "d.sent && !unknown {", "d.sent && unknown {"), profile: "takeover", seeds: 50},
 	{name: "refuseUnchosen", desc: "a write is rejected because of a state that is not chosen", changes: oneChange(writeFile, "case !sent && (noRecord || o.tally.isKnownChosen(newest)):", "case true || sent:"), profile: "put if absent", seeds: 200},
@@ -142,7 +157,7 @@ var mutants = []mutant{
 		{File: requestFile, Old: "ks.accepted, ks.acceptedKnown, ks.lostBound = ks.writing, true, Stamp{}", New: "ks.accepted, ks.acceptedKnown = ks.writing, true"},
 		{File: acceptorFile, Old: "ks.acceptedKnown && !ks.accepted.Less(ks.promised) {", New: "ks.lostBound.IsZero() && ks.acceptedKnown && !ks.accepted.Less(ks.promised) {"},
 	}, profile: "majority damage", seeds: 400},
-	{name: "blindConditional", desc: "a write with a condition replaces an unreadable state", changes: oneChange(writeFile, "return o.task.isWrite && !o.task.change.Condition.IfMatch.Sent && !o.task.change.Condition.IfNoneMatch.Sent", "return o.task.isWrite"), profile: "majority damage", seeds: 400},
+	{name: "blindConditional", desc: "a write with a condition replaces an unreadable state", changes: oneChange(writeFile, "return o.task.isWrite && o.task.fold == nil && !o.task.change.Condition.IfMatch.Sent && !o.task.change.Condition.IfNoneMatch.Sent", "return o.task.isWrite"), profile: "majority damage", seeds: 400},
 	{name: "blindNoHistory", desc: "a blind write records that no state came before it", changes: oneChange(writeFile, "o.proposeChange(&o.tally.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.tally.noRecord, Stamp{}, Stamp{}, true)"), profile: "majority damage", seeds: 400},
 	{name: "blindOnNewest", desc: "a blind write records the newest readable state as its predecessor", changes: oneChange(writeFile, "o.proposeChange(&o.tally.noRecord, lostBound, Stamp{}, true)", "newest, floor := o.tally.newest()\n	o.proposeChange(newest, floor, Stamp{}, true)"), profile: "majority damage", seeds: 400},
 	{name: "blindTwice", desc: "a write is applied again although the unreadable state may be its own earlier attempt", changes: oneChange(writeFile, "if o.anySent() && !lostBound.Less(o.minVersion()) {", "if false {"), profile: "majority damage", seeds: 400},

@@ -35,6 +35,7 @@ type profile struct {
 	// maxAssignments is the maximum number of coordinators that one write is offered to. randomCoordinatorPct is the
 	// chance, in percent, that a random node is picked as coordinator instead of the first live replica.
 	maxAssignments, randomCoordinatorPct int
+	optimisticPct                        int           // chance, in percent, that a replica which is the entry node tries a round itself
 	assignmentTimeout                    time.Duration // the longest wait for a coordinator to answer a forwarded write
 	interruptRate                        int           // rate of proposals during which the coordinator crashes or stalls
 	crashSoonRate                        int           // rate of crashes shortly after a node has promised or stored something
@@ -79,7 +80,7 @@ func defaultProfile(r *rand.Rand) profile {
 		maxLateDelay: pick(r, 150*ms, 2*time.Second, 2*register.PromiseWindow),
 		maxSync:      pick[time.Duration](r, 1, 4) * ms, slowSyncRate: pick(r, 0, 10, 100), maxSlowSync: pick(r, 100*ms, 3*time.Second, 2*register.PromiseWindow),
 		roundTimeout: pick[time.Duration](r, 100, 1000) * ms, ceilingAhead: pick[time.Duration](r, 300, 6000) * ms, segmentEntries: pick[int64](r, 8, 30, 200), stageRate: pick(r, 0, 0, 200),
-		maxAssignments: pick(r, 1, 2, 4, 6), randomCoordinatorPct: pick(r, 0, 30, 100), assignmentTimeout: pick[time.Duration](r, 50, 300, 2000) * ms,
+		optimisticPct: 30, maxAssignments: pick(r, 1, 2, 4, 6), randomCoordinatorPct: pick(r, 0, 30, 100), assignmentTimeout: pick[time.Duration](r, 50, 300, 2000) * ms,
 		interruptRate: pick(r, 0, 0, 10, 50), crashSoonRate: pick(r, 0, 0, 2, 10),
 		faultInterval: pick[time.Duration](r, 0, 60, 200, 600, 1500) * ms, faultMix: defaultFaults,
 		maxStall: pick(r, 200*ms, 3*time.Second, 3*register.PromiseWindow), maxClockJump: pick(r, time.Second, 30*time.Second, 20*time.Hour),
@@ -132,6 +133,16 @@ var profiles = []struct {
 		p.keys, p.thinkTime, p.replicas, p.roundTimeout, p.clients = 1, 2*time.Millisecond, 3, 100*time.Millisecond, 5
 		p.kinds, p.shortDowntime, p.maxDowntime, p.slowSyncRate = pick(r, kindMixes[0], kindMixes[5]), 15*time.Millisecond, 30*time.Millisecond, 0
 		p.operations = 40 + r.IntN(40)
+	}},
+	{"hot key", func(r *rand.Rand, p *profile) { // writes queue at one coordinator and share rounds, some of which fail
+		ms := time.Millisecond
+		p.keys, p.coldKeys, p.clients, p.operations, p.thinkTime = 1, 0, pick(r, 4, 7, 11), 15+r.IntN(15), 2*ms
+		p.kinds, p.replicas, p.randomCoordinatorPct = pick(r, kindMixes[0], kindMixes[1], kindMixes[2]), pick(r, 3, 3, 3, 1), pick(r, 0, 0, 3)
+		p.dropRate, p.lateRate, p.maxLateDelay, p.slowSyncRate = pick(r, 10, 30, 80), pick(r, 0, 40), 150*ms, 0
+		p.roundTimeout, p.assignmentTimeout, p.maxAssignments = 30*ms, pick[time.Duration](r, 150, 2000, 2000, 2000)*ms, 4
+		p.interruptRate, p.maxStall, p.faultInterval = pick(r, 0, 0, 10), 300*ms, pick[time.Duration](r, 0, 0, 600)*ms
+		p.stageRate, p.optimisticPct, p.wipeRate, p.crashSoonRate = pick(r, 0, 0, 50), pick(r, 0, 0, 2), 0, 0
+		p.repairInterval, p.epochInterval = pick[time.Duration](r, 0, 0, 200)*ms, pick[time.Duration](r, 0, 0, 300)*ms
 	}},
 	{"put if absent", func(r *rand.Rand, p *profile) { // deletes and conditional puts compete, and messages are lost
 		p.kinds, p.keys, p.thinkTime, p.dropRate = pick(r, kindMixes[1], kindMixes[3]), 1, pick[time.Duration](r, 2, 10)*time.Millisecond, pick(r, 80, 200, 300)

@@ -50,7 +50,7 @@ func (w *world) mend(n *node, c *checker, onDone func(ok bool)) {
 		onDone(false)
 		return
 	}
-	w.takeTurn(n, c, func(release func()) {
+	mend := func() {
 		req := n.acceptor.Begin(string(c.key), register.Message{Phase: register.Mend})
 		w.stepRequest(n, c, &req, func(a register.Answer, err error) {
 			if err == nil && a.Reply == register.Accepted && c.damaged&(1<<n.id) != 0 {
@@ -58,10 +58,11 @@ func (w *world) mend(n *node, c *checker, onDone func(ok bool)) {
 					c.damaged &^= 1 << n.id // the damaged copy has been replaced
 				}
 			}
-			release()
+			w.releaseTurn(n, c)
 			onDone(err == nil && a.Reply == register.Accepted)
 		})
-	}, func() { onDone(false) })
+	}
+	w.takeTurn(n, c, &waiter{mend: mend, report: func(register.Report) { onDone(false) }})
 }
 
 // gatherForMend runs a Paxos round among the other replicas to find the key's state. After a random delay, node n

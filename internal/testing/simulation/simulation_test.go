@@ -44,6 +44,9 @@ func TestSimulation(t *testing.T) {
 		if total.Overwrites < total.Seeds/50 || total.MajorityDamaged < total.Seeds/50 || total.Rewrites == 0 {
 			t.Errorf("the runs covered too few cases: %d copies damaged beyond a minority, %d blind writes, %d keys rewritten after the faults", total.MajorityDamaged, total.Overwrites, total.Rewrites)
 		}
+		if total.FoldedWrites < total.Seeds/50 {
+			t.Errorf("the runs covered too few cases: %d folded writes, %d broken folds", total.FoldedWrites, total.BrokenFolds)
+		}
 		if total.Lists < total.Seeds/listsOneIn || total.ListReads < total.Seeds/50 {
 			t.Errorf("the runs covered too few cases: %d lists, with %d reads", total.Lists, total.ListReads)
 		}

@@ -54,6 +54,7 @@ func RequiredEvents() []string {
 		"lists", "reads for lists", "keys expired", "renewals",
 		"clients who hung up", "slow uploads", "uploads broken off",
 		"coordinator: hedges", "coordinator: takeovers", "coordinator: forwarded", "coordinator: conflicts", "coordinator: settled", "coordinator: waited",
+		"coordinator: folds", "coordinator: folds split",
 		"staged", "unstaged", "fetched from others", "ceilings", "checkpoints",
 		"files that rot", "repair: mended", "repair: hints", "repair: taught", "repair: settled", "repair: purges sent",
 		"requests lost", "answers lost", "messages doubled", "messages late", "messages into a cut", "values cut off", "sessions lost", "refused: down",

@@ -51,11 +51,18 @@ func (in *incarnation) coordinatorEvents() coordinator.Events {
 	return coordinator.Events{
 		Overloaded: func(context.Context, string) { c.inc("coordinator: overloaded") },
 		Waited:     func(context.Context, time.Duration) { c.inc("coordinator: waited") },
-		Forwarded:  func(context.Context, ring.NodeID, string) { c.inc("coordinator: forwarded") },
-		TakenOver:  func(context.Context, ring.NodeID, ring.NodeID, error) { c.inc("coordinator: takeovers") },
-		Hedged:     func(context.Context, ring.NodeID) { c.inc("coordinator: hedges") },
-		Conflict:   func(context.Context, ring.NodeID, register.Phase, register.Stamp) { c.inc("coordinator: conflicts") },
-		Settle:     func(context.Context, register.Stamp) { c.inc("coordinator: settled") },
+		Folded: func(_ context.Context, _ int, succeeded bool) {
+			if succeeded {
+				c.inc("coordinator: folds")
+			} else {
+				c.inc("coordinator: folds split")
+			}
+		},
+		Forwarded: func(context.Context, ring.NodeID, string) { c.inc("coordinator: forwarded") },
+		TakenOver: func(context.Context, ring.NodeID, ring.NodeID, error) { c.inc("coordinator: takeovers") },
+		Hedged:    func(context.Context, ring.NodeID) { c.inc("coordinator: hedges") },
+		Conflict:  func(context.Context, ring.NodeID, register.Phase, register.Stamp) { c.inc("coordinator: conflicts") },
+		Settle:    func(context.Context, register.Stamp) { c.inc("coordinator: settled") },
 	}
 }
 

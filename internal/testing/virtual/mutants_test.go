@@ -63,7 +63,7 @@ var mutants = []mutant{
 		{File: "coordinator/stage.go", Old: "time.AfterFunc(2*c.timeout, func() {", New: "time.AfterFunc(0, func() {"},
 	}},
 	{"a staged value without a record is never removed", oneChange("store/run.go", "		s.expireStaged()\n", "")},
-	{"a writer that gives up waiting never releases the key's lock", oneChange("coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "	if i >= 0 {\n		return\n	}\n")},
+	{"a writer that gives up waiting never releases the key's lock", oneChange("coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "")},
 }
 
 // TestMutants checks that every mutant is caught.

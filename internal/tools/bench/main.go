@@ -70,6 +70,7 @@ const (
 
 // A bench holds the settings for one run of the command. A run consists of parts, each a separate benchmark.
 type bench struct {
+	rows              string   // selects rows of the cluster benchmark
 	only              []string // parts to run; empty means all
 	rounds            int
 	repetitions       int           // how often the slow parts repeat their whole measurement
@@ -119,6 +120,7 @@ func parseFlags(args []string) (*bench, error) {
 	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
+	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster', 'telemetry' and 'repair' benchmarks, in place of -rounds")
 	flags.IntVar(&b.catchUpKeys, "repair-keys", 100_000, "number of keys for the 'repair' benchmark; the node misses writes to a tenth of them")

@@ -38,6 +38,10 @@ type versus struct {
 // drift in the machine's speed favours no system.
 func (b *bench) measureCluster(ctx context.Context) error {
 	v := &versus{bench: b, workloads: b.workloads()}
+	v.workloads = slices.DeleteFunc(v.workloads, func(w workload) bool { return !strings.Contains(w.String(), b.rows) })
+	if len(v.workloads) == 0 {
+		return fmt.Errorf("-rows %s: no row of the 'cluster' benchmark has that in its name", b.rows)
+	}
 	v.results = make([][numColumns]sideResult, len(v.workloads))
 	systems := []func(context.Context, int) error{v.measureBare, v.measureEtcd, v.measureEstorajed}
 	for repetition := range b.repetitions {
@@ -263,5 +267,8 @@ func (v *versus) print() {
 }
 
 func printTable(header string, rows []string) {
+	if len(rows) == 0 {
+		return
+	}
 	fmt.Printf("| %s |\n| --- |%s\n%s\n\n", header, strings.Repeat(" ---: |", strings.Count(header, "|")), strings.Join(rows, "\n"))
 }
