@@ -35,28 +35,27 @@ func (n *Node) watchClocks(ctx context.Context) error {
 }
 
 const (
-	clockAdvice = "correct the clock that is wrong; this node then returns by itself, once it reaches all other members"
+	clockAdvice = "correct the clock that is wrong; this node returns once it reaches all other members, or else after a restart"
 	stepAdvice  = "correct the clock; if the new time is right, restart the node"
 )
 
 func (n *Node) compareClocks(ctx context.Context) {
 	p, view := n.parts.Load(), n.view.Load()
-	clocks := replica.PeerClocks{Times: map[ring.NodeID]register.Time{}, Table: view.Table}
+	clocks := replica.PeerClocks{Reports: map[ring.NodeID]replica.ClockReport{}, Members: len(view.Members)}
 	for _, s := range p.peers.Status() {
 		if s.Up && s.Report.Clock != 0 && isMember(view, s.Node) {
-			clocks.Times[s.Node] = s.Report.Clock
+			clocks.Reports[s.Node] = replica.ClockReport{Now: s.Report.Clock, Stored: s.Report.Stored, Bound: s.Report.Bound}
 		}
 	}
-	clocks.Complete = len(clocks.Times) == len(view.Members)-1
 	moved, err := p.replica.CompareClocks(ctx, clocks)
 	switch {
 	case moved > 0:
-		n.logger.Warn("a quorum of nodes is far ahead of this node's clock, so its logical clock follows them", "by", moved.Round(time.Second).String())
+		n.logger.Warn("a majority of nodes, or their stored writes, are far ahead of this node's clock, so its logical clock follows them", "by", moved.Round(time.Second).String())
 	case moved < 0:
 		n.logger.Warn("this node's logical clock was far ahead, and was set back", "by", (-moved).Round(time.Second).String())
 	}
 	if err != nil && ctx.Err() == nil {
-		n.logger.Warn("the corrected logical clock is not on disk yet; the next start may have to correct it again", "error", err)
+		n.logger.Warn("the logical clock is not fully corrected yet", "error", err)
 	}
 }
 

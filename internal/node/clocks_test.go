@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -38,4 +39,25 @@ func TestNodeWhoseClockWasAheadComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	startNode(t, configs[2]()).waitReady().expect("GET", "/k", "", 200, "after") // no second rewind is needed
+}
+
+// The other nodes of that write's quorum are gone, so only the record shows that time must not go back.
+func TestWriteThatWasStoredAheadStaysWritable(t *testing.T) {
+	configs, nodes := startThreeNodes(t)
+	nodes[2].expect("PUT", "/k", "before", 201, "")
+	store, future := nodes[2].parts.Load().store, register.TimeOf(time.Now().Add(30*24*time.Hour))
+	ballot := register.Stamp{Time: future, Node: 9}
+	deleted := register.Record{Kind: register.Tombstone, Ballot: ballot, Version: ballot}
+	if err := errors.Join(store.RaiseCeiling(t.Context(), future+1), store.Put(t.Context(), "ahead", nodes[2].epoch("ahead"), deleted), nodes[2].stop()); err != nil {
+		t.Fatal(err)
+	}
+
+	ahead := startNode(t, configs[2]())
+	nodes[0].eventually("/_cluster_status", 200, "the clocks were once ahead")
+	ahead.waitReady()
+	if err := nodes[1].stop(); err != nil {
+		t.Fatal(err)
+	}
+	nodes[0].eventually("/k", 200, "before")
+	nodes[0].expect("PUT", "/ahead", "after", 201, "") // needs the vote of the node with the record
 }

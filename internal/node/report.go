@@ -16,8 +16,10 @@ import (
 func (n *Node) report() peer.State {
 	p, view := n.parts.Load(), n.view.Load()
 	name, ready := n.reportedState()
+	clock := p.replica.ClockReport()
 	s := peer.State{
-		Name: name, Ready: ready, Epoch: view.Table.Epoch, Clock: p.replica.Status().Clock, Full: n.diskFull(), Behind: p.repair.NodesBehind(),
+		Clock: clock.Now, Stored: clock.Stored, Bound: clock.Bound,
+		Name: name, Ready: ready, Epoch: view.Table.Epoch, Full: n.diskFull(), Behind: p.repair.NodesBehind(),
 		Incomplete: ring.NewPartitions(p.repair.Incomplete()), Damaged: ring.NewPartitions(p.store.UntrustedPartitions()),
 	}
 	for _, m := range view.Members {

@@ -138,3 +138,8 @@ func (s *instrumentedStore) RaiseCeiling(ctx context.Context, t register.Time) e
 func (s *instrumentedStore) LowerCeiling(ctx context.Context, t register.Time) error {
 	return s.next.LowerCeiling(ctx, t)
 }
+
+// HighestBallot is not measured either.
+func (s *instrumentedStore) HighestBallot(ctx context.Context) (register.Time, error) {
+	return s.next.HighestBallot(ctx)
+}

@@ -95,6 +95,8 @@ func (st *fakeStore) Ceiling() register.Time { return 42 }
 
 func (st *fakeStore) LowerCeiling(context.Context, register.Time) error { return nil }
 
+func (st *fakeStore) HighestBallot(context.Context) (register.Time, error) { return 0, nil }
+
 func (st *fakeStore) RaiseCeiling(_ context.Context, t register.Time) error {
 	st.args = append(st.args, t)
 	return st.err
@@ -311,6 +313,7 @@ func (s *noopStore) Purge(context.Context, key.Key, register.Stamp) error       
 func (s *noopStore) Clear(context.Context, key.Key) error                        { return nil }
 func (s *noopStore) Ceiling() register.Time                                      { return 0 }
 func (*noopStore) LowerCeiling(context.Context, register.Time) error             { return nil }
+func (*noopStore) HighestBallot(context.Context) (register.Time, error)          { return 0, nil }
 func (s *noopStore) RaiseCeiling(context.Context, register.Time) error           { return nil }
 
 type noopKeys struct{ record register.Record }

@@ -98,6 +98,7 @@ const rttSmoothing = 4
 func (s *session) recordPeerState(state *wire.State) {
 	reported := &State{
 		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), Name: state.GetName(),
+		Stored: register.Time(state.GetStored()), Bound: register.Time(state.GetBound()),
 		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
 		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
 	}
@@ -123,6 +124,7 @@ func (p *Peers) state() *wire.State {
 	}
 	return &wire.State{
 		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn(), Wall: wall,
+		Stored: uint64(s.Stored), Bound: uint64(s.Bound),
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
 		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind),
 	}

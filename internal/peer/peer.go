@@ -63,6 +63,8 @@ type State struct {
 	Clock register.Time // time of the node's hybrid logical clock
 	Name  string        // human-readable name of the state
 
+	Stored, Bound register.Time // see replica.ClockReport
+
 	Full        bool            // the node's disk has no room for writes
 	Incomplete  ring.Partitions // see ring.Condition
 	Damaged     ring.Partitions // see ring.Condition

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -67,13 +68,10 @@ func (r *Replica) Wall() time.Time {
 // and above every stamp that this node has generated or received. The call blocks until the durable ceiling lies above
 // the result. Errors: *register.SkewError; those of Unfit, the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
-	if err := r.Unfit(); err != nil {
-		return register.Stamp{}, err
-	}
 	r.markActive()
 	r.mu.Lock()
 	wall := r.wall.now()
-	if err := r.clock.Merge(above, wall); err != nil {
+	if err := cmp.Or(r.Unfit(), r.clock.Merge(above, wall)); err != nil {
 		r.mu.Unlock()
 		return register.Stamp{}, err
 	}
@@ -101,11 +99,7 @@ func (r *Replica) markActive() {
 func (r *Replica) Merge(remote register.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	err := r.clock.Merge(remote, r.wall.now())
-	if err == nil {
-		r.used = max(r.used, remote)
-	}
-	return err
+	return r.clock.Merge(remote, r.wall.now())
 }
 
 // Floor returns the time at or below which this replica refuses all ballots. Tombstones at or below that time may have
@@ -118,9 +112,9 @@ func (r *Replica) Floor() register.Time {
 
 // RaiseFloor raises this replica's floor to another node's floor. The floor is kept only in memory, and a restart sets
 // it to the ceiling. So RaiseFloor first persists a ceiling above the new floor; otherwise a restart could lower the
-// floor. Errors: *register.SkewError; those of the store or ctx.
+// floor. Errors: *register.SkewError; those of Unfit, the store or ctx.
 func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
-	if err := r.Merge(floor); err != nil {
+	if err := cmp.Or(r.Unfit(), r.Merge(floor)); err != nil {
 		return err
 	}
 	if err := r.raiseCeiling(ctx, floor, true); err != nil {

@@ -53,6 +53,8 @@ type Store interface {
 	RaiseCeiling(ctx context.Context, t register.Time) error
 	// LowerCeiling sets the ceiling to t. After a crash, the ceiling may be the old one again.
 	LowerCeiling(ctx context.Context, t register.Time) error
+	// HighestBallot reads all records, and returns the latest time of their ballots.
+	HighestBallot(ctx context.Context) (register.Time, error)
 }
 
 // Events are callbacks that report what a replica does. A nil function is not called. The functions are called on the

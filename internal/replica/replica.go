@@ -73,7 +73,8 @@ type Replica struct {
 	mu       sync.Mutex // guards the fields below; never held during I/O
 	wall     wallClock
 	clock    register.Clock
-	used     register.Time // the latest time that was generated or received since the start
+	used     register.Time // the latest time that was generated, or asked about, since the start
+	stored   register.Time // see ClockReport.Stored
 	acceptor *register.Acceptor
 	turns    map[key.Key]chan struct{} // a channel for each key with waiters; closed when the key's turn is released
 	waiting  int                       // requests that wait for a turn; at most waitingMax
@@ -155,11 +156,8 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if localEpoch := r.epoch(k); m.Epoch != localEpoch {
 		return r.staleAnswer(ctx, localEpoch, m.Epoch), nil
 	}
-	if err := r.Unfit(); err != nil {
+	if err := r.admit(m.Time()); err != nil {
 		return register.Answer{}, refusal(m.Phase, err)
-	}
-	if err := r.Merge(m.Time()); err != nil {
-		return register.Answer{}, err
 	}
 	r.markActive()
 	q := r.acceptor.Begin(string(k), m)
@@ -190,7 +188,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 
 // refusal returns the error for a message that the replica has not begun to process.
 func refusal(phase register.Phase, cause error) error {
-	if phase == register.Accept {
+	if _, skewed := errors.AsType[*register.SkewError](cause); phase == register.Accept && !skewed {
 		return &register.NotWrittenError{Cause: cause}
 	}
 	return cause

@@ -1,6 +1,7 @@
 package replica_test
 
 import (
+	"cmp"
 	"errors"
 	"testing"
 	"time"
@@ -21,7 +22,9 @@ func TestClocksThatAreFarApart(t *testing.T) {
 		name          string
 		wall, ceiling time.Duration // of node 1, when it starts
 		peers         offsets
-		holders       []ring.NodeID // default: all three
+		members       int           // default: three
+		stored        time.Duration // the time of a record at node 1
+		searched      offsets       // the peers that refuse work, with the time of their newest record
 		issued        bool          // the node draws a stamp before the comparison
 		corrected     bool          // the system clock is corrected after the first comparison
 		want          time.Duration // the time of stamps afterwards; -1 if the replica refuses work
@@ -32,10 +35,15 @@ func TestClocksThatAreFarApart(t *testing.T) {
 		{name: "it does not go behind a stamp of this run", ceiling: month, peers: offsets{2: 0, 3: 0}, issued: true, want: -1},
 		{name: "a wrong clock keeps it out", wall: month, peers: offsets{2: 0, 3: 0}, want: -1},
 		{name: "a corrected clock brings it back", wall: month, peers: offsets{2: 0, 3: 0}, corrected: true},
-		{name: "a quorum that was ahead stays there", ceiling: month, peers: offsets{2: month, 3: 0}, want: month},
-		{name: "so does a key's only holder", ceiling: month, peers: offsets{2: 0, 3: 0}, holders: []ring.NodeID{1}, want: month},
+		{name: "a majority that was ahead stays there", ceiling: month, peers: offsets{2: month, 3: 0}, want: month},
+		{name: "it does not go behind a record", ceiling: month, stored: month - time.Second, peers: offsets{2: 0, 3: 0}, want: -1},
+		{name: "nor behind a peer's record", ceiling: month, members: 5, peers: offsets{2: month, 3: 0, 4: 0, 5: 0}, searched: offsets{2: month}, want: -1},
+		{name: "two that were ahead both rewind", ceiling: month, members: 5, peers: offsets{2: month, 3: 0, 4: 0, 5: 0}, searched: offsets{2: 0}},
+		{name: "but only when both have searched", ceiling: month, members: 5, peers: offsets{2: month, 3: 0, 4: 0, 5: 0}, want: -1},
 		{name: "one node that is ahead is not followed", peers: offsets{2: month, 3: 0}},
-		{name: "a quorum that is ahead is followed", peers: offsets{2: month, 3: month}, want: month},
+		{name: "nor are two of five", members: 5, peers: offsets{2: month, 3: month, 4: 0, 5: 0}, searched: offsets{2: 0, 3: 0}},
+		{name: "a record that is ahead is followed", peers: offsets{2: month, 3: 0}, searched: offsets{2: month}, want: month},
+		{name: "a majority that is ahead is followed", peers: offsets{2: month, 3: month}, want: month},
 		{name: "a clock that is far behind does no harm", wall: -month, ceiling: -month, peers: offsets{2: 0, 3: 0}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -44,12 +52,17 @@ func TestClocksThatAreFarApart(t *testing.T) {
 				t.Fatal(err)
 			}
 			r := replica.New(replica.Config{Node: 1, Store: store, Epoch: func(key.Key) uint64 { return 1 }, WallClock: func() time.Time { return wall }})
-			if tc.holders == nil {
-				tc.holders = []ring.NodeID{1, 2, 3}
+			ballot := register.Stamp{Time: at(min(tc.stored, tc.ceiling)), Node: 2}
+			if err := store.Put(t.Context(), "old", 1, register.Record{Kind: register.Tombstone, Ballot: ballot, Version: ballot}); err != nil {
+				t.Fatal(err)
 			}
-			peers := replica.PeerClocks{Times: map[ring.NodeID]register.Time{}, Complete: len(tc.peers) == 2, Table: &ring.Table{Sets: []ring.Set{{Current: tc.holders}}}}
+			peers := replica.PeerClocks{Reports: map[ring.NodeID]replica.ClockReport{}, Members: cmp.Or(tc.members, 3)}
 			for node, d := range tc.peers {
-				peers.Times[node] = at(d)
+				report := replica.ClockReport{Now: at(d)}
+				if newest, ok := tc.searched[node]; ok {
+					report.Stored, report.Bound = at(newest), at(newest)
+				}
+				peers.Reports[node] = report
 			}
 			if tc.issued {
 				if _, err := r.Stamp(t.Context(), 0); err != nil {
@@ -66,7 +79,7 @@ func TestClocksThatAreFarApart(t *testing.T) {
 			}
 
 			stamp, err := r.Stamp(t.Context(), 0)
-			ballot := register.Stamp{Time: at(tc.want + time.Minute), Node: 2}
+			ballot = register.Stamp{Time: at(tc.want + time.Minute), Node: 2}
 			answer, askErr := r.Ask(t.Context(), "k", register.Message{Phase: register.Prepare, Epoch: 1, Ballot: ballot})
 			if tc.want < 0 {
 				if !errors.Is(err, register.ErrClock) || !errors.Is(askErr, register.ErrClock) || store.Ceiling() < at(tc.ceiling) {

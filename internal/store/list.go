@@ -113,3 +113,16 @@ func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry 
 	untrusted := s.m.state.trust.untrustedReason(part, hash, k) != ""
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
+
+// HighestBallot reads all records, and returns the latest time of their ballots. It may miss writes during the call.
+func (s *Store) HighestBallot(ctx context.Context) (highest register.Time, err error) {
+	for part := 0; part < s.cfg.Partitions && err == nil; part++ {
+		err = s.List(ctx, part, func(int) bool { return true }, func(e inventory.Entry) error {
+			if !e.Damaged {
+				highest = max(highest, e.Ballot.Time)
+			}
+			return nil
+		})
+	}
+	return highest, err
+}

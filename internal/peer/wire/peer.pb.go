@@ -598,11 +598,14 @@ type State struct {
 	Full  bool                   `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`    // the node's disk has no room for writes
 	// The partitions that the node holds without having a complete copy, one bit each (ring.Partitions). Older releases
 	// leave this field empty.
-	Incomplete    []byte   `protobuf:"bytes,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
-	Damaged       []byte   `protobuf:"bytes,8,opt,name=damaged,proto3" json:"damaged,omitempty"`                 // the partitions in which the node has damaged keys, in the same form
-	Unreachable   []uint32 `protobuf:"varint,9,rep,packed,name=unreachable,proto3" json:"unreachable,omitempty"` // the members that the node cannot reach
-	Behind        []uint32 `protobuf:"varint,10,rep,packed,name=behind,proto3" json:"behind,omitempty"`          // the members that have yet to receive writes that they missed, from this node
-	Wall          int64    `protobuf:"varint,11,opt,name=wall,proto3" json:"wall,omitempty"`                     // the node's wall clock, in Unix microseconds; older releases leave it 0
+	Incomplete  []byte   `protobuf:"bytes,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Damaged     []byte   `protobuf:"bytes,8,opt,name=damaged,proto3" json:"damaged,omitempty"`                 // the partitions in which the node has damaged keys, in the same form
+	Unreachable []uint32 `protobuf:"varint,9,rep,packed,name=unreachable,proto3" json:"unreachable,omitempty"` // the members that the node cannot reach
+	Behind      []uint32 `protobuf:"varint,10,rep,packed,name=behind,proto3" json:"behind,omitempty"`          // the members that have yet to receive writes that they missed, from this node
+	Wall        int64    `protobuf:"varint,11,opt,name=wall,proto3" json:"wall,omitempty"`                     // the node's wall clock, in Unix microseconds; older releases leave it 0
+	// Set only while the node refuses work because its clock is far ahead (replica.ClockReport).
+	Stored        uint64 `protobuf:"fixed64,12,opt,name=stored,proto3" json:"stored,omitempty"` // the highest ballot of its records
+	Bound         uint64 `protobuf:"fixed64,13,opt,name=bound,proto3" json:"bound,omitempty"`   // the time below which no node may set its clock back
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,6 +713,20 @@ func (x *State) GetBehind() []uint32 {
 func (x *State) GetWall() int64 {
 	if x != nil {
 		return x.Wall
+	}
+	return 0
+}
+
+func (x *State) GetStored() uint64 {
+	if x != nil {
+		return x.Stored
+	}
+	return 0
+}
+
+func (x *State) GetBound() uint64 {
+	if x != nil {
+		return x.Bound
 	}
 	return 0
 }
@@ -2928,7 +2945,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\x8d\x02\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xbb\x02\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -2943,7 +2960,9 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\vunreachable\x18\t \x03(\rR\vunreachable\x12\x16\n" +
 	"\x06behind\x18\n" +
 	" \x03(\rR\x06behind\x12\x12\n" +
-	"\x04wall\x18\v \x01(\x03R\x04wall\"d\n" +
+	"\x04wall\x18\v \x01(\x03R\x04wall\x12\x16\n" +
+	"\x06stored\x18\f \x01(\x06R\x06stored\x12\x14\n" +
+	"\x05bound\x18\r \x01(\x06R\x05bound\"d\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +

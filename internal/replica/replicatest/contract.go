@@ -264,6 +264,12 @@ func (s *suite) testCeiling() {
 	if err := s.store.LowerCeiling(s.Context(), 5); err != nil || s.store.Ceiling() != 5 {
 		s.Errorf("LowerCeiling(5) = %v, and then Ceiling() = %d", err, s.store.Ceiling())
 	}
+	s.put("older", s.record(register.Data, "value"))
+	newest := s.record(register.Tombstone, "")
+	s.put("newest", newest)
+	if t, err := s.store.HighestBallot(s.Context()); err != nil || t != newest.Ballot.Time {
+		s.Errorf("HighestBallot() = %d, %v; want %d", t, err, newest.Ballot.Time)
+	}
 }
 
 func (s *suite) testConcurrent() {

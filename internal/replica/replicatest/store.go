@@ -279,3 +279,13 @@ func (s *Store) LowerCeiling(ctx context.Context, t register.Time) error {
 	s.mu.Unlock()
 	return s.RaiseCeiling(ctx, t)
 }
+
+// HighestBallot implements replica.Store.
+func (s *Store) HighestBallot(context.Context) (highest register.Time, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, c := range s.copies {
+		highest = max(highest, c.record.Ballot.Time)
+	}
+	return highest, nil
+}
