@@ -114,6 +114,7 @@ func DescribeCopy(c *apitypes.Copy, a register.Answer, err error) {
 		c.State = "deleted"
 	case register.Data:
 		c.State, c.Bytes, c.Type = "value", rec.Value.Length, rec.MediaType()
+		c.Expires = rec.Deadline().String()
 	}
 	c.ETag = entityTag(rec.Version)
 	c.Time = rec.Version.Time.Wall().UTC().Format(time.RFC3339)

@@ -65,6 +65,9 @@ func entryOf(v *listing.Value) tarfile.Entry {
 	r := &v.Record
 	e.Size, e.Sum, e.Type = r.Value.Length, r.Value.Sum, r.MediaType()
 	e.ETag, e.Time = entityTag(r.Version), r.Version.Time.Wall()
+	if deadline := r.Deadline(); deadline != 0 {
+		e.Expires = deadline.Time()
+	}
 	for _, f := range r.Metadata {
 		if f.Name == contentEncoding {
 			e.Encoding = f.Value

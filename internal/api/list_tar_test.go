@@ -28,7 +28,7 @@ func archiveConfig(list listFunc) Config {
 	c.Export = func(_ context.Context, keyRequests func() uint64) (*listing.Export, error) {
 		return listing.NewExport(listing.ExportConfig{Cluster: "c1", Activity: keyRequests, Own: func(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 			return register.Record{
-				Kind: register.Data, Metadata: []register.Field{{Name: contentEncoding, Value: "br"}},
+				Kind: register.Data, Metadata: []register.Field{{Name: contentEncoding, Value: "br"}, {Name: "expires", Value: "2000000000123"}},
 				Value: register.Value{Length: int64(len(k)), Sum: xxhash.Sum64String(string(k))},
 			}, keyAsValue{strings.NewReader(string(k))}, nil
 		}}), nil
@@ -43,8 +43,8 @@ func TestArchiveHasStoredMetadataAndTheWarning(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	m, _ := r.Next()
-	if value, err := io.ReadAll(r); err != nil || string(value) != "a.png" || m.Type != "" || m.Encoding != "br" {
-		t.Errorf("%+v holds %q, %v; want the encoding, and no guessed type", m, value, err)
+	if value, err := io.ReadAll(r); err != nil || string(value) != "a.png" || m.Type != "" || m.Encoding != "br" || m.Expires.UnixMilli() != 2000000000123 {
+		t.Errorf("%+v holds %q, %v; want the encoding and the deadline, and no guessed type", m, value, err)
 	}
 	if _, err := r.Next(); err != io.EOF || !r.End.MayLackKeys {
 		t.Errorf("the archive ends with %+v, %v", r.End, err)

@@ -43,6 +43,7 @@ type Job struct {
 type Progress struct {
 	Keys, Bytes atomic.Int64 // exported, stored, found equal, or deleted
 	Skipped     atomic.Int64 // keys that an import found to exist, or a delete found to be gone
+	Expired     atomic.Int64 // keys of a backup that were left out because their deadline has passed
 	Problems    atomic.Int64
 	Done, Total atomic.Int64 // work, in any unit; Total is 0 while it is unknown
 }

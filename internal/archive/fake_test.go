@@ -26,6 +26,7 @@ import (
 type value struct {
 	Data, Type, Encoding string
 	Damaged              bool
+	Expires              time.Time
 }
 
 func (v value) etag() string { return fmt.Sprintf(`"%x"`, xxhash.Sum64String(v.Data)) }
@@ -38,6 +39,8 @@ type fakeCluster struct {
 	id          string
 	keys        map[string]value
 	mayLackKeys bool
+	release     string         // "refuses ttl" or "ignores ttl", as older releases do
+	defaultTTL  time.Duration  // for writes that name none
 	within      []tarfile.Text // what the token may read; nil for all keys
 	// fault is called when a request has taken effect. It returns after how many bytes the response is cut, or -1.
 	fault func(r *http.Request, length int) int
@@ -75,6 +78,9 @@ func (c *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.list(&out, r)
 	} else {
 		status = c.serveKey(&out, r, string(body))
+		if !c.keys[r.URL.Path[1:]].Expires.IsZero() {
+			w.Header().Set(apitypes.TTLHeader, "1")
+		}
 	}
 	cut := -1
 	if c.fault != nil {
@@ -96,10 +102,13 @@ func (c *fakeCluster) serveKey(out io.Writer, r *http.Request, body string) int 
 	k := r.URL.Path[1:]
 	old, exists := c.keys[k]
 	switch match := r.Header.Get("If-Match"); {
+	case c.release == "refuses ttl" && r.URL.RawQuery != "":
+		fmt.Fprintf(out, `{"error":"?%s is not part of the key; nothing was done"}`, r.URL.RawQuery)
+		return http.StatusBadRequest
 	case r.Header.Get("If-None-Match") == "*" && exists, match != "" && (!exists || match != old.etag()):
 		return http.StatusPreconditionFailed
 	case r.Method == http.MethodPut:
-		c.keys[k] = value{Data: body, Type: r.Header.Get("Content-Type"), Encoding: r.Header.Get("Content-Encoding")}
+		c.keys[k] = value{Data: body, Type: r.Header.Get("Content-Type"), Encoding: r.Header.Get("Content-Encoding"), Expires: c.deadline(r)}
 	case r.Method == http.MethodDelete:
 		delete(c.keys, k)
 	case !exists:
@@ -108,6 +117,17 @@ func (c *fakeCluster) serveKey(out io.Writer, r *http.Request, body string) int 
 		io.WriteString(out, old.Data)
 	}
 	return http.StatusOK
+}
+
+func (c *fakeCluster) deadline(r *http.Request) time.Time {
+	ttl := c.defaultTTL
+	if text := r.URL.Query().Get("ttl"); text != "" && c.release != "ignores ttl" {
+		ttl, _ = time.ParseDuration(text) // 0 for never
+	}
+	if ttl == 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(ttl)
 }
 
 func (c *fakeCluster) list(out io.Writer, r *http.Request) {
@@ -127,7 +147,7 @@ func (c *fakeCluster) list(out io.Writer, r *http.Request) {
 	for _, k := range keys {
 		v := c.keys[k]
 		_ = w.Add(tarfile.Entry{ // a buffer does not fail
-			Key: k, Size: int64(len(v.Data)), Sum: xxhash.Sum64String(v.Data), Type: v.Type, Encoding: v.Encoding, Damaged: v.Damaged, Time: time.Unix(1e9, 0),
+			Key: k, Size: int64(len(v.Data)), Sum: xxhash.Sum64String(v.Data), Type: v.Type, Encoding: v.Encoding, Damaged: v.Damaged, Expires: v.Expires, Time: time.Unix(1e9, 0),
 		}, strings.NewReader(v.Data))
 	}
 	_ = w.Close(c.mayLackKeys)

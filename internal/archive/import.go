@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
@@ -53,8 +54,9 @@ const notImported = "not imported: "
 
 type importer struct {
 	*Job
-	overwrite bool
-	long      chan struct{} // a slot for each long value
+	overwrite  bool
+	refusesTTL atomic.Bool   // the cluster's release has no keys that expire
+	long       chan struct{} // a slot for each long value
 }
 
 // admit waits until a value of this size may be spooled.
@@ -76,10 +78,7 @@ func (im *importer) store(ctx context.Context, e tarfile.Entry, value *spool) er
 	attempts := 0
 	err = im.Pool.Retry(ctx, func(c client.Client, progressed func()) error {
 		attempts++
-		resp, err := c.Call(ctx, client.Request{Method: http.MethodPut, Path: client.KeyPath(e.Key), Header: header, Body: value.reader(), Size: value.size})
-		if err == nil {
-			return resp.Body.Close()
-		}
+		err := im.put(ctx, c, &e, header, value)
 		if client.StatusOf(err) == http.StatusPreconditionFailed {
 			progressed()
 		}
@@ -89,6 +88,10 @@ func (im *importer) store(ctx context.Context, e tarfile.Entry, value *spool) er
 	switch {
 	case err == nil, exists && attempts > 1 && im.holds(ctx, e.Key, value): // an earlier attempt has stored it
 		im.count(value.size)
+	case err == errExpired:
+		im.Progress.Expired.Add(1)
+	case err == errDeadlineIgnored:
+		im.problem(e.Key, err.Error())
 	case exists:
 		im.Progress.Skipped.Add(1)
 	case isUnfit(err):

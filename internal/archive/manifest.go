@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 )
@@ -27,6 +28,7 @@ type manifestLine struct {
 	Type     tarfile.Text   `json:"type,omitempty"`
 	Encoding tarfile.Text   `json:"encoding,omitempty"`
 	ETag     string         `json:"etag,omitempty"`
+	Expires  time.Time      `json:"expires,omitzero"`
 	Damaged  bool           `json:"damaged,omitempty"`
 }
 
@@ -36,7 +38,7 @@ func lineOf(e *tarfile.Entry, file string) manifestLine {
 	}
 	return manifestLine{
 		Key: tarfile.Text(e.Key), File: file, Size: e.Size, Sum: tarfile.FormatSum(e.Sum),
-		Type: tarfile.Text(e.Type), Encoding: tarfile.Text(e.Encoding), ETag: e.ETag, Damaged: e.Damaged,
+		Type: tarfile.Text(e.Type), Encoding: tarfile.Text(e.Encoding), ETag: e.ETag, Expires: e.Expires, Damaged: e.Damaged,
 	}
 }
 
@@ -59,7 +61,7 @@ func readManifest(in io.Reader, visit func(e tarfile.Entry, file string) error) 
 		default:
 			e := tarfile.Entry{
 				Key: string(line.Key), Size: line.Size, Exported: true,
-				Type: string(line.Type), Encoding: string(line.Encoding), ETag: line.ETag, Damaged: line.Damaged,
+				Type: string(line.Type), Encoding: string(line.Encoding), ETag: line.ETag, Expires: line.Expires, Damaged: line.Damaged,
 			}
 			e.Sum, _ = strconv.ParseUint(line.Sum, 16, 64) // the tally shows a wrong one
 			tally.Add(&e)

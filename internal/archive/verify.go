@@ -111,9 +111,12 @@ func (c *comparison) advance() (err error) {
 
 func (c *comparison) passMissing(passed func(k string) bool) error {
 	for c.head != nil && passed(c.head.Key) {
-		if isWithin(c.readable, c.head.Key) {
+		switch {
+		case hasExpired(c.head):
+			c.Progress.Expired.Add(1)
+		case isWithin(c.readable, c.head.Key):
 			c.problem(c.head.Key, "only in the backup")
-		} else {
+		default:
 			c.problem(c.head.Key, "not compared: the token may not read it")
 		}
 		if err := c.advance(); err != nil {
@@ -132,7 +135,7 @@ func (c *comparison) compare(stored tarfile.Entry, value io.Reader) error {
 	}
 	saved := c.head
 	if saved == nil || saved.Key != stored.Key {
-		if isWithin(c.Within, strings.TrimPrefix(stored.Key, c.Into)) {
+		if isWithin(c.Within, strings.TrimPrefix(stored.Key, c.Into)) && !hasExpired(&stored) {
 			c.problem(stored.Key, "only in the cluster")
 		}
 		return nil
@@ -146,6 +149,8 @@ func (c *comparison) compare(stored tarfile.Entry, value io.Reader) error {
 		c.problem(stored.Key, fmt.Sprintf("the type is %q in the cluster, but %q in the backup", stored.Type, saved.Type))
 	case saved.Exported && stored.Encoding != saved.Encoding:
 		c.problem(stored.Key, fmt.Sprintf("the encoding is %q in the cluster, but %q in the backup", stored.Encoding, saved.Encoding))
+	case saved.Exported && stored.Expires.Sub(saved.Expires).Abs() > deadlineTolerance:
+		c.problem(stored.Key, fmt.Sprintf("it expires %s in the cluster, but %s in the backup", whenExpires(&stored), whenExpires(saved)))
 	default:
 		c.count(stored.Size)
 	}

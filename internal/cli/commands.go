@@ -36,7 +36,7 @@ func commandGroups() []commandGroup {
 				summary: "list keys, like the files of a folder",
 				details: "A key with unprintable characters is shown in quotes, with backslash escapes.",
 				flags: []config.Flag{
-					{Name: "l", Description: "also show size, time and type"},
+					{Name: "l", Description: "also show size, time, deadline and type"},
 					{Name: "r", Description: "show all keys, instead of folding them at the next slash"},
 				},
 			},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
@@ -27,20 +28,38 @@ func explain(ctx context.Context, in *invocation) error {
 	}
 	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring at epoch %d.\n\n", printable(key), placement.Partition, placement.Epoch)
 	table := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NODE\tCOPY\tBYTES\tTYPE\tWRITTEN\tETAG")
+	expires := slices.ContainsFunc(placement.Copies, func(c apitypes.Copy) bool { return c.Expires != "" })
+	times := "WRITTEN"
+	if expires {
+		times += "\tEXPIRES"
+	}
+	fmt.Fprintf(table, "NODE\tCOPY\tBYTES\tTYPE\t%s\tETAG\n", times)
 	for _, c := range placement.Copies {
 		size := "-"
 		if c.State == "value" {
 			size = fmt.Sprint(c.Bytes)
 		}
+		if times = cmp.Or(c.Time, "-"); expires {
+			times += "\t" + showTime(c.Expires)
+		}
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", printable(c.Node), c.State, size,
-			printable(cmp.Or(c.Type, "-")), cmp.Or(c.Time, "-"), printable(cmp.Or(c.ETag, c.Reason, "-")))
+			printable(cmp.Or(c.Type, "-")), times, printable(cmp.Or(c.ETag, c.Reason, "-")))
 	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "\n%s%s\n", summarizeCopies(placement.Copies), keyHint(key, placement.Copies))
+	fmt.Fprintf(stdout, "\n%s%s%s\n", summarizeCopies(placement.Copies), deadlineNote(placement.Copies), keyHint(key, placement.Copies))
 	return nil
+}
+
+// deadlineNote says if a copy is past its deadline. Otherwise it returns "".
+func deadlineNote(copies []apitypes.Copy) string {
+	for _, c := range copies {
+		if t, err := time.Parse(time.RFC3339, c.Expires); err == nil && t.Before(time.Now()) {
+			return " By this machine's clock a deadline has passed: the next read or the sweep deletes that value."
+		}
+	}
+	return ""
 }
 
 // keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It does so only

@@ -17,6 +17,8 @@ func TestExplainInterpretsTheCopies(t *testing.T) {
 		{copyJSON("value", "2") + "," + copyJSON("value", "1") + "," + copyJSON("value", "2"), "The copies differ"},
 		{copyJSON("value", "1") + "," + copyJSON("value", "1") + "," + copyJSON("unknown", ""), "2 of 3 copies are available"},
 		{copyJSON("value", "1") + "," + copyJSON("damaged", "") + "," + copyJSON("unknown", ""), "cannot be served"},
+		{`{"node":"n","state":"value","etag":"1","expires":"2999-01-02T03:04:05.678Z"}`, "2999-01-02T03:04:05Z  1\n\nAll copies are the same.\n"},
+		{`{"node":"n","state":"value","etag":"1","expires":"2001-01-02T03:04:05.678Z"}`, "a deadline has passed"},
 	} {
 		port := startFakeNode(t, map[string]string{"/_nodes/a%2F%3F%20b?copies=true": `{"partition":311,"epoch":4,"copies":[` + tc.copies + `]}`})
 		code, stdout, errs := runCommand(t, port, "explain", "a/? b")

@@ -70,6 +70,9 @@ func (j *job) run(ctx context.Context, in *invocation, work func(context.Context
 // finish prints the job's last line. If there were problems, it adds how many, and the command fails.
 func (j *job) finish(line, problem string) error {
 	problems := j.Progress.Problems.Load()
+	if expired := j.Progress.Expired.Load(); expired > 0 {
+		line += "; left out " + countOf(expired, "key") + " that had expired"
+	}
 	if j.Within != nil {
 		line += fmt.Sprintf("; the export's token could read only keys that begin with %q", j.Within)
 	}

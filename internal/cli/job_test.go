@@ -35,7 +35,7 @@ func TestCommandsOnManyKeysInAScript(t *testing.T) {
 		if r.URL.Query().Get("prefix") == "a" {
 			w.Header().Set(apitypes.ListWarningHeader, "lost")
 		}
-		io.WriteString(w, `{"keys":[{"path":"a%1B","size":2048,"content_type":"text/\u001b","written":"2030-01-02T03:04:05Z"}`)
+		io.WriteString(w, `{"keys":[{"path":"a%1B","size":2048,"content_type":"text/\u001b","written":"2030-01-02T03:04:05Z","expires":"2031-01-02T03:04:05.678Z"}`)
 		if r.URL.Query().Get("delimiter") == "/" {
 			io.WriteString(w, `,{"path":"ab/","folder":true}`)
 		}
@@ -48,7 +48,7 @@ func TestCommandsOnManyKeysInAScript(t *testing.T) {
 		stdout, stderr string
 	}{
 		{"ls", 0, `"a\x1b" ab/`, ""},
-		{"ls -r -l", 0, `2048 2030-01-02T03:04:05Z text/ "a\x1b"`, ""},
+		{"ls -r -l", 0, `2048 2030-01-02T03:04:05Z 2031-01-02T03:04:05Z text/ "a\x1b"`, ""},
 		{"ls -r a", 1, `"a\x1b"`, "keys may be missing"},
 		{"delete -all", 1, "", "would delete 1 key (2 KiB) in the whole cluster; nothing was deleted: add -yes"},
 		{"delete -prefix b -yes", 1, "", "lacks the prefix; nothing was deleted"},

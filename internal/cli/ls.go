@@ -51,14 +51,11 @@ func ls(ctx context.Context, in *invocation) error {
 	return err
 }
 
-// details returns the columns of ls -l: size, time and type. Their widths are fixed, because the list is streamed.
+// details returns the columns of ls -l: size, time, deadline and type. Their widths are fixed, because the list is streamed.
 func details(e apitypes.ListEntry) string {
-	size, written, mediaType := "-", "-", cmp.Or(e.Type, "-")
+	size, mediaType := "-", cmp.Or(e.Type, "-")
 	if e.Size != nil {
 		size = fmt.Sprint(*e.Size)
-	}
-	if t, err := time.Parse(time.RFC3339, e.Time); err == nil {
-		written = t.UTC().Format(time.RFC3339)
 	}
 	switch {
 	case e.Folder:
@@ -66,5 +63,14 @@ func details(e apitypes.ListEntry) string {
 	case e.Damaged:
 		mediaType = "(damaged)"
 	}
-	return fmt.Sprintf("%10s  %-20s  %-24s  ", size, written, strings.ReplaceAll(printable(mediaType), " ", ""))
+	return fmt.Sprintf("%10s  %-20s  %-20s  %-24s  ", size, showTime(e.Time), showTime(e.Expires), strings.ReplaceAll(printable(mediaType), " ", ""))
+}
+
+// showTime returns a node's time in UTC and to the second, or "-" if there is none.
+func showTime(text string) string {
+	t, err := time.Parse(time.RFC3339, text)
+	if err != nil {
+		return "-"
+	}
+	return t.UTC().Format(time.RFC3339)
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/cespare/xxhash/v2"
 )
@@ -75,10 +76,14 @@ func NewReader(source io.Reader) (r *Reader, err error) {
 
 // Check returns an error unless this release can read the backup.
 func (b *Begin) Check() error {
-	if b.Format < 1 || b.Format > Format {
-		return fmt.Errorf("the backup has format %d, but this release reads only format %d: use a newer estorajed", b.Format, Format)
+	if b.Format < firstFormat || b.Format > Format {
+		return errNewerFormat(b.Format)
 	}
 	return nil
+}
+
+func errNewerFormat(format int) error {
+	return fmt.Errorf("the backup has format %d, but this release reads only formats up to %d: use a newer estorajed", format, Format)
 }
 
 // Next moves to the next member, and skips folders. It returns io.EOF only if the archive was complete.
@@ -137,6 +142,7 @@ func (r *Reader) exported(h *tar.Header) (Member, error) {
 		Key: h.Name, Size: h.Size, Time: h.ModTime, Exported: true,
 		Type: records[recordType], Encoding: records[recordEncoding], ETag: records[recordETag], Damaged: records[recordDamaged] != "",
 	}
+	e.Expires, _ = time.Parse(time.RFC3339, records[recordExpires]) // the checksum shows a wrong one
 	var sumErr, keyErr error
 	e.Sum, sumErr = strconv.ParseUint(records[recordSum], 16, 64)
 	if escaped, found := records[recordKey]; found {

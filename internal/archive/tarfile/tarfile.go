@@ -1,7 +1,7 @@
 // Package tarfile is the format of a backup: a PAX tar file that ordinary tar unpacks.
 //
-// The first member is _estorajed/begin. The keys follow in ascending order, each with its type, encoding and checksums in
-// extended attributes. The last member is _estorajed/end, with the number of keys and a hash over them. tar accepts an
+// The first member is _estorajed/begin. The keys follow in ascending order, each with its type, encoding, deadline and
+// checksums in extended attributes. The last member is _estorajed/end, with the number of keys and a hash over them. tar accepts an
 // archive that is cut between two members, so only that last member proves that a backup is complete.
 //
 // A node and the command export both write this format. The Reader also takes archives that tar has made.
@@ -23,8 +23,15 @@ import (
 // MediaType is what a client accepts to get a list as an archive.
 const MediaType = "application/x-tar"
 
-// Format is the version of the format that this release writes, and the highest that it reads.
-const Format = 1
+// Format is the highest version of the format that this release reads.
+//
+// Format 2 adds deadlines. A backup is streamed, so its begin cannot know of them: it always names format 1, and the end
+// names format 2 if a key had a deadline. That key's checksum covers the deadline, so a reader of format 1 refuses the
+// backup instead of keeping the key for good.
+const (
+	Format      = 2
+	firstFormat = 1
+)
 
 // The members that are no keys lie in OwnFolder. No key begins with an underscore, so their names cannot collide.
 const (
@@ -41,6 +48,7 @@ const (
 	recordType     = recordPrefix + "type"
 	recordEncoding = recordPrefix + "encoding"
 	recordETag     = recordPrefix + "etag"
+	recordExpires  = recordPrefix + "expires"
 	recordSum      = recordPrefix + "xxh64"
 	recordDamaged  = recordPrefix + "damaged"
 	recordCheck    = recordPrefix + "check" // tar's own checksum covers neither these records nor a long name
@@ -60,8 +68,9 @@ type Entry struct {
 	Exported       bool // an export made the entry, so the fields below are known
 	Type, Encoding string
 	ETag           string
-	Sum            uint64 // xxhash64 of the value
-	Damaged        bool   // the cluster had no intact copy, so the backup has only the key's name
+	Expires        time.Time // zero if the key never expires
+	Sum            uint64    // xxhash64 of the value
+	Damaged        bool      // the cluster had no intact copy, so the backup has only the key's name
 }
 
 // Begin is the content of the first member.
@@ -76,6 +85,7 @@ type Begin struct {
 
 // End is the content of the last member.
 type End struct {
+	Format      int    `json:"format,omitempty"` // set if the keys need a higher format than the begin names
 	Keys        int64  `json:"keys"`
 	Hash        string `json:"sha256"`
 	MayLackKeys bool   `json:"may_lack_keys,omitempty"` // see apitypes.ListWarningHeader
@@ -91,12 +101,16 @@ func (e *Entry) appendFields(b []byte) []byte {
 	if e.Damaged {
 		return append(b, 1)
 	}
+	if !e.Expires.IsZero() {
+		return binary.LittleEndian.AppendUint64(append(b, 2), uint64(e.Expires.UnixMilli()))
+	}
 	return append(b, 0)
 }
 
 // A Tally counts and hashes entries, for the End. The zero value is ready for use.
 type Tally struct {
 	keys   int64
+	format int
 	hash   hash.Hash
 	fields []byte
 }
@@ -107,6 +121,9 @@ func (t *Tally) Add(e *Entry) uint64 {
 		t.hash = sha256.New()
 	}
 	t.keys++
+	if !e.Expires.IsZero() {
+		t.format = Format
+	}
 	t.fields = e.appendFields(t.fields[:0])
 	t.hash.Write(t.fields)
 	return xxhash.Sum64(t.fields)
@@ -117,12 +134,14 @@ func (t *Tally) End(mayLackKeys bool) End {
 	if t.hash == nil {
 		t.hash = sha256.New()
 	}
-	return End{Keys: t.keys, Hash: hex.EncodeToString(t.hash.Sum(nil)), MayLackKeys: mayLackKeys}
+	return End{Format: t.format, Keys: t.keys, Hash: hex.EncodeToString(t.hash.Sum(nil)), MayLackKeys: mayLackKeys}
 }
 
 // Check returns an error unless the entries added so far are those that end describes.
 func (t *Tally) Check(end End) error {
 	switch got := t.End(end.MayLackKeys); {
+	case end.Format > Format:
+		return errNewerFormat(end.Format)
 	case got.Keys != end.Keys:
 		return fmt.Errorf("it holds %d keys, but was written with %d", got.Keys, end.Keys)
 	case got.Hash != end.Hash:

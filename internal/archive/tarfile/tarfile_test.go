@@ -45,6 +45,9 @@ func randomValues(seed uint64, n int) (all []stored) {
 			s.Value = strings.Repeat(string(rune(rng.IntN(2))), []int{0, 1, 511, 512, 1024, 1500}[rng.IntN(6)]) // zeros look like an end
 			s.Size, s.Sum, s.ETag = int64(len(s.Value)), xxhash.Sum64String(s.Value), `"1-1"`
 			s.Type, s.Encoding = []string{"", "text/x; a=\"\xe9=\""}[rng.IntN(2)], []string{"", "gzip"}[rng.IntN(2)]
+			if len(k)%3 == 0 {
+				s.Expires = time.UnixMilli(2e12 + int64(len(k))).UTC()
+			}
 		}
 		all = append(all, s)
 	}
@@ -133,6 +136,24 @@ func TestAnyKeysRoundTrip(t *testing.T) {
 			if got, err := read(input); err != nil || !cmp.Equal(got, want) {
 				t.Fatalf("seed %d: %v\n%s", seed, err, cmp.Diff(want, got))
 			}
+		}
+	}
+}
+
+// A reader of format 1 ignores the deadline's record. It must then refuse the key, and not keep it for good.
+func TestOnlyDeadlinesNeedFormatTwo(t *testing.T) {
+	for expires, want := range map[time.Time]int{{}: 0, time.Unix(2e9, 0): 2} {
+		archive := write(t, []stored{{Entry: Entry{Key: "k", Sum: xxhash.Sum64(nil), Expires: expires}}})
+		r, err := NewReader(bytes.NewReader(archive))
+		must(t, err)
+		for err == nil {
+			_, err = r.Next()
+		}
+		if err != io.EOF || r.Begin.Format != 1 || r.End.Format != want {
+			t.Errorf("deadline %v: formats %d and %d, %v", expires, r.Begin.Format, r.End.Format, err)
+		}
+		if all, err := read(bytes.ReplaceAll(archive, []byte(".expires="), []byte(".unknown="))); (err != nil) != (want == 2) || err != nil && len(all) > 0 {
+			t.Errorf("deadline %v, without its record: %v, %v", expires, all, err)
 		}
 	}
 }

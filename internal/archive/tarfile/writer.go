@@ -25,7 +25,7 @@ type Writer struct {
 
 // NewWriter writes the begin of an archive.
 func NewWriter(out io.Writer, begin Begin) (*Writer, error) {
-	begin.Format, begin.Time = Format, begin.Time.UTC().Truncate(time.Second)
+	begin.Format, begin.Time = firstFormat, begin.Time.UTC().Truncate(time.Second)
 	w := &Writer{out: bufio.NewWriterSize(out, bufferBytes), began: begin.Time, buffer: make([]byte, bufferBytes)}
 	w.tar = tar.NewWriter(w.out)
 	return w, w.writeMarker(BeginName, begin)
@@ -38,6 +38,9 @@ func (w *Writer) Add(e Entry, value io.Reader) error {
 		if r[1] != "" {
 			records[r[0]] = r[1]
 		}
+	}
+	if !e.Expires.IsZero() {
+		records[recordExpires] = e.Expires.UTC().Format(time.RFC3339Nano)
 	}
 	var name string
 	if e.Damaged { // an empty file under the key's own name would pass for the value

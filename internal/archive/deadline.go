@@ -1,0 +1,76 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/client"
+)
+
+// deadlineTolerance is how far two deadlines may be apart and still count as equal. An import sends the time left, so
+// its requests' delay and the clocks' difference move the deadline.
+const deadlineTolerance = time.Minute
+
+// The range of ?ttl.
+const (
+	ttlMin = time.Second
+	ttlMax = 36500 * 24 * time.Hour
+)
+
+var (
+	errExpired         = errors.New("its deadline has passed")
+	errDeadlineIgnored = errors.New("it was stored without its deadline: upgrade all nodes, and import again with -overwrite")
+	errNoExpiry        = errors.New("it has a deadline, but the node's release has no keys that expire: upgrade all nodes")
+)
+
+// put sends one attempt to store a key, with the time that it has left. An exported key without a deadline is sent
+// with "never", so that no rule of the cluster gives it one. Ordinary files get the cluster's rules.
+func (im *importer) put(ctx context.Context, c client.Client, e *tarfile.Entry, header http.Header, value *spool) error {
+	r := client.Request{Method: http.MethodPut, Path: client.KeyPath(e.Key), Header: header, Body: value.reader(), Size: value.size}
+	expires := !e.Expires.IsZero()
+	switch {
+	case hasExpired(e):
+		return errExpired
+	case expires:
+		left := min(max(time.Until(e.Expires)+time.Millisecond, ttlMin), ttlMax)
+		r.Query = url.Values{"ttl": {fmt.Sprintf("%.3fs", left.Seconds())}}
+	case e.Exported && !im.refusesTTL.Load():
+		r.Query = url.Values{"ttl": {"never"}}
+	}
+	resp, err := c.Call(ctx, r)
+	switch {
+	case err == nil && expires && resp.Header.Get(apitypes.TTLHeader) == "":
+		resp.Body.Close()
+		return errDeadlineIgnored
+	case err == nil:
+		return resp.Body.Close()
+	case r.Query == nil || !isQueryRefused(err):
+		return err
+	case expires:
+		return errNoExpiry
+	}
+	im.refusesTTL.Store(true)
+	return im.put(ctx, c, e, header, value)
+}
+
+// isQueryRefused reports whether err is the answer of a release that does not know ?ttl.
+func isQueryRefused(err error) bool {
+	refusal, ok := errors.AsType[*client.StatusError](err)
+	return ok && refusal.Status == http.StatusBadRequest && strings.HasPrefix(refusal.Message, "?ttl=")
+}
+
+func hasExpired(e *tarfile.Entry) bool { return !e.Expires.IsZero() && !time.Now().Before(e.Expires) }
+
+func whenExpires(e *tarfile.Entry) string {
+	if e.Expires.IsZero() {
+		return "never"
+	}
+	return "at " + e.Expires.UTC().Format(time.RFC3339)
+}
