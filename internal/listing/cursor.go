@@ -24,7 +24,7 @@ type Cursor struct {
 
 // NewCursor returns the cursor at the start of a list.
 func NewCursor(q Query) *Cursor {
-	c := &Cursor{query: q, ranges: q.ranges(), left: q.Limit, batch: 1}
+	c := &Cursor{query: q, ranges: q.Ranges(), left: q.Limit, batch: 1}
 	if q.Limit <= 0 {
 		c.left = math.MaxInt
 	}
@@ -38,10 +38,10 @@ func NewCursor(q Query) *Cursor {
 }
 
 // IsEmpty reports whether no key can have both the Prefix and one of the prefixes in Within.
-func (q Query) IsEmpty() bool { return len(q.ranges()) == 0 }
+func (q Query) IsEmpty() bool { return len(q.Ranges()) == 0 }
 
-// ranges returns the fewest prefixes that cover the keys of the query, sorted.
-func (q Query) ranges() (ranges []string) {
+// Ranges returns the fewest prefixes that cover the keys of the query, sorted.
+func (q Query) Ranges() (ranges []string) {
 	if q.Within == nil {
 		return []string{q.Prefix}
 	}
