@@ -48,15 +48,16 @@ func layers() map[string][]string {
 		"replica":     {"key", "ring", "register", "inventory", "store/hang"},
 		"listing":     {"key", "ring", "register", "inventory"},
 		"expiry":      {"key", "ring", "register", "inventory"},
+		"watch":       {"key", "ring", "register", "inventory", "listing"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory"},
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {},
-		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "expiry", "listing", "security", "api/httpconn"},
+		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "expiry", "listing", "watch", "security", "api/httpconn"},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
-		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "repair", "rebalance", "api", "telemetry"},
+		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "watch", "repair", "rebalance", "api", "telemetry"},
 		"node":         {anyPackage},
 		// entry: the command line
 		"client":  {"api/apitypes"},

@@ -50,6 +50,7 @@ const (
 	Kind_DIGESTS Kind = 8  // get hashes that summarize the receiver's copies
 	Kind_LIST    Kind = 9  // list the receiver's copies, key by key
 	Kind_SCAN    Kind = 10 // read a range of the receiver's index, in key order; sent only to nodes whose Hello announces it
+	Kind_FEED    Kind = 11 // get notices of the records that the receiver has stored; held for a moment if there are none
 )
 
 // Enum value maps for Kind.
@@ -66,6 +67,7 @@ var (
 		8:  "DIGESTS",
 		9:  "LIST",
 		10: "SCAN",
+		11: "FEED",
 	}
 	Kind_value = map[string]int32{
 		"NONE":    0,
@@ -79,6 +81,7 @@ var (
 		"DIGESTS": 8,
 		"LIST":    9,
 		"SCAN":    10,
+		"FEED":    11,
 	}
 )
 
@@ -198,7 +201,7 @@ func (x Fault_Code) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Fault_Code.Descriptor instead.
 func (Fault_Code) EnumDescriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{30, 0}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{31, 0}
 }
 
 // A Hello is the handshake message. It identifies the sender and the intended receiver.
@@ -876,6 +879,7 @@ type Envelope struct {
 	Entries       *Entries               `protobuf:"bytes,17,opt,name=entries,proto3" json:"entries,omitempty"`                                  // answers LIST
 	ScanRequest   *ScanRequest           `protobuf:"bytes,19,opt,name=scan_request,json=scanRequest,proto3" json:"scan_request,omitempty"`       // set in a SCAN request
 	ScanAnswer    *ScanAnswer            `protobuf:"bytes,20,opt,name=scan_answer,json=scanAnswer,proto3" json:"scan_answer,omitempty"`          // answers SCAN
+	Feed          *Feed                  `protobuf:"bytes,21,opt,name=feed,proto3" json:"feed,omitempty"`                                        // set in a FEED request, and in its answer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1050,6 +1054,107 @@ func (x *Envelope) GetScanAnswer() *ScanAnswer {
 	return nil
 }
 
+func (x *Envelope) GetFeed() *Feed {
+	if x != nil {
+		return x.Feed
+	}
+	return nil
+}
+
+// A Feed names a position in the responder's feed (inventory.FeedPosition). In an answer it also holds the notices that
+// lead up to that position (inventory.FeedPage). Fields 5 to 7 have one element for each notice.
+type Feed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	Gap           bool                   `protobuf:"varint,3,opt,name=gap,proto3" json:"gap,omitempty"`  // the feed does not have the requested position
+	Keys          []byte                 `protobuf:"bytes,4,opt,name=keys,proto3" json:"keys,omitempty"` // all keys, one after the other
+	KeyLengths    []uint32               `protobuf:"varint,5,rep,packed,name=key_lengths,json=keyLengths,proto3" json:"key_lengths,omitempty"`
+	VersionTimes  []uint64               `protobuf:"fixed64,6,rep,packed,name=version_times,json=versionTimes,proto3" json:"version_times,omitempty"` // the version is zero for a tombstone
+	VersionNodes  []uint32               `protobuf:"varint,7,rep,packed,name=version_nodes,json=versionNodes,proto3" json:"version_nodes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Feed) Reset() {
+	*x = Feed{}
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Feed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Feed) ProtoMessage() {}
+
+func (x *Feed) ProtoReflect() protoreflect.Message {
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Feed.ProtoReflect.Descriptor instead.
+func (*Feed) Descriptor() ([]byte, []int) {
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Feed) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *Feed) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *Feed) GetGap() bool {
+	if x != nil {
+		return x.Gap
+	}
+	return false
+}
+
+func (x *Feed) GetKeys() []byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *Feed) GetKeyLengths() []uint32 {
+	if x != nil {
+		return x.KeyLengths
+	}
+	return nil
+}
+
+func (x *Feed) GetVersionTimes() []uint64 {
+	if x != nil {
+		return x.VersionTimes
+	}
+	return nil
+}
+
+func (x *Feed) GetVersionNodes() []uint32 {
+	if x != nil {
+		return x.VersionNodes
+	}
+	return nil
+}
+
 // A ScanRequest asks for the entries of the responder's index, in key order (inventory.ScanRequest).
 type ScanRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1064,7 +1169,7 @@ type ScanRequest struct {
 
 func (x *ScanRequest) Reset() {
 	*x = ScanRequest{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1181,7 @@ func (x *ScanRequest) String() string {
 func (*ScanRequest) ProtoMessage() {}
 
 func (x *ScanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[9]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1194,7 @@ func (x *ScanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRequest.ProtoReflect.Descriptor instead.
 func (*ScanRequest) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{9}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ScanRequest) GetEpoch() uint64 {
@@ -1152,7 +1257,7 @@ type ScanAnswer struct {
 
 func (x *ScanAnswer) Reset() {
 	*x = ScanAnswer{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1164,7 +1269,7 @@ func (x *ScanAnswer) String() string {
 func (*ScanAnswer) ProtoMessage() {}
 
 func (x *ScanAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[10]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1177,7 +1282,7 @@ func (x *ScanAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanAnswer.ProtoReflect.Descriptor instead.
 func (*ScanAnswer) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{10}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ScanAnswer) GetEpoch() uint64 {
@@ -1301,7 +1406,7 @@ type Inquiry struct {
 
 func (x *Inquiry) Reset() {
 	*x = Inquiry{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1418,7 @@ func (x *Inquiry) String() string {
 func (*Inquiry) ProtoMessage() {}
 
 func (x *Inquiry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[11]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1431,7 @@ func (x *Inquiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inquiry.ProtoReflect.Descriptor instead.
 func (*Inquiry) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{11}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Inquiry) GetEpoch() uint64 {
@@ -1371,7 +1476,7 @@ type Digests struct {
 
 func (x *Digests) Reset() {
 	*x = Digests{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1383,7 +1488,7 @@ func (x *Digests) String() string {
 func (*Digests) ProtoMessage() {}
 
 func (x *Digests) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[12]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1396,7 +1501,7 @@ func (x *Digests) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digests.ProtoReflect.Descriptor instead.
 func (*Digests) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{12}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Digests) GetEpoch() uint64 {
@@ -1475,7 +1580,7 @@ type Move struct {
 
 func (x *Move) Reset() {
 	*x = Move{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1487,7 +1592,7 @@ func (x *Move) String() string {
 func (*Move) ProtoMessage() {}
 
 func (x *Move) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[13]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1500,7 +1605,7 @@ func (x *Move) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Move.ProtoReflect.Descriptor instead.
 func (*Move) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{13}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Move) GetPartition() uint32 {
@@ -1546,7 +1651,7 @@ type Listing struct {
 
 func (x *Listing) Reset() {
 	*x = Listing{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1663,7 @@ func (x *Listing) String() string {
 func (*Listing) ProtoMessage() {}
 
 func (x *Listing) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[14]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1676,7 @@ func (x *Listing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Listing.ProtoReflect.Descriptor instead.
 func (*Listing) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{14}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Listing) GetEpoch() uint64 {
@@ -1625,7 +1730,7 @@ type Entries struct {
 
 func (x *Entries) Reset() {
 	*x = Entries{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1742,7 @@ func (x *Entries) String() string {
 func (*Entries) ProtoMessage() {}
 
 func (x *Entries) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[15]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1755,7 @@ func (x *Entries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entries.ProtoReflect.Descriptor instead.
 func (*Entries) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{15}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Entries) GetEpoch() uint64 {
@@ -1703,7 +1808,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1820,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[16]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1833,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{16}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Entry) GetKey() []byte {
@@ -1786,7 +1891,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1798,7 +1903,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[17]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1811,7 +1916,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{17}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Record) GetFields() []byte {
@@ -1866,7 +1971,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +1983,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[18]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +1996,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{18}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Ask) GetEpoch() uint64 {
@@ -1977,7 +2082,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2094,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2107,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Answer) GetReply() uint32 {
@@ -2090,7 +2195,7 @@ type Order struct {
 
 func (x *Order) Reset() {
 	*x = Order{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2102,7 +2207,7 @@ func (x *Order) String() string {
 func (*Order) ProtoMessage() {}
 
 func (x *Order) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2115,7 +2220,7 @@ func (x *Order) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Order.ProtoReflect.Descriptor instead.
 func (*Order) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Order) GetStart() uint64 {
@@ -2186,7 +2291,7 @@ type Tags struct {
 
 func (x *Tags) Reset() {
 	*x = Tags{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2303,7 @@ func (x *Tags) String() string {
 func (*Tags) ProtoMessage() {}
 
 func (x *Tags) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2316,7 @@ func (x *Tags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tags.ProtoReflect.Descriptor instead.
 func (*Tags) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Tags) GetAny() bool {
@@ -2252,7 +2357,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2369,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2382,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Report) GetVersionTime() uint64 {
@@ -2349,7 +2454,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2466,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2479,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Copy) GetRecord() *Record {
@@ -2405,7 +2510,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2417,7 +2522,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2430,7 +2535,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Value) GetLength() int64 {
@@ -2479,7 +2584,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2491,7 +2596,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2504,7 +2609,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Upload) GetStaging() *Staging {
@@ -2535,7 +2640,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2652,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2665,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Staging) GetTime() uint64 {
@@ -2609,7 +2714,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2726,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2739,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Staged) GetValue() *Value {
@@ -2668,7 +2773,7 @@ type Wanted struct {
 
 func (x *Wanted) Reset() {
 	*x = Wanted{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2680,7 +2785,7 @@ func (x *Wanted) String() string {
 func (*Wanted) ProtoMessage() {}
 
 func (x *Wanted) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2693,7 +2798,7 @@ func (x *Wanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
 func (*Wanted) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Wanted) GetKey() []byte {
@@ -2752,7 +2857,7 @@ type Given struct {
 
 func (x *Given) Reset() {
 	*x = Given{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2869,7 @@ func (x *Given) String() string {
 func (*Given) ProtoMessage() {}
 
 func (x *Given) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2882,7 @@ func (x *Given) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Given.ProtoReflect.Descriptor instead.
 func (*Given) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{29}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Given) GetCopy() *Copy {
@@ -2825,7 +2930,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2942,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[30]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2955,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{30}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Fault) GetCode() Fault_Code {
@@ -2970,7 +3075,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05Batch\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.estorajed.peer.v1.EnvelopeR\tenvelopes\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\x12\x12\n" +
-	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\x84\a\n" +
+	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\xb1\a\n" +
 	"\bEnvelope\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x17.estorajed.peer.v1.KindR\x04kind\x12%\n" +
@@ -2995,7 +3100,17 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\aentries\x18\x11 \x01(\v2\x1a.estorajed.peer.v1.EntriesR\aentries\x12A\n" +
 	"\fscan_request\x18\x13 \x01(\v2\x1e.estorajed.peer.v1.ScanRequestR\vscanRequest\x12>\n" +
 	"\vscan_answer\x18\x14 \x01(\v2\x1d.estorajed.peer.v1.ScanAnswerR\n" +
-	"scanAnswer\"\x83\x01\n" +
+	"scanAnswer\x12+\n" +
+	"\x04feed\x18\x15 \x01(\v2\x17.estorajed.peer.v1.FeedR\x04feed\"\xbf\x01\n" +
+	"\x04Feed\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
+	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
+	"\x03gap\x18\x03 \x01(\bR\x03gap\x12\x12\n" +
+	"\x04keys\x18\x04 \x01(\fR\x04keys\x12\x1f\n" +
+	"\vkey_lengths\x18\x05 \x03(\rR\n" +
+	"keyLengths\x12#\n" +
+	"\rversion_times\x18\x06 \x03(\x06R\fversionTimes\x12#\n" +
+	"\rversion_nodes\x18\a \x03(\rR\fversionNodes\"\x83\x01\n" +
 	"\vScanRequest\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x12\n" +
@@ -3187,7 +3302,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
 	"OTHER_LIFE\x10\x0e\x12\r\n" +
 	"\tNOT_READY\x10\x0f\x12\f\n" +
-	"\bBUILDING\x10\x10*|\n" +
+	"\bBUILDING\x10\x10*\x86\x01\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\a\n" +
 	"\x03ASK\x10\x01\x12\b\n" +
@@ -3201,7 +3316,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\aDIGESTS\x10\b\x12\b\n" +
 	"\x04LIST\x10\t\x12\b\n" +
 	"\x04SCAN\x10\n" +
-	"2\xca\x02\n" +
+	"\x12\b\n" +
+	"\x04FEED\x10\v2\xca\x02\n" +
 	"\x04Peer\x12>\n" +
 	"\x04Talk\x12\x18.estorajed.peer.v1.Batch\x1a\x18.estorajed.peer.v1.Batch(\x010\x01\x12=\n" +
 	"\x05Pulse\x12\x17.estorajed.peer.v1.Beat\x1a\x17.estorajed.peer.v1.Beat(\x010\x01\x12?\n" +
@@ -3222,7 +3338,7 @@ func file_internal_peer_wire_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_internal_peer_wire_peer_proto_goTypes = []any{
 	(Kind)(0),           // 0: estorajed.peer.v1.Kind
 	(Fault_Code)(0),     // 1: estorajed.peer.v1.Fault.Code
@@ -3235,28 +3351,29 @@ var file_internal_peer_wire_peer_proto_goTypes = []any{
 	(*Beat)(nil),        // 8: estorajed.peer.v1.Beat
 	(*Batch)(nil),       // 9: estorajed.peer.v1.Batch
 	(*Envelope)(nil),    // 10: estorajed.peer.v1.Envelope
-	(*ScanRequest)(nil), // 11: estorajed.peer.v1.ScanRequest
-	(*ScanAnswer)(nil),  // 12: estorajed.peer.v1.ScanAnswer
-	(*Inquiry)(nil),     // 13: estorajed.peer.v1.Inquiry
-	(*Digests)(nil),     // 14: estorajed.peer.v1.Digests
-	(*Move)(nil),        // 15: estorajed.peer.v1.Move
-	(*Listing)(nil),     // 16: estorajed.peer.v1.Listing
-	(*Entries)(nil),     // 17: estorajed.peer.v1.Entries
-	(*Entry)(nil),       // 18: estorajed.peer.v1.Entry
-	(*Record)(nil),      // 19: estorajed.peer.v1.Record
-	(*Ask)(nil),         // 20: estorajed.peer.v1.Ask
-	(*Answer)(nil),      // 21: estorajed.peer.v1.Answer
-	(*Order)(nil),       // 22: estorajed.peer.v1.Order
-	(*Tags)(nil),        // 23: estorajed.peer.v1.Tags
-	(*Report)(nil),      // 24: estorajed.peer.v1.Report
-	(*Copy)(nil),        // 25: estorajed.peer.v1.Copy
-	(*Value)(nil),       // 26: estorajed.peer.v1.Value
-	(*Upload)(nil),      // 27: estorajed.peer.v1.Upload
-	(*Staging)(nil),     // 28: estorajed.peer.v1.Staging
-	(*Staged)(nil),      // 29: estorajed.peer.v1.Staged
-	(*Wanted)(nil),      // 30: estorajed.peer.v1.Wanted
-	(*Given)(nil),       // 31: estorajed.peer.v1.Given
-	(*Fault)(nil),       // 32: estorajed.peer.v1.Fault
+	(*Feed)(nil),        // 11: estorajed.peer.v1.Feed
+	(*ScanRequest)(nil), // 12: estorajed.peer.v1.ScanRequest
+	(*ScanAnswer)(nil),  // 13: estorajed.peer.v1.ScanAnswer
+	(*Inquiry)(nil),     // 14: estorajed.peer.v1.Inquiry
+	(*Digests)(nil),     // 15: estorajed.peer.v1.Digests
+	(*Move)(nil),        // 16: estorajed.peer.v1.Move
+	(*Listing)(nil),     // 17: estorajed.peer.v1.Listing
+	(*Entries)(nil),     // 18: estorajed.peer.v1.Entries
+	(*Entry)(nil),       // 19: estorajed.peer.v1.Entry
+	(*Record)(nil),      // 20: estorajed.peer.v1.Record
+	(*Ask)(nil),         // 21: estorajed.peer.v1.Ask
+	(*Answer)(nil),      // 22: estorajed.peer.v1.Answer
+	(*Order)(nil),       // 23: estorajed.peer.v1.Order
+	(*Tags)(nil),        // 24: estorajed.peer.v1.Tags
+	(*Report)(nil),      // 25: estorajed.peer.v1.Report
+	(*Copy)(nil),        // 26: estorajed.peer.v1.Copy
+	(*Value)(nil),       // 27: estorajed.peer.v1.Value
+	(*Upload)(nil),      // 28: estorajed.peer.v1.Upload
+	(*Staging)(nil),     // 29: estorajed.peer.v1.Staging
+	(*Staged)(nil),      // 30: estorajed.peer.v1.Staged
+	(*Wanted)(nil),      // 31: estorajed.peer.v1.Wanted
+	(*Given)(nil),       // 32: estorajed.peer.v1.Given
+	(*Fault)(nil),       // 33: estorajed.peer.v1.Fault
 }
 var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
@@ -3265,49 +3382,50 @@ var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 3: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
 	10, // 4: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
 	0,  // 5: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
-	20, // 6: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
-	22, // 7: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
-	26, // 8: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
-	21, // 9: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
-	25, // 10: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
-	24, // 11: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
-	32, // 12: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
-	13, // 13: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
-	14, // 14: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
-	16, // 15: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
-	17, // 16: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
-	11, // 17: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
-	12, // 18: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
-	15, // 19: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
-	18, // 20: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
-	19, // 21: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
-	19, // 22: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
-	23, // 23: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
-	23, // 24: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
-	32, // 25: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
-	19, // 26: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
-	28, // 27: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
-	26, // 28: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
-	32, // 29: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
-	25, // 30: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
-	32, // 31: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
-	1,  // 32: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
-	32, // 33: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
-	9,  // 34: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
-	8,  // 35: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
-	27, // 36: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
-	30, // 37: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
-	4,  // 38: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
-	9,  // 39: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
-	8,  // 40: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
-	29, // 41: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
-	31, // 42: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
-	5,  // 43: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
-	39, // [39:44] is the sub-list for method output_type
-	34, // [34:39] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	21, // 6: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
+	23, // 7: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
+	27, // 8: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
+	22, // 9: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
+	26, // 10: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
+	25, // 11: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
+	33, // 12: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
+	14, // 13: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
+	15, // 14: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
+	17, // 15: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
+	18, // 16: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
+	12, // 17: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
+	13, // 18: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
+	11, // 19: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
+	16, // 20: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
+	19, // 21: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
+	20, // 22: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
+	20, // 23: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
+	24, // 24: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
+	24, // 25: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
+	33, // 26: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
+	20, // 27: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
+	29, // 28: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
+	27, // 29: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
+	33, // 30: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
+	26, // 31: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
+	33, // 32: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
+	1,  // 33: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
+	33, // 34: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
+	9,  // 35: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
+	8,  // 36: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
+	28, // 37: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
+	31, // 38: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
+	4,  // 39: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
+	9,  // 40: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
+	8,  // 41: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
+	30, // 42: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
+	32, // 43: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
+	5,  // 44: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
+	40, // [40:45] is the sub-list for method output_type
+	35, // [35:40] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_internal_peer_wire_peer_proto_init() }
@@ -3315,15 +3433,15 @@ func file_internal_peer_wire_peer_proto_init() {
 	if File_internal_peer_wire_peer_proto != nil {
 		return
 	}
-	file_internal_peer_wire_peer_proto_msgTypes[17].OneofWrappers = []any{}
-	file_internal_peer_wire_peer_proto_msgTypes[24].OneofWrappers = []any{}
+	file_internal_peer_wire_peer_proto_msgTypes[18].OneofWrappers = []any{}
+	file_internal_peer_wire_peer_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_peer_wire_peer_proto_rawDesc), len(file_internal_peer_wire_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
