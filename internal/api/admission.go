@@ -1,6 +1,8 @@
 package api
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
 	"time"
 
@@ -28,6 +30,26 @@ func lists(x *exchange) error {
 		return x.acquire(&x.server.exports)
 	}
 	return x.acquire(&x.server.lists)
+}
+
+// polls admits at most Limits.Polls long polls at a time. They take no slot from other requests.
+func polls(x *exchange) error { return x.admitWaiter(&x.server.polls, "long polls") }
+
+// streams admits at most Limits.Streams streams of changes at a time.
+func streams(x *exchange) error { return x.admitWaiter(&x.server.streams, "streams") }
+
+func (x *exchange) admitWaiter(sem *semaphore, what string) error {
+	if !x.conn.Admit() {
+		return errTooManyConnections
+	}
+	err := x.acquire(sem)
+	if errors.Is(err, register.ErrOverload) {
+		return &refusal{
+			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
+			text: fmt.Sprintf("this node holds %d %s, which is its limit; nothing was begun; try again in 1s, or try another node", cap(*sem), what),
+		}
+	}
+	return err
 }
 
 // errTooManyConnections refuses a request whose connection is needed for probes and scrapes.
@@ -120,7 +142,7 @@ func (x *exchange) resumeList() error {
 // register.InlineMax, the size limit for short values. Such requests have a separate limit, because their duration
 // depends on the client's bandwidth.
 func (x *exchange) acquireTransfer(length int64) error {
-	if 0 <= length && length <= register.InlineMax || x.slot.Load() == &x.server.transfers {
+	if 0 <= length && length <= register.InlineMax || x.slot.Load() == &x.server.transfers || x.slot.Load() == &x.server.pollTransfers {
 		return nil
 	}
 	x.release() // holding the old slot while waiting would block short requests

@@ -21,7 +21,8 @@
 // attached.
 //
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
-// and write.go implement the operations on keys, and list.go lists them. Package httpconn handles the connections.
+// and write.go implement the operations on keys, list.go lists them, and wait.go and watch.go wait for them to change.
+// Package httpconn handles the connections.
 package api
 
 import (
@@ -111,6 +112,8 @@ type Config struct {
 	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
 	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far.
 	Export func(ctx context.Context, keyRequests func() uint64) (*listing.Export, error)
+	// Watcher implements /_watch and the parameter wait.
+	Watcher Watcher
 	// Remove implements DELETE /_nodes/delete/{node}. The named node hands its partitions to other nodes and leaves the
 	// cluster. Remove returns a status message, or the reason for a refusal.
 	Remove func(ctx context.Context, node string) (string, error)
@@ -132,6 +135,8 @@ type Limits struct {
 	Transfers         int
 	Lists             int           // maximum concurrent lists; further ones wait for a slot
 	Exports           int           // maximum concurrent lists in the tar form, which run far longer than others
+	Polls             int           // maximum concurrent long polls; further ones wait for a slot
+	Streams           int           // maximum concurrent streams of /_watch; further ones wait for a slot
 	Stalled           int           // maximum clients that are making no progress; further ones are disconnected
 	AdmitTimeout      time.Duration // how long a request waits for a slot before it gets 429
 	Refusals          int           // maximum 429 responses being written at once; further ones wait
@@ -150,6 +155,9 @@ const (
 	defaultTransfers   = 512
 	defaultLists       = 16
 	defaultExports     = 8
+	defaultPolls       = 10_000
+	defaultStreams     = 1000
+	pollTransfers      = 128 // long values being sent to long polls, which may all wake at once
 	defaultStalled     = 256 // at most half of defaultTransfers, so that stalled clients cannot occupy all transfer slots
 	admitTimeout       = 4 * time.Second
 	defaultRefusals    = 4
@@ -170,6 +178,8 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.Transfers, defaultTransfers)
 	setDefault(&l.Lists, defaultLists)
 	setDefault(&l.Exports, defaultExports)
+	setDefault(&l.Polls, defaultPolls)
+	setDefault(&l.Streams, defaultStreams)
 	setDefault(&l.Stalled, defaultStalled)
 	setDefault(&l.AdmitTimeout, admitTimeout)
 	setDefault(&l.Refusals, defaultRefusals)
@@ -187,18 +197,21 @@ func setDefault[T comparable](field *T, value T) {
 
 // A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener and enforces the Limits.
 type Server struct {
-	config      Config           // constant after New
-	limits      Limits           // constant after New
-	router      *router          // constant after New
-	buffers     sync.Pool        // holds *[chunkBytes]byte
-	requests    semaphore        // requests on keys
-	transfers   semaphore        // transfers of long values
-	lists       semaphore        // lists as text or JSON
-	exports     semaphore        // lists in the tar form
-	refusals    semaphore        // 429 responses being written
-	wrongTokens semaphore        // requests with a wrong token that are waiting out WrongTokenDelay
-	keyRequests atomic.Uint64    // requests on keys so far; exports slow down while it rises
-	conns       *httpconn.Server // constant after New
+	config        Config           // constant after New
+	limits        Limits           // constant after New
+	router        *router          // constant after New
+	buffers       sync.Pool        // holds *[chunkBytes]byte
+	requests      semaphore        // requests on keys
+	transfers     semaphore        // transfers of long values
+	lists         semaphore        // lists as text or JSON
+	exports       semaphore        // lists in the tar form
+	polls         semaphore        // long polls
+	streams       semaphore        // streams of /_watch
+	pollTransfers semaphore        // transfers of long values that answer long polls
+	refusals      semaphore        // 429 responses being written
+	wrongTokens   semaphore        // requests with a wrong token that are waiting out WrongTokenDelay
+	keyRequests   atomic.Uint64    // requests on keys so far; exports slow down while it rises
+	conns         *httpconn.Server // constant after New
 }
 
 // New checks the configuration and builds a server; it starts nothing.
@@ -212,6 +225,8 @@ func New(c Config) (*Server, error) {
 	s := &Server{config: c, limits: c.Limits.withDefaults()}
 	s.requests, s.transfers = make(semaphore, s.limits.InFlight), make(semaphore, s.limits.Transfers)
 	s.lists, s.exports = make(semaphore, s.limits.Lists), make(semaphore, s.limits.Exports)
+	s.polls, s.streams = make(semaphore, s.limits.Polls), make(semaphore, s.limits.Streams)
+	s.pollTransfers = make(semaphore, pollTransfers)
 	s.refusals = make(semaphore, s.limits.Refusals)
 	s.wrongTokens = make(semaphore, s.limits.WrongTokenWaiters)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }

@@ -62,6 +62,24 @@ func listKeys(x *exchange) error {
 	return nil
 }
 
+// watchKeys is like listKeys, for a stream.
+func watchKeys(x *exchange) error {
+	var token *security.Token
+	err := x.checkToken(func(t *security.Token) error {
+		token = t
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	q, err := parseWatchQuery(x.request.URL.RawQuery)
+	if x.watched = &q; err != nil || token == nil {
+		return err
+	}
+	q.Within = append([]string{}, token.Read...)
+	return x.grantsWatched(token)
+}
+
 // readMetrics allows tokens with the scope metrics or admin, and those that may read all keys. With Config.OpenMetrics
 // it allows everybody.
 func readMetrics(x *exchange) error {
@@ -114,6 +132,19 @@ func (x *exchange) checkToken(check func(*security.Token) error) error {
 		return check(t)
 	}
 	return x.refuseWrongToken(secret)
+}
+
+// recheckToken is checkToken for a request that has waited since its grant. Its token may have been revoked meanwhile.
+func (x *exchange) recheckToken(check func(*security.Token) error) error {
+	tokens := x.server.config.Tokens
+	if tokens == nil {
+		return nil
+	}
+	secret, _ := security.Bearer(x.request.Header["Authorization"])
+	if t := tokens.Find(secret); t != nil {
+		return check(t)
+	}
+	return unauthorized("this token has been revoked")
 }
 
 func unauthorized(text string) *refusal {

@@ -41,7 +41,7 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "up 1\n") })
 	c.Nodes = func() []apitypes.Node { return nil }
 	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
-	c.List = listPages()
+	c.List, c.Watcher = listPages(), stoppedWatcher{}
 	c.Commands = http.NotFoundHandler()
 	c.Status = func() any { return 1 }
 	c.Remove = func(context.Context, string) (string, error) { return "it begins", nil }

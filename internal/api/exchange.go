@@ -16,6 +16,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/listing"
 )
 
 // An endpoint answers a request. If it returns an error, responseFor converts the error to a response. If a response
@@ -35,6 +36,7 @@ type exchange struct {
 	params       httprouter.Params         // the parts of the path that the route's pattern names
 	slot         atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
 	listing      *listRequest              // set by the grant of /_keys
+	watched      *listing.Query            // set by the grant of /_watch
 	began        time.Time
 	body         body  // the request's body
 	status       int   // 0 until the response has started

@@ -44,17 +44,22 @@ func (*jsonList) appendEnd(b []byte) []byte   { return append(b, "\n]}\n"...) }
 func (*jsonList) appendKeepAlive(b []byte) []byte { return append(b, ' ') }
 
 func (l *jsonList) appendItem(b []byte, item *listing.Item) []byte {
+	if l.hasEntry {
+		b = append(b, ',')
+	}
+	l.hasEntry = true
+	entry := listEntryOf(item)
+	encoded, _ := json.Marshal(&entry) // strings, numbers and booleans can always be encoded
+	return append(append(b, '\n'), encoded...)
+}
+
+func listEntryOf(item *listing.Item) apitypes.ListEntry {
 	entry := apitypes.ListEntry{Key: string(item.Key), Path: string(appendEscaped(nil, item.Key)), Folder: item.Folder, Damaged: item.Damaged}
 	if !item.Folder && !item.Damaged {
 		entry.Size, entry.Type, entry.ETag = &item.Length, item.Type, entityTag(item.Version)
 		entry.Time, entry.Expires = item.Version.Time.Wall().UTC().Format(time.RFC3339), item.Deadline.String()
 	}
-	if l.hasEntry {
-		b = append(b, ',')
-	}
-	l.hasEntry = true
-	encoded, _ := json.Marshal(&entry) // strings, numbers and booleans can always be encoded
-	return append(append(b, '\n'), encoded...)
+	return entry
 }
 
 // appendEscaped appends k so that it works both as a path and as the value of a parameter.

@@ -29,6 +29,11 @@ func (x *exchange) get() error {
 	if err != nil {
 		return err
 	}
+	return x.answerRead(&condition, &record, value)
+}
+
+// answerRead sends the response for the result of a read.
+func (x *exchange) answerRead(condition *condition, record *register.Record, value io.ReadSeeker) error {
 	// Conditions do not apply to a missing value (RFC 9110, section 13.2.1). The 404 has no body, so a script that
 	// captures curl's output gets an empty string for a missing key.
 	if !record.Present() {
@@ -37,11 +42,8 @@ func (x *exchange) get() error {
 		x.WriteHeader(http.StatusNotFound)
 		return nil
 	}
-	if value == nil {
-		return errors.New("the key exists, but Keys.Read returned no reader for its value")
-	}
-	x.setTTL(&record)
-	switch condition.readStatus(&record) {
+	x.setTTL(record)
+	switch condition.readStatus(record) {
 	case http.StatusPreconditionFailed:
 		return register.ErrPrecondition
 	case http.StatusNotModified:
@@ -49,7 +51,10 @@ func (x *exchange) get() error {
 		x.WriteHeader(http.StatusNotModified)
 		return nil
 	}
-	return x.sendValue(&record, value)
+	if value == nil {
+		return errors.New("the key exists, but Keys.Read returned no reader for its value")
+	}
+	return x.sendValue(record, value)
 }
 
 // etagHeader is spelled as in the RFC, because client scripts expect that spelling. Use the constant as a map key

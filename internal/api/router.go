@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,7 +15,8 @@ import (
 
 // A router finds a request's row in the table of routes.
 type router struct {
-	keys map[string]*route // the rows with keyPattern, by method
+	keys  map[string]*route // the rows with keyPattern, by method
+	waits map[string]*route // the rows with waitPattern, by method
 	// paths has all other rows. Only its Lookup is used, because its ServeHTTP would redirect, and paths such as /a and
 	// /a/ are different keys.
 	paths   *httprouter.Router
@@ -23,7 +25,7 @@ type router struct {
 
 // newRouter checks the table and indexes its rows.
 func (s *Server) newRouter(table []route) (*router, error) {
-	rt := &router{keys: map[string]*route{}, paths: httprouter.New()}
+	rt := &router{keys: map[string]*route{}, waits: map[string]*route{}, paths: httprouter.New()}
 	for _, row := range table {
 		if err := row.check(); err != nil {
 			return nil, fmt.Errorf("api: the route %v %s %w", row.methods, row.pattern, err)
@@ -32,6 +34,8 @@ func (s *Server) newRouter(table []route) (*router, error) {
 	for _, row := range withOptions(table) {
 		for _, method := range row.methods {
 			switch {
+			case row.pattern == waitPattern:
+				rt.waits[method] = &row
 			case row.pattern != keyPattern: // Handle panics if two rows overlap
 				rt.paths.Handle(method, row.pattern, func(w http.ResponseWriter, r *http.Request, params httprouter.Params) {
 					s.answer(w, r, &row, "", params)
@@ -60,7 +64,7 @@ func (row *route) check() error {
 		return errors.New("has no limit; if it needs none, its limit is noLimit")
 	case len(row.methods) == 0 || row.label == "" || row.handle == nil:
 		return errors.New("needs methods, a label and a handler")
-	case row.pattern != keyPattern && row.pattern != "/" && !isReserved(err):
+	case row.pattern != keyPattern && row.pattern != waitPattern && row.pattern != "/" && !isReserved(err):
 		return errors.New("is not a reserved path; its pattern must begin with /_")
 	}
 	return nil
@@ -74,7 +78,7 @@ func withOptions(table []route) []route {
 		answersOptions := func(other route) bool {
 			return other.pattern == row.pattern && slices.Contains(other.methods, http.MethodOptions)
 		}
-		if slices.Contains(row.methods, http.MethodGet) && !slices.ContainsFunc(rows, answersOptions) {
+		if row.pattern != waitPattern && slices.Contains(row.methods, http.MethodGet) && !slices.ContainsFunc(rows, answersOptions) {
 			row.methods, row.limit, row.handle = []string{http.MethodOptions}, noLimit, (*exchange).pathOptions
 			rows = append(rows, row)
 		}
@@ -94,6 +98,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	k, err := key.FromPath(r.URL.EscapedPath())
 	row := s.router.keys[r.Method]
+	if waitOf(r.URL) > 0 {
+		row = cmp.Or(s.router.waits[r.Method], row)
+	}
 	if err != nil || row == nil {
 		row = s.router.refusalRow(r, err)
 	}

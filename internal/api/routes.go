@@ -8,7 +8,7 @@ import (
 // A route is one row of the table of routes. It says all about the requests that it matches. New refuses a table in
 // which a row lacks any of the first six fields.
 type route struct {
-	pattern  string   // keyPattern, or a reserved path in httprouter's syntax: ":name" is a segment, "*name" the rest
+	pattern  string   // keyPattern, waitPattern, or a reserved path in httprouter's syntax: ":name" is a segment, "*name" the rest
 	methods  []string // a row with GET also answers OPTIONS, unless another row with its pattern does
 	grant    grant    // who may send the request; see authorize.go
 	limit    limit    // what the request waits for before it is handled; see admission.go
@@ -20,6 +20,9 @@ type route struct {
 // keyPattern matches every path that is a key.
 const keyPattern = "/{key}"
 
+// waitPattern matches the same paths, if the request asks to wait. It takes precedence over keyPattern.
+const waitPattern = "/{key}?wait"
+
 // routes returns the table of routes. A request that matches no row is refused; see router.go.
 func routes(c *Config) []route {
 	get, put, del, options := []string{http.MethodGet, http.MethodHead}, []string{http.MethodPut, http.MethodPost}, []string{http.MethodDelete}, []string{http.MethodOptions}
@@ -29,6 +32,8 @@ func routes(c *Config) []route {
 		{pattern: keyPattern, methods: []string{http.MethodPatch}, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).patch},
 		{pattern: keyPattern, methods: del, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).delete},
 		{pattern: keyPattern, methods: options, grant: anyToken, limit: noLimit, label: RouteKey, handle: (*exchange).keyOptions},
+		{pattern: waitPattern, methods: get, grant: readKey, limit: polls, label: RouteWait, handle: (*exchange).wait, disabled: c.Watcher == nil},
+		{pattern: "/_watch", methods: get, grant: watchKeys, limit: streams, label: RouteWatch, handle: (*exchange).watch, disabled: c.Watcher == nil},
 		{pattern: "/_keys", methods: get, grant: listKeys, limit: lists, label: RouteList, handle: (*exchange).list, disabled: c.List == nil},
 		{pattern: "/metrics", methods: get, grant: readMetrics, limit: noLimit, label: "/metrics", handle: (*exchange).metrics, disabled: c.Metrics == nil},
 
@@ -50,6 +55,8 @@ func routes(c *Config) []route {
 // /_...) that match no row. RouteMalformed covers requests that could not be parsed.
 const (
 	RouteKey       = "/{key}"
+	RouteWait      = "/{key}?wait"
+	RouteWatch     = "/_watch"
 	RouteList      = "/_keys"
 	RouteHealth    = "/_health"
 	RouteReady     = "/_ready"

@@ -13,6 +13,9 @@ import (
 
 // examplePath returns a path that the pattern matches.
 func examplePath(pattern string) string {
+	if pattern == waitPattern {
+		return "/x?wait=1"
+	}
 	return regexp.MustCompile(`\{key\}|[:*]\w+`).ReplaceAllString(pattern, "x")
 }
 
@@ -49,9 +52,13 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 			if listed(needNoToken) || listed(needNoScope) {
 				want["stranger"] = 200
 			}
+			path := examplePath(row.pattern)
+			if row.pattern != waitPattern {
+				path += "?prefix=x"
+			}
 			for token, status := range want {
 				handled = -1
-				r := callHandler(s, method, examplePath(row.pattern)+"?prefix=x", bearer[token], nil)
+				r := callHandler(s, method, path, bearer[token], nil)
 				if r.Code != status || status == 200 && handled != i || status != 200 && handled != -1 {
 					t.Errorf("%s %s with the token %q = %d, handled by row %d; want %d from row %d", method, row.pattern, token, r.Code, handled, status, i)
 				}
@@ -77,7 +84,9 @@ func TestRequestWithoutARowIsRefused(t *testing.T) {
 	table := withOptions(routes(&c))
 	paths := []string{"/_none", "/_health/"}
 	for i, row := range table {
-		paths = append(paths, examplePath(row.pattern))
+		if row.pattern != waitPattern { // for other methods, it is a key
+			paths = append(paths, examplePath(row.pattern))
+		}
 		table[i].handle = func(x *exchange) error { x.WriteHeader(http.StatusTeapot); return nil }
 	}
 	setRoutes(t, s, table)

@@ -14,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // errorResponse describes the error response to a failed request.
@@ -154,6 +155,8 @@ func responseForNodeError(err error) errorResponse {
 		}
 	}
 	switch {
+	case errors.Is(err, watch.ErrLostKeys):
+		return errorResponse{status: http.StatusServiceUnavailable, text: err.Error() + "; /_keys?incomplete=true lists those that are known"}
 	case errors.Is(err, register.ErrStopped):
 		return errorResponse{
 			status: http.StatusServiceUnavailable, retryAfter: retrySoon, reason: ReasonDraining,

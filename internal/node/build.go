@@ -23,6 +23,7 @@ import (
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store"
+	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // parts holds the components that a node builds once it knows its cluster.
@@ -32,6 +33,8 @@ type parts struct {
 	coord           *coordinator.Coordinator
 	scanner         *replica.Scanner
 	lister          *listing.Lister
+	feed            *watch.Feed
+	hub             *watch.Hub
 	peers           *peer.Peers
 	repair          *repair.Repairer
 	rebalancer      *rebalance.Rebalancer
@@ -67,14 +70,16 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	if c := n.config.Certificates; c != nil {
 		tlsConfig = c.ServerConfig(n.config.Mutual, "h2", "http/1.1")
 	}
+	n.limits = apiLimits(descriptorLimit())
+	n.limits.StallTimeout = n.config.StallTimeout
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
 		TimeLeft: n.timeLeft, Expire: n.expireRules, Outdated: n.outdatedMembers,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
-		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
-		Nodes:  n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
+		Limits: n.limits, Watcher: readiness{n},
+		Nodes: n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics,
 	})
@@ -85,7 +90,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 func (n *Node) build(view *cluster.View) (err error) {
 	n.hashSeed.Store(view.Settings.HashSeed)
 	n.view.Store(view)
-	o, p := n.observer, &parts{}
+	o, p := n.observer, &parts{feed: watch.NewFeed(), hub: n.newHub()}
 	p.store, err = store.Open(store.Config{
 		FS: n.disk.Watch(n.fs), Disk: n.disk, SyncEach: n.fs.SyncEach(), Existing: n.identity.Initialized, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
 	})
@@ -99,7 +104,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		return err
 	}
 	p.replica = replica.New(replica.Config{
-		Node: n.identity.Node, Store: sweptStore{o.Store(p.store), n.expirer}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
+		Node: n.identity.Node, Store: notifyingStore{o.Store(p.store), n.expirer, p.feed}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
@@ -131,7 +136,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		// This node.
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version,
 		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID,
-		Local: o.Local(localHandler{p.replica, p.coord, n}),
+		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After,
 		// The other nodes.
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
 		Wall: p.replica.Wall, OnClock: n.clock.Hear,
@@ -141,11 +146,12 @@ func (n *Node) build(view *cluster.View) (err error) {
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
 		OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
 		// Telemetry.
-		Events: o.PeerEvents(), Inject: o.Inject, Extract: o.Extract,
+		Events: tellingHub(o.PeerEvents(), p.hub), Inject: o.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,
 		Repair: p.repair.Status, Rebalancer: p.rebalancer.Status,
+		Watch: func() (watch.Status, int, int) { return p.hub.Status(), n.limits.Polls, n.limits.Streams },
 	})
 	n.parts.Store(p)
 	o.RegisterStatus(observe.Status{Expiry: n.expirer.Status}) // it reads n.parts
@@ -183,15 +189,29 @@ func (n *Node) nameOf(id ring.NodeID) string {
 // connections returns how many client connections are open, and their limit.
 func (n *Node) connections() (open, limit int) { return n.server.Connections() }
 
-// connectionsMax is how many connections may stay open at the same time, if there are enough file descriptors.
-const connectionsMax = 4096
+// The limits on clients, if there are enough file descriptors. Each waiter has a connection in addition to those of
+// other requests.
+const (
+	pollsMax       = 10_000
+	streamsMax     = 1000
+	connectionsMax = 4096 + pollsMax + streamsMax
+)
 
-// connectionLimit returns the API's connection limit. Connections may use at most half of the process's file
-// descriptors, so that the rest remain available for files.
-func connectionLimit() int {
+// reservedDescriptors are kept for files and other nodes, but never more than half of all.
+const reservedDescriptors = 4096
+
+// apiLimits returns the API's limits for a number of file descriptors. With fewer connections, waiters keep their share.
+func apiLimits(descriptors uint64) api.Limits {
+	connections := max(1, int(min(descriptors-min(descriptors/2, reservedDescriptors), connectionsMax)))
+	return api.Limits{
+		Connections: connections, Polls: max(1, connections*pollsMax/connectionsMax), Streams: max(1, connections*streamsMax/connectionsMax),
+	}
+}
+
+func descriptorLimit() uint64 {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
-		return connectionsMax
+		return connectionsMax + reservedDescriptors
 	}
-	return max(1, int(min(limit.Cur/2, connectionsMax)))
+	return limit.Cur
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"slices"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/replica"
 )
 
 // initExpiry builds the expirer, which the API needs before the node knows its cluster. The functions below are called
@@ -53,20 +51,6 @@ func (n *Node) sweeps(k key.Key) bool {
 		}
 	}
 	return false
-}
-
-// sweptStore tells the expirer of each record that is stored.
-type sweptStore struct {
-	replica.Store
-	expirer *expiry.Expirer
-}
-
-func (s sweptStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
-	err := s.Store.Put(ctx, k, epoch, rec)
-	if err == nil {
-		s.expirer.Stored(k, &rec)
-	}
-	return err
 }
 
 // outdatedMembers returns the sorted names of the members whose release lacks expiry and waiting.

@@ -105,6 +105,7 @@ type Node struct {
 	tracer        *telemetry.Tracer
 	observer      instrumentation
 	server        *api.Server
+	limits        api.Limits // of server
 	clock         *expiry.Clock
 	expirer       *expiry.Expirer
 	cluster       *cluster.Cluster

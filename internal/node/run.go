@@ -91,6 +91,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
 		n.resumeJoining, n.discardMovedLoop,
 	)
+	t.hub = t.launch(taskCtx, p.runHub)
 	n.awaitRegistration(ctx)
 	n.awaitPeers(ctx)
 	n.compareClocks(ctx) // before the first request draws a ballot from a wrong clock
@@ -121,6 +122,7 @@ func (n *Node) stop(t *tasks) error {
 	}
 	stopTask(t.admin)
 	n.drain(t.api)     // load balancers and peers stop sending requests to this node
+	stopTask(t.hub)    // long polls are answered, and streams end
 	stopTask(t.api)    // client requests in flight finish
 	stopTask(t.repair) // canceled above; this only waits
 	stopTask(t.peers)  // peer requests in flight finish, and new ones are refused

@@ -9,6 +9,7 @@ import (
 // tasks holds the node's background tasks. A task that was not started is nil.
 type tasks struct {
 	api       *task  // answers clients
+	hub       *task  // wakes clients that wait for a change
 	admin     *task  // takes commands that change the cluster
 	peers     *task  // answers other nodes
 	store     *task  // runs the store, the replica and the cluster's background work

@@ -115,6 +115,13 @@ type families struct {
 	ExpiryClocks   telemetry.ScrapedGauge
 	ExpiryOffset   telemetry.ScrapedGauge
 
+	Waiters      telemetry.ScrapedGauge // kind
+	WaitersLimit telemetry.ScrapedGauge // kind
+	WatchNotices telemetry.ScrapedCounter
+	WatchReads   telemetry.ScrapedCounter
+	WatchEvents  telemetry.ScrapedCounter
+	WatchGaps    telemetry.ScrapedCounter // cause
+
 	RegisterConflicts  telemetry.Counters // phase
 	RegisterRetries    telemetry.Counters
 	RegisterSettles    telemetry.Counters
@@ -259,7 +266,7 @@ type families struct {
 // table returns one catalogue row per metric. Each row refers to that metric's field in f.
 func (f *families) table(build Build) []telemetry.Metric {
 	return slices.Concat(
-		f.http(), f.coordinator(), f.list(), f.expiry(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
+		f.http(), f.coordinator(), f.list(), f.expiry(), f.watch(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
 		f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build),
 	)
 }
@@ -299,8 +306,10 @@ func foldRequestCode(labels []int) {
 	if labels[0] == RouteKey {
 		return
 	}
-	switch Codes.Values[labels[2]] {
-	case "200", "400", "404", "405", "408", "431", "499", "500", "503":
+	isWaiter := Routes.Values[labels[0]] == api.RouteWait || Routes.Values[labels[0]] == api.RouteWatch
+	switch code := Codes.Values[labels[2]]; {
+	case slices.Contains([]string{"200", "400", "404", "405", "408", "431", "499", "500", "503"}, code):
+	case isWaiter && slices.Contains([]string{"304", "429", "501"}, code):
 	default:
 		labels[2] = len(Codes.Values) - 1
 	}

@@ -322,6 +322,12 @@ func newTestMetrics() *observe.Metrics {
 					s.Counter(h, 0, 1)
 					continue
 				}
+				if f.Name == "WatchGaps" {
+					for i := range observe.GapCauses.Values {
+						s.Counter(h, 0, i)
+					}
+					continue
+				}
 				s.Counter(h, 0)
 			case telemetry.ScrapedGauge:
 				switch f.Name {
@@ -331,6 +337,10 @@ func newTestMetrics() *observe.Metrics {
 					}
 				case "RingPartitions", "RingExpected":
 					for i := range observe.Roles.Values {
+						s.Gauge(h, 0, i)
+					}
+				case "Waiters", "WaitersLimit":
+					for i := range observe.WaiterKinds.Values {
 						s.Gauge(h, 0, i)
 					}
 				case "RingImpaired":

@@ -35,6 +35,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 	"github.com/estorajed/estorajed/internal/telemetry"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/watch"
 )
 
 const (
@@ -88,6 +89,7 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 		Cluster:       func() cluster.Status { return cluster.Status{} },
 		Node:          func() (string, bool) { return "serving", true },
 		Verdict:       func() (ring.Assessment, bool) { return ring.Assessment{}, true },
+		Watch:         func() (watch.Status, int, int) { return watch.Status{}, 1, 1 },
 		Connections:   func() (int, int) { return 1, 2 },
 		TokensRefused: func() bool { return false },
 		CertExpiry:    func() time.Time { return time.Time{} },

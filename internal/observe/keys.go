@@ -60,6 +60,9 @@ func (ik *instrumentedKeys) Read(ctx context.Context, k key.Key, eventual bool) 
 		telemetry.SpanOf(ctx).Set(consistencyKey.String(Consistency.Values[consistency]))
 	}
 	setCoordinator(ctx, 0)
+	if r := requestOf(ctx); r != nil && Routes.Values[r.route] == api.RouteWait {
+		return ik.next.Read(ctx, k, eventual) // the service level is made from the metrics below, and excludes waiters
+	}
 	start := startStopwatch()
 	rec, body, err = ik.next.Read(ctx, k, eventual)
 	result := resultOfRead(&rec, err)

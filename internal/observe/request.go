@@ -217,7 +217,7 @@ func clientAddr(r *http.Request) string {
 
 // keyHashOf returns the hash of the request's key. It returns false if the request has no valid key.
 func (ro *requestObserver) keyHashOf(r *http.Request, route string) (string, bool) {
-	if route != api.RouteKey || r.URL == nil {
+	if route != api.RouteKey && route != api.RouteWait || r.URL == nil {
 		return "", false
 	}
 	k, err := key.FromPath(r.URL.EscapedPath())

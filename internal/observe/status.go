@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/watch"
 )
 
 // Status holds the functions that a scrape calls to read the state of a node's components. Nil functions are skipped.
@@ -27,6 +28,7 @@ type Status struct {
 	Repair        func() repair.Status
 	Cluster       func() cluster.Status
 	Rebalancer    func() rebalance.Status
+	Watch         func() (s watch.Status, pollsLimit, streamsLimit int)
 	Node          func() (state string, ready bool)      // state is one of States.Values
 	CertExpiry    func() time.Time                       // when the node's TLS certificate expires; zero without TLS
 	Verdict       func() (a ring.Assessment, known bool) // known is false while the node starts
@@ -82,6 +84,9 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Gauge(m.RingMovesEnd, v.TimeLeft.Seconds())
 			s.Flag(m.RingHeld, v.Paused || v.Canceled)
 		})
+	}
+	if read := parts.Watch; read != nil {
+		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeWatch(s, read) })
 	}
 	if read := parts.Verdict; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {

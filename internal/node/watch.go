@@ -1,0 +1,100 @@
+package node
+
+import (
+	"context"
+
+	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/replica"
+	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/watch"
+)
+
+func (n *Node) newHub() *watch.Hub {
+	return watch.New(watch.Config{
+		Members: n.memberIDs, Feed: n.fetchNotices, List: readiness{n}.List, TimeLeft: n.timeLeft,
+		Read: func(ctx context.Context, k key.Key) (register.Record, error) {
+			rec, body, err := n.expirer.Read(ctx, k, false) // unlike n.keys, it stays out of the service level
+			if body != nil {
+				body.Close()
+			}
+			return rec, err
+		},
+	})
+}
+
+// Wait implements api.Watcher.
+func (r readiness) Wait(ctx context.Context, p watch.Poll) error {
+	parts, err := r.awaitReady(ctx)
+	if err != nil {
+		return err
+	}
+	return parts.hub.Wait(ctx, p)
+}
+
+// Stream implements api.Watcher.
+func (r readiness) Stream(ctx context.Context, q listing.Query, send func([]watch.Event) error) error {
+	parts, err := r.awaitReady(ctx)
+	if err != nil {
+		return err
+	}
+	return parts.hub.Stream(ctx, q, send)
+}
+
+// runHub wakes waiters until ctx ends. Then it releases this node's waiters, and the other nodes' requests for notices.
+func (p *parts) runHub(ctx context.Context) error {
+	defer p.feed.Close()
+	return p.hub.Run(ctx)
+}
+
+func (n *Node) memberIDs() (ids []ring.NodeID) {
+	for _, m := range n.view.Load().Members {
+		ids = append(ids, m.Node)
+	}
+	return ids
+}
+
+// fetchNotices reads a member's feed.
+func (n *Node) fetchNotices(ctx context.Context, id ring.NodeID, at inventory.FeedPosition) (inventory.FeedPage, error) {
+	parts := n.parts.Load()
+	if id == n.identity.Node {
+		return parts.feed.After(ctx, at), nil
+	}
+	conn := parts.peers.To(id)
+	if conn == nil {
+		return inventory.FeedPage{}, register.ErrUnreachable
+	}
+	return conn.Feed(ctx, at)
+}
+
+// A notifyingStore tells the expirer and the feed of each record that it stores.
+type notifyingStore struct {
+	replica.Store
+	expirer *expiry.Expirer
+	feed    *watch.Feed
+}
+
+func (s notifyingStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
+	err := s.Store.Put(ctx, k, epoch, rec)
+	if err == nil {
+		s.expirer.Stored(k, &rec)
+		s.feed.Add(k, &rec)
+	}
+	return err
+}
+
+// tellingHub returns events that also tell the hub of each connection that ends.
+func tellingHub(events peer.Events, hub *watch.Hub) peer.Events {
+	observe := events.Down
+	events.Down = func(node ring.NodeID, reason string, cause error) {
+		hub.ConnectionEnded()
+		if observe != nil {
+			observe(node, reason, cause)
+		}
+	}
+	return events
+}
