@@ -41,6 +41,13 @@ func commandGroups() []commandGroup {
 				},
 			},
 			{
+				name: "watch", args: "[PREFIX]", run: watchPrefix, example: "watch config/",
+				summary: "print the keys with a prefix, and then each change, until Ctrl-C",
+				details: "Each line is 'put KEY' or 'delete KEY'. The line 'synced' follows the keys that exist at the start. " +
+					"If a node fails, the command goes on at another, and prints what has changed meanwhile.",
+				flags: []config.Flag{{Name: "json", Description: "print a line of JSON for each event, with ETag, size and type"}},
+			},
+			{
 				name: "export", run: export, example: "export -prefix photos/ -to backup",
 				summary: "write a backup while the cluster serves: a tar file, or a folder",
 				details: "The tar file goes to standard output: estorajed export > backup.tar. If a node fails, the export goes on at another. " +

@@ -3,7 +3,7 @@
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -max-value-size -expire -partitions -scrub-period -repair-rate -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
-	local i next='health status explain ls export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version'
+	local i next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -34,6 +34,7 @@ _estorajed() {
 		status) flags+=' -watch -json -url -cacert' next='' ;;
 		explain) flags+=' -json -url -cacert' next='' ;;
 		ls) flags+=' -l -r -url -cacert' next='' ;;
+		watch) flags+=' -json -url -cacert' next='' ;;
 		export) flags+=' -prefix -to -url -cacert' next='' ;;
 		import) flags+=' -overwrite -prefix -into -edited -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
 		verify) flags+=' -offline -prefix -into -edited -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
@@ -52,7 +53,7 @@ _estorajed() {
 		token) flags+=' -read -write -metrics -admin' next='' ;;
 		rescue) flags+=' -yes' next='' ;;
 		load) flags+=' -url -cacert' next='' ;;
-		help) flags+='' next='health status explain ls export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version' ;;
+		help) flags+='' next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version' ;;
 		version) flags+='' next='' ;;
 		*) continue ;;
 		esac
