@@ -80,6 +80,7 @@ type bench struct {
 	manyKeysCount     int           // number of keys for the 'keys' and 'lists' benchmarks
 	valueSize         int           // value size in bytes
 	manyKeysValueSize int           // value size in bytes for the 'keys' benchmark
+	waiters           int           // number of long polls for the 'waiters' benchmark
 	rebuildCases      []rebuildCase
 	dir               string
 	binary            string // path of the daemon
@@ -100,6 +101,7 @@ func parts() []part {
 		{"rebuild", "A node that has lost its disk", (*bench).measureRebuild},
 		{"lists", "Lists and exports", (*bench).measureLists},
 		{"expiry", "Keys that expire", (*bench).measureExpiry},
+		{"waiters", "Clients that wait for changes", (*bench).measureWaiters},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
@@ -117,7 +119,7 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, waiters, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
 	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")
@@ -126,6 +128,7 @@ func parseFlags(args []string) (*bench, error) {
 	flags.IntVar(&b.catchUpKeys, "repair-keys", 100_000, "number of keys for the 'repair' benchmark; the node misses writes to a tenth of them")
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
 	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
+	flags.IntVar(&b.waiters, "waiters", 10_000, "number of long polls for the 'waiters' benchmark")
 	flags.IntVar(&b.valueSize, "value", 1<<10, "value size in bytes")
 	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys' and 'lists' benchmarks")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
@@ -150,8 +153,8 @@ func parseFlags(args []string) (*bench, error) {
 			return nil, fmt.Errorf("-only %s: unknown benchmark %q", *only, name)
 		}
 	}
-	if b.rounds < 1 || b.repetitions < 1 || b.duration <= 0 || b.manyKeysCount < 1 || b.catchUpKeys < 1 {
-		return nil, errors.New("-rounds, -repeat, -length, -keys and -repair-keys must be positive")
+	if b.rounds < 1 || b.repetitions < 1 || b.duration <= 0 || b.manyKeysCount < 1 || b.catchUpKeys < 1 || b.waiters < 1 {
+		return nil, errors.New("-rounds, -repeat, -length, -keys, -repair-keys and -waiters must be positive")
 	}
 	var err error
 	b.rebuildCases, err = parseRebuildCases(*rebuild)
