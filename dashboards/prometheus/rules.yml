@@ -172,6 +172,26 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedoverloaded
           dashboard: '/d/estorajed-latency?viewPanel=6&var-job={{ $labels.job | urlquery }}'
 
+      - alert: EstorajedWaitersNearLimit
+        expr: estorajed_watch_waiters / estorajed_watch_waiters_limit > 0.9
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of its limit of waiters of the kind {{ $labels.kind }}.'
+          description: 'At the limit, further long polls or streams get 429. Other requests are not affected.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedwaitersnearlimit
+          dashboard: '/d/estorajed-waiters?viewPanel=11&var-job={{ $labels.job | urlquery }}'
+
+      - alert: EstorajedWaitersFallBehind
+        expr: sum by (job, instance) (increase(estorajed_watch_gaps_total{cause=~"overflow|backlog"}[10m])) > 3
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'Waiters at {{ $labels.instance }} fell behind the writes {{ $value | humanize }} times in 10 minutes.'
+          description: 'They miss no last state, but hear of it late, and each time costs reads and lists.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedwaitersfallbehind
+          dashboard: '/d/estorajed-waiters?viewPanel=21&var-job={{ $labels.job | urlquery }}'
+
   # A node counts as down if the other nodes report it as down. Prometheus's own 'up' metric is not enough, because a
   # stopped node's scrape target may disappear.
   - name: estorajed-alerts-nodes

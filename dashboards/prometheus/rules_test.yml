@@ -636,6 +636,29 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedScrubOverdue",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "One node has many waiters during a restart, and one burst of gaps. Another stays full, and keeps falling behind."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_watch_waiters{job="estorajed",instance="node_1",kind="poll"}', values: '5000x10 9900x9 5000x40'}
+      - {series: 'estorajed_watch_waiters_limit{job="estorajed",instance="node_1",kind="poll"}', values: '10000x60'}
+      - {series: 'estorajed_watch_waiters{job="estorajed",instance="node_2",kind="stream"}', values: '100x20 950x40'}
+      - {series: 'estorajed_watch_waiters_limit{job="estorajed",instance="node_2",kind="stream"}', values: '1000x60'}
+      - {series: 'estorajed_watch_gaps_total{job="estorajed",instance="node_1",cause="backlog"}', values: '0x10 500x50'}
+      - {series: 'estorajed_watch_gaps_total{job="estorajed",instance="node_1",cause="start"}', values: '0+9x60'}
+      - {series: 'estorajed_watch_gaps_total{job="estorajed",instance="node_2",cause="overflow"}', values: '0x20 1+1x40'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_2"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: EstorajedWaitersNearLimit}
+      - {eval_time: 20m, alertname: EstorajedWaitersFallBehind}
+      - {eval_time: 35m, alertname: EstorajedWaitersFallBehind}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 55m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedWaitersNearLimit",alertstate="firing",instance="node_2",job="estorajed",kind="stream",severity="ticket"}', value: 1}
+          - {labels: 'ALERTS{alertname="EstorajedWaitersFallBehind",alertstate="firing",instance="node_2",job="estorajed",severity="ticket"}', value: 1}
+
   - name: "One node builds its index in half an hour. Another loses each new index after a minute."
     interval: 1m
     input_series:

@@ -37,11 +37,11 @@ func caddyBoard() board {
 					"Normal: depends on the workload. A rate of 0 means that no client reaches the balancer. Check the clients' address and BALANCER_PORT.",
 					instantQuery("", `sum(rate(caddy_http_requests_total{`+requestMatchers+`}[5m]))`)),
 				statPanel(5, "Latency, p99", units.Seconds,
-					"The 99th percentile of request duration at the balancer. Normal: below 250 ms. If not, compare with the nodes' own p99 in the graph below.",
+					"The 99th percentile of request duration at the balancer. Normal: below 250 ms, unless clients wait for changes: Caddy counts long polls and streams too. If not, compare with the nodes' own p99 in the graph below.",
 					instantQuery("", `histogram_quantile(0.99, sum by (le) (rate(caddy_http_request_duration_seconds_bucket{`+requestMatchers+`}[5m])))`)).
 					Thresholds(warnAt(threshold{0.25, "orange"}, threshold{1, "red"})).NoValue("no requests"),
 				statPanel(6, "In flight", units.Short,
-					"Requests in flight at the balancer. Normal: follows the request rate. If the number grows while the rate does not, the nodes are slow. The dashboard Latency shows where the time goes.",
+					"Requests in flight at the balancer. Normal: follows the request rate, plus the clients that wait for changes. If the number grows while the rate does not, the nodes are slow. The dashboard Latency shows where the time goes.",
 					instantQuery("", `sum(caddy_http_requests_in_flight{`+requestMatchers+`})`)),
 			}},
 			{title: "Client traffic", panels: panels{
@@ -49,7 +49,7 @@ func caddyBoard() board {
 					"Responses by status code. Normal: 2xx and 404. The balancer itself returns 502 or 504 when a node drops the connection or does not answer. See EstorajedBalancerErrors in the runbook. For other 5xx, see EstorajedErrorsHigh.",
 					query("{{code}}", rate("caddy_http_request_duration_seconds_count", requestMatchers, "code")))),
 				graph(11, "Balancer and node latency, p99", units.Seconds,
-					"Normal: the two lines are close together. If not, the balancer is short of processor time, or it retries requests because some nodes do not answer. Check the panels 'CPU usage' and 'Upstream health'.",
+					"Normal: the two lines are close together, unless clients wait for changes, which only the balancer counts. If not, the balancer is short of processor time, or it retries requests because some nodes do not answer. Check the panels 'CPU usage' and 'Upstream health'.",
 					query("balancer", p99("caddy_http_request_duration_seconds", requestMatchers)),
 					query("nodes", p99("estorajed_http_request_duration_seconds", `$cluster,route="/{key}"`))),
 				timeline(12, "Upstream health",
@@ -59,7 +59,7 @@ func caddyBoard() board {
 			}},
 			{title: "Balancer resources", panels: panels{
 				graph(20, "Requests in flight", units.Short,
-					"Normal: follows the request rate. If the number grows while the rate does not, the nodes are slow; see the dashboard Latency. If a line ends, that balancer is down; start it and read its log.",
+					"Normal: follows the request rate, plus the clients that wait for changes. If the number grows while the rate does not, the nodes are slow; see the dashboard Latency. If a line ends, that balancer is down; start it and read its log.",
 					query(byNode, `sum by (instance) (caddy_http_requests_in_flight{`+requestMatchers+`})`)),
 				graph(21, "CPU usage", units.PercentUnit,
 					"100 % is one core. Normal: below 100 % per core, for example below 400 % on four cores. If not, add a balancer.",

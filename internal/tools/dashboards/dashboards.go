@@ -25,7 +25,8 @@ func All() []dashboard.Dashboard {
 
 func boards() []board {
 	return []board{
-		overviewBoard(), ringBoard(), latencyBoard(), listsBoard(), expiryBoard(), repairBoard(), storeBoard(), clusterBoard(), runtimeBoard(), caddyBoard(),
+		overviewBoard(), ringBoard(), latencyBoard(), listsBoard(), expiryBoard(), waitersBoard(),
+		repairBoard(), storeBoard(), clusterBoard(), runtimeBoard(), caddyBoard(),
 	}
 }
 
