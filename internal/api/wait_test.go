@@ -205,6 +205,7 @@ func TestStreamIsServerSentEvents(t *testing.T) {
 		r.write("b", "value")
 		r.write("a\n\nevent: x", "")
 		time.Sleep(watch.KeepAliveInterval)
+		synctest.Wait()
 		r.keys.beforeRead = func(context.Context) error { return &register.QuorumError{Replicas: 3} }
 		r.write("a", "value")
 		w, _ := answer()

@@ -1,6 +1,7 @@
 package acceptance
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -154,6 +155,30 @@ func TestWaitersStarveNobodyAndAreAnsweredAtAStop(t *testing.T) {
 	n.stop()
 	if err := g.Wait(); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestNodeThatLosesItsQuorumTellsItsWaiters(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 2)
+	client, polled, streamed := c.client(0, 2), make(chan harness.Response, 1), make(chan harness.Response, 1)
+	eventually(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "", "") })
+	stream, err := http.Get(c.Nodes[0].URL("_watch"))
+	go func() {
+		resp, _ := readWhole(stream, err) // after an error, the body lacks its last event
+		streamed <- resp
+	}()
+	go func() {
+		resp, _ := client.Wait(t.Context(), "k", "", time.Minute) // after an error, the status is 0
+		polled <- resp
+	}()
+	c.node(0).awaitWaiters(t, "poll", 1)
+	c.Nodes[1].Kill()
+	if got := <-polled; got.Status != http.StatusServiceUnavailable {
+		t.Fatalf("the poll got %v, want 503", got)
+	}
+	if got := <-streamed; !bytes.Contains(got.Body, []byte("event: error\n")) {
+		t.Errorf("the stream got %s, want an error at its end", got.Body)
 	}
 }
 
