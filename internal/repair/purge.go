@@ -20,6 +20,8 @@ const (
 	// own, and one that works off a backlog.
 	creditPerExpiry = 2
 	purgeCreditMax  = 1 << 19 // purges; more than the tombstones that wait for their age at 5,000 expiries a second
+	// A purge takes twice the round trips of a delete. On a saturated node it keeps up only if more run at once.
+	earnedConcurrency = 128
 )
 
 // Expired notes that this node has deleted a key whose time was up.
@@ -75,17 +77,25 @@ func (r *Repairer) mayPurge(set ring.Set) bool {
 // purgePartition tries to purge those tombstones of one partition that are old enough.
 func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 	tombstones := r.oldTombstones(ctx, part)
-	var g errgroup.Group
-	g.SetLimit(purgeConcurrency)
+	var limited, earned errgroup.Group
+	limited.SetLimit(purgeConcurrency)
+	earned.SetLimit(earnedConcurrency)
 	for _, k := range tombstones {
-		g.Go(func() error {
-			if r.spendPurgeCredit() || r.acquirePurgeToken(ctx) {
+		if r.spendPurgeCredit() {
+			earned.Go(func() error {
+				r.proveAndPurge(ctx, k, set)
+				return nil
+			})
+			continue
+		}
+		limited.Go(func() error {
+			if r.acquirePurgeToken(ctx) {
 				r.proveAndPurge(ctx, k, set)
 			}
 			return nil
 		})
 	}
-	_ = g.Wait()
+	_, _ = limited.Wait(), earned.Wait()
 }
 
 // oldTombstones returns up to purgePassMax keys whose tombstones are old enough to purge. Any others are left for the

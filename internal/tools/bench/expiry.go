@@ -25,7 +25,7 @@ const (
 
 // measureExpiry writes new keys with a short TTL at a fixed rate, and follows what they leave on the first node.
 func (b *bench) measureExpiry(ctx context.Context) error {
-	s, stop, err := b.startWatchedCluster(ctx, "expiry")
+	r, stop, err := b.startRefiller(ctx, rebuildCase{name: "expiry", keys: 1})
 	if err != nil {
 		return err
 	}
@@ -35,11 +35,11 @@ func (b *bench) measureExpiry(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	began, written := time.Now(), new(atomic.Int64)
 	for i := range expiryWriters {
-		g.Go(func() error { return b.writeExpiring(ctx, nodeURL(i%numNodes, s.targetSettings.Port), began, written) })
+		g.Go(func() error { return b.writeExpiring(ctx, nodeURL(i%numNodes, r.targetSettings.Port), began, written) })
 	}
 	g.Go(func() error {
 		defer cancel()
-		return b.printExpiryRows(ctx, s, began)
+		return r.printExpiryRows(ctx, r.side, began)
 	})
 	return g.Wait()
 }
