@@ -79,9 +79,12 @@ func TestYoungTombstonesAreKept(t *testing.T) {
 // leftover tombstone and have to run Paxos on its key.
 func TestUnansweredPurgeIsRetried(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
-		for i := range 10 {
-			c.nodes[0].put(t, testKey(i), []byte("value"))
-			c.nodes[0].remove(t, testKey(i))
+		for i, deleted := 0, 0; deleted < 10; i++ {
+			if partition(testKey(i)) == 0 { // partitions are purged at different times
+				c.nodes[0].put(t, testKey(i), []byte("value"))
+				c.nodes[0].remove(t, testKey(i))
+				deleted++
+			}
 		}
 		last := c.nodes[2]
 		last.noPurges.Store(true)
