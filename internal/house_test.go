@@ -61,7 +61,7 @@ func layers() map[string][]string {
 		"node":         {anyPackage},
 		// entry: the command line
 		"client":  {"api/apitypes"},
-		"archive": {"client", "archive/tarfile", "api/apitypes", "key"},
+		"archive": {"client", "archive/tarfile", "api/apitypes", "datadir", "key"},
 		"config":  {"expiry", "ring", "textfile"},
 		"cli":     {"expiry", "archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these

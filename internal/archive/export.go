@@ -25,10 +25,11 @@ func (j *Job) Export(ctx context.Context, out io.Writer) error {
 
 // ExportFolder writes the keys as files into a folder, which must be empty or absent.
 func (j *Job) ExportFolder(ctx context.Context, path string) error {
-	if err := checkEmpty(path); err != nil {
+	ignore, err := checkEmpty(path)
+	if err != nil {
 		return err
 	}
-	w := &folderWriter{}
+	w := &folderWriter{ignore: ignore}
 	defer w.release()
 	return j.export(ctx, func(begin tarfile.Begin) (sink, error) { return w, w.open(path, begin) })
 }

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
 	"syscall"
 
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
@@ -22,6 +23,7 @@ type Folder struct {
 	files  *sorter[folderFile]
 	work   int64
 	extent extent
+	ignore []tarfile.Text // see tarfile.Begin
 }
 
 // A folderFile is a file that the manifest lists, or that the walk has found.
@@ -77,7 +79,7 @@ func (f *Folder) readManifest() error {
 		return f.files.add(folderFile{Name: name, Listed: true, Member: tarfile.Member{Entry: e}})
 	})
 	if err == nil {
-		f.extent = extentOf(begin, *end)
+		f.extent, f.ignore = extentOf(begin, *end), begin.Ignore
 	}
 	return err
 }
@@ -110,6 +112,8 @@ func (f *Folder) walk(ctx context.Context, folder string) error {
 func (f *Folder) note(ctx context.Context, name string, entry fs.DirEntry) error {
 	m := tarfile.Member{Entry: tarfile.Entry{Key: name}}
 	switch {
+	case slices.Contains(f.ignore, tarfile.Text(name)):
+		return nil
 	case entry.IsDir():
 		return f.walk(ctx, name)
 	case name == manifestName, name == tarfile.BeginName, name == tarfile.EndName:

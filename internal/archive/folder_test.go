@@ -35,6 +35,20 @@ func TestAnyKeyRoundTripsThroughAFolder(t *testing.T) {
 	wantError(t, j.ExportFolder(t.Context(), folder), "not empty")
 }
 
+func TestExportToANewVolumeLeavesItsOwnFoldersOut(t *testing.T) {
+	volume, keys := t.TempDir(), map[string]value{"a": {Data: "1"}, ".snapshot/key": {Data: "2"}, ".hidden/key": {Data: "3"}, ".keep": {Data: "4"}}
+	writeFiles(t, volume, map[string]value{".snapshot/hourly/old": {}, "lost+found/#12": {}, ".keep": {}})
+	j := newFakeCluster(t, keys).job(t)
+	j.expect(t, j.ExportFolder(t.Context(), volume))
+	writeFiles(t, volume, map[string]value{".snapshot/daily/a": {}})
+	for _, edited := range []bool{false, true} {
+		c := newFakeCluster(t, nil)
+		j := c.job(t)
+		j.expect(t, j.Import(t.Context(), openFolder(t, volume, edited), false))
+		c.expect(t, keys)
+	}
+}
+
 func TestFolderWriterNeitherOverwritesNorFollowsALink(t *testing.T) {
 	folder, outside := t.TempDir(), t.TempDir()
 	w := &folderWriter{}

@@ -10,31 +10,38 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/datadir"
 )
 
 // lostAndFound is the folder that an empty ext4 file system has.
 const lostAndFound = "lost+found"
 
-// checkEmpty returns an error if the folder holds anything. Old files would pass for keys of the new backup.
-func checkEmpty(folder string) error {
+// checkEmpty returns the entries that the storage keeps in the folder, such as .snapshot. It fails if the folder holds
+// anything else, because old files would pass for keys of the new backup.
+func checkEmpty(folder string) (ignore []tarfile.Text, err error) {
 	dir, err := os.OpenFile(folder, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return nil, nil
 	} else if err != nil {
-		return err
+		return nil, err
 	}
 	defer dir.Close()
-	names, err := dir.Readdirnames(2)
+	entries, err := dir.ReadDir(walkBatch)
 	if err != nil && err != io.EOF {
-		return err
+		return nil, err
 	}
-	if len(names) > 1 || len(names) == 1 && names[0] != lostAndFound {
-		return fmt.Errorf("%s is not empty, and an export overwrites nothing: name a new or empty folder", folder)
+	for _, e := range entries {
+		if !datadir.BelongsToVolume(e) || len(entries) == walkBatch {
+			return nil, fmt.Errorf("%s is not empty, and an export overwrites nothing: name a new or empty folder", folder)
+		}
+		ignore = append(ignore, tarfile.Text(e.Name()))
 	}
-	return nil
+	return ignore, nil
 }
 
 // A folderWriter is a sink that makes a file of each key. All paths go through an os.Root, so none leaves the folder.
@@ -45,6 +52,7 @@ type folderWriter struct {
 	lines    *json.Encoder
 	names    tarfile.Namer
 	tally    tarfile.Tally
+	ignore   []tarfile.Text // see tarfile.Begin
 }
 
 func (w *folderWriter) open(folder string, begin tarfile.Begin) (err error) {
@@ -57,6 +65,7 @@ func (w *folderWriter) open(folder string, begin tarfile.Begin) (err error) {
 	if w.manifest, err = w.create(manifestName); err != nil {
 		return err
 	}
+	begin.Ignore = w.ignore
 	w.buffered = bufio.NewWriter(w.manifest)
 	w.lines = json.NewEncoder(w.buffered)
 	w.lines.SetEscapeHTML(false)
@@ -69,6 +78,10 @@ func (w *folderWriter) Add(e tarfile.Entry, value io.Reader) error {
 		return w.lines.Encode(lineOf(&e, ""))
 	}
 	name := w.names.Name(e.Key)
+	top, _, _ := strings.Cut(name, "/")
+	if slices.ContainsFunc(w.ignore, func(entry tarfile.Text) bool { return strings.EqualFold(string(entry), top) }) {
+		name = tarfile.HashedName(e.Key)
+	}
 	f, err := w.create(name)
 	if err != nil && name == e.Key { // the file system may ignore case, or refuse some characters
 		name = tarfile.HashedName(e.Key)

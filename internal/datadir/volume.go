@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,6 +34,43 @@ func Owner(path string) (uid, gid int) {
 	return int(stat.Uid), int(stat.Gid)
 }
 
+// GiveTo gives what root owns in a data directory to a user. The identity file comes last, so Owner names that user only
+// once the user can run the node.
+func GiveTo(path string, uid, gid int) error {
+	root, err := os.OpenRoot(path) // the user may have put links there
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	give := func(name string) error {
+		info, err := root.Lstat(name)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		if stat := info.Sys().(*syscall.Stat_t); stat.Uid != 0 || !info.IsDir() && stat.Nlink > 1 {
+			return nil // a hard link may be any file of root's
+		}
+		return root.Lchown(name, uid, gid)
+	}
+	err = fs.WalkDir(root.FS(), ".", func(name string, e fs.DirEntry, err error) error {
+		switch {
+		case err != nil || name == "." || name == identityName:
+			return err
+		case name != e.Name() || !BelongsToVolume(e):
+			return give(name)
+		case e.IsDir():
+			return fs.SkipDir
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return give(identityName)
+}
+
 // findForeignFile returns an error if a directory without an identity holds more than a new volume or an interrupted
 // first start leaves there.
 func (d *Dir) findForeignFile() error {
@@ -41,7 +79,7 @@ func (d *Dir) findForeignFile() error {
 		return d.readError(err)
 	}
 	for _, e := range entries {
-		if name := e.Name(); name != lockName && name != identityName+newSuffix && name != identityName+copySuffix && !belongsToVolume(e) {
+		if name := e.Name(); name != lockName && name != identityName+newSuffix && name != identityName+copySuffix && !BelongsToVolume(e) {
 			if d.hasCopy(identityName) {
 				return d.missingFileError(identityName)
 			}
@@ -51,9 +89,9 @@ func (d *Dir) findForeignFile() error {
 	return nil
 }
 
-// belongsToVolume reports whether file systems, storage servers or desktops put such an entry into a new volume. Most
+// BelongsToVolume reports whether file systems, storage servers or desktops put such an entry into a new volume. Most
 // use hidden folders, such as .snapshot, .zfs and .Trash-1000.
-func belongsToVolume(e fs.DirEntry) bool {
+func BelongsToVolume(e fs.DirEntry) bool {
 	return e.IsDir() && strings.HasPrefix(e.Name(), ".") || slices.Contains([]string{
 		"lost+found", "aquota.user", "aquota.group", ".snapshot", "~snapshot", "#snapshot", "#recycle", "@eaDir", "@Recycle",
 		"@Recently-Snapshot", "$RECYCLE.BIN", "System Volume Information", ".DS_Store", ".metadata_never_index", ".keep", ".gitkeep",

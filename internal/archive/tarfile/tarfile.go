@@ -81,6 +81,7 @@ type Begin struct {
 	After   Text      `json:"after,omitempty"`
 	Within  []Text    `json:"within,omitempty"` // set if the token could read only keys with these prefixes
 	Time    time.Time `json:"time"`
+	Ignore  []Text    `json:"ignore,omitempty"` // what the storage kept in a folder before the export; it holds no keys
 }
 
 // End is the content of the last member.
