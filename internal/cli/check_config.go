@@ -35,7 +35,13 @@ func checkConfig(_ context.Context, in *invocation) error {
 // checkFiles reads the data directory, the tokens and the certificates as the node would. Root reads them as the
 // service's user. Other users may lack a permission that the service has, so for them such a file is skipped with a note.
 func checkFiles(c config.Config, stdout io.Writer) error {
-	owner := becomeOwner(c.DataPath)
+	var owner owner
+	if c.File == config.InstalledFile { // the service never runs as root
+		owner = findOwner(c.DataPath)
+		owner.become()
+	} else if owner = becomeOwner(c); owner.needsRoot != "" {
+		fmt.Fprintf(stdout, "# Only root can run this node, though the user %s owns the data directory: %s.\n", owner.name, owner.needsRoot)
+	}
 	storedName, directoryErr := datadir.Inspect(c.DataPath)
 	_, tokensErr := openTokens(c)
 	certificates, certsErr := openCertificates(c)
@@ -54,8 +60,8 @@ func checkFiles(c config.Config, stdout io.Writer) error {
 		denied := unix.Access(file.path, unix.R_OK) == unix.EACCES
 		switch {
 		case file.err == nil:
-		case denied && owner != "":
-			return fmt.Errorf("as the user %s, who owns the data directory: %w", owner, file.err)
+		case denied && owner.switched:
+			return fmt.Errorf("as the user %s, who owns the data directory: %w", owner.name, file.err)
 		case denied && !isService:
 			fmt.Fprintf(stdout, "# not checked, because you have no permission to read the file: %s\n", printable(file.path))
 		default:

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -34,17 +35,19 @@ func rescue(ctx context.Context, in *invocation) error {
 	return nil
 }
 
-func rescueDirectory(ctx context.Context, in *invocation) (fmt.Stringer, error) {
+func rescueDirectory(ctx context.Context, in *invocation) (_ fmt.Stringer, err error) {
 	c := in.config
 	if _, err := os.Stat(c.DataPath); err != nil {
 		return nil, fmt.Errorf("the data directory %s: %w", c.DataPath, err)
 	}
-	becomeOwner(c.DataPath)
+	owner := becomeOwner(c)
+	defer func() { err = owner.explain(err) }()
 	directory, err := datadir.Open(c.DataPath)
 	if err != nil {
 		return nil, err
 	}
 	defer directory.Close()
+	defer func() { err = cmp.Or(err, owner.handOver(directory.Path)) }()
 	storedName := ""
 	if directory.Identity != nil {
 		storedName = directory.Identity.Name

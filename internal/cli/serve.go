@@ -23,7 +23,7 @@ import (
 )
 
 // serve runs the node until ctx ends. On SIGHUP it reloads the configuration.
-func serve(ctx context.Context, in *invocation) error {
+func serve(ctx context.Context, in *invocation) (err error) {
 	c, build, getenv := in.config, in.build, in.getenv
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -35,8 +35,16 @@ func serve(ctx context.Context, in *invocation) error {
 	if err != nil {
 		return usageError{err}
 	}
-	if owner := becomeOwner(c.DataPath); owner != "" {
-		logger.Info("started as root; running as the owner of the data directory", "user", owner)
+	owner := becomeOwner(c)
+	defer func() {
+		if refusal, ok := err.(usageError); ok {
+			err = usageError{owner.explain(refusal.error)}
+		}
+	}()
+	if owner.switched {
+		logger.Info("started as root; running as the owner of the data directory", "user", owner.name)
+	} else if owner.needsRoot != "" {
+		logger.Info("running as root; the owner of the data directory gets the files when the node stops", "user", owner.name, "why", owner.needsRoot)
 	}
 	certificates, err := openCertificates(c)
 	if err != nil {
@@ -50,6 +58,11 @@ func serve(ctx context.Context, in *invocation) error {
 	if err != nil {
 		return usageError{err}
 	}
+	defer func() {
+		if err := owner.handOver(directory.Path); err != nil {
+			logger.Warn("only root can use the data directory", "error", err)
+		}
+	}()
 	storedName := ""
 	if directory.Identity != nil {
 		storedName = directory.Identity.Name

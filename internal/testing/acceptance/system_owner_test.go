@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -51,7 +52,54 @@ func TestSystemRootLeavesNoFilesThatTheServiceCannotUse(t *testing.T) {
 	if err = errors.Join(err, os.Chown(tokens, 0, 0)); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := runEstorajed("check-config", "-dataPath", data, "-token-file", tokens); err == nil || !strings.Contains(out, "may not read it") {
+	if out, err := runEstorajed("check-config", "-dataPath", data, "-token-file", tokens); err != nil || !strings.Contains(out, "Only root can run this node") {
 		t.Errorf("check-config with a token file that only root can read: %v: %s", err, out)
+	}
+}
+
+func TestSystemRootKeepsPortsAndFilesThatOnlyRootMayOpen(t *testing.T) {
+	t.Parallel()
+	const user = 65532
+	for _, name := range []string{"port", "token file"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			folder := t.TempDir()
+			data, tokens := filepath.Join(folder, "data"), filepath.Join(folder, "tokens.yaml")
+			if err := errors.Join(os.Chmod(filepath.Dir(folder), 0o755), os.Mkdir(data, 0o700), os.Chown(data, user, user)); err != nil {
+				t.Fatal(err)
+			}
+			makeToken(t, tokens, "shop", "-read=")
+			node := newTestNode(t, folder)
+			usual := node.Flags
+			node.Flags = append(slices.Clone(usual), map[string]string{"port": "-etcd-client-port=979", "token file": "-token-file=" + tokens}[name])
+			node.start()
+			node.Kill()
+			for range 2 {
+				node.start()
+				node.stop()
+			}
+			err := filepath.WalkDir(data, func(path string, _ fs.DirEntry, err error) error {
+				var stat unix.Stat_t
+				if err = errors.Join(err, unix.Lstat(path, &stat)); err == nil && stat.Uid != user {
+					t.Errorf("%s belongs to the user %d", path, stat.Uid)
+				}
+				return err
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			node.Flags = usual
+			node.start()
+			node.stop()
+			if !strings.Contains(node.Log(), "running as the owner") {
+				t.Error("the node stayed root without need")
+			}
+			if err := errors.Join(os.Chown(filepath.Join(data, "lock"), 0, 0), os.Chmod(filepath.Join(data, "lock"), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			if err := checkRefusesToStart(node, []string{"started as root, this process runs as the user"}); err != nil {
+				t.Error(err)
+			}
+		})
 	}
 }
