@@ -49,6 +49,9 @@ func (fatal fatalHook) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Fie
 // errorOf returns a log message as an error. If one of the fields holds an error, the result wraps it. The wrapped
 // error decides whether etcd may be restarted (see retryable).
 func errorOf(message string, fields []zapcore.Field) error {
+	if message == "failed to find local ID in cluster members" { // etcd was asked for its status just after its removal
+		return errNotMember
+	}
 	for _, f := range fields {
 		if err, ok := f.Interface.(error); ok && f.Type == zapcore.ErrorType {
 			return fmt.Errorf("%s: %w", message, err)

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"go.etcd.io/etcd/server/v3/etcdserver/api/membership"
 	"go.uber.org/zap"
 )
 
@@ -64,5 +65,14 @@ func TestEtcdStillLogsRefusalOfWipedVoter(t *testing.T) {
 	checkRefusal(t, explainStartError(errors.New("member 248ebb5445857a5a has already been bootstrapped"), "a"), wrongDirectoryError("a").Error())
 	if err := explainStartError(errors.New("EIO"), "a"); err.Error() != "etcd does not start: EIO" {
 		t.Error(err)
+	}
+}
+
+func TestPanicOfARemovedVoterCountsAsItsRemoval(t *testing.T) {
+	cause := make(chan error)
+	logger := newLogger(func(string, string, []any) {}, func(err error) { cause <- err })
+	go membership.NewCluster(logger).IsLocalMemberLearner() // as etcd's status call does
+	if err := <-cause; !errors.Is(err, errNotMember) {
+		t.Errorf("got %v, want %v", err, errNotMember)
 	}
 }
