@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/storage/schema"
@@ -84,27 +86,28 @@ func corruptAlarm(server *etcdserver.EtcdServer) (found *pb.AlarmMember) {
 
 // watchCorruption handles CORRUPT alarms while this node's etcd is the leader.
 func (c *Cluster) watchCorruption(ctx context.Context) error {
-	for calm := time.Now(); sleep(ctx, pollPeriod) == nil; {
+	down := downtimes{}
+	for sleep(ctx, pollPeriod) == nil {
 		embedded := c.localEtcd().running()
 		if embedded == nil || embedded.Server.Leader() != embedded.Server.MemberID() {
-			calm = time.Now()
+			clear(down) // without a leader, every voter looks unhealthy
 			continue
 		}
+		down = down.updated(c.monitor.status().voters, time.Now())
 		alarm := corruptAlarm(embedded.Server)
 		if alarm == nil {
-			calm = time.Now()
 			continue
 		}
-		if err := c.mendCorruption(ctx, embedded.Server, alarm, time.Since(calm)); err != nil && ctx.Err() == nil {
+		if err := c.mendCorruption(ctx, embedded.Server, alarm, down); err != nil && ctx.Err() == nil {
 			c.log.Warn("the alarm CORRUPT cannot be cleared yet", zap.Error(err))
 		}
 	}
 	return nil
 }
 
-// mendCorruption takes the next step against an alarm that has lasted for the given time. Each step depends only on
-// etcd's state, so a new leader continues the work.
-func (c *Cluster) mendCorruption(ctx context.Context, leader *etcdserver.EtcdServer, alarm *pb.AlarmMember, lasted time.Duration) error {
+// mendCorruption takes the next step against an alarm. Each step depends only on etcd's state, so a new leader continues
+// the work.
+func (c *Cluster) mendCorruption(ctx context.Context, leader *etcdserver.EtcdServer, alarm *pb.AlarmMember, down downtimes) error {
 	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
@@ -122,11 +125,13 @@ func (c *Cluster) mendCorruption(ctx context.Context, leader *etcdserver.EtcdSer
 		}
 	}
 	i := slices.IndexFunc(list.Members, func(m *pb.Member) bool { return m.ID == damaged })
-	switch {
+	switch old := c.oldReleases(); {
 	case i < 0:
 		return disarm(ctx, etcd, alarm)
 	case len(list.Members) == 1:
 		return errors.New("the damaged voter is the only one")
+	case len(old) > 0:
+		return errors.New(finishUpgrade(old))
 	case damaged == uint64(leader.MemberID()):
 		return leader.TryTransferLeadershipOnShutdown() // the next leader removes this voter
 	}
@@ -136,15 +141,55 @@ func (c *Cluster) mendCorruption(ctx context.Context, leader *etcdserver.EtcdSer
 		}
 		return nil
 	}
-	// etcd refuses the removal if it needs the damaged voter for its quorum. The voters that are down must go first.
-	for _, m := range list.Members {
-		down := func(v Voter) bool { return v.Name == m.Name && !v.Healthy }
-		if lasted > voterGoneAfter && slices.ContainsFunc(c.monitor.status().voters, down) {
-			_, err = etcd.MemberRemove(ctx, m.ID)
-			break
-		}
+	if id := down.obstacle(alarm, err, time.Now()); id != 0 {
+		_, err = etcd.MemberRemove(ctx, id)
 	}
 	return err
+}
+
+// oldReleases returns the names of the members that run the first release, with which no voter is added again. An alarm
+// keeps an upgraded node from registering, so its announcement counts too.
+func (c *Cluster) oldReleases() (names []string) {
+	intent := c.Intent()
+	for _, m := range c.view().Members {
+		if m, _ = c.Locate(m); m.isOldRelease() && !intent.Nodes[m.Name].Remove {
+			names = append(names, m.Name)
+		}
+	}
+	return names
+}
+
+func finishUpgrade(old []string) string {
+	return fmt.Sprintf("the damaged voter cannot be replaced while the first release runs on %s: finish the upgrade", strings.Join(old, ", "))
+}
+
+// downtimes says since when each unhealthy voter has been so, by id.
+type downtimes map[uint64]time.Time
+
+func (d downtimes) updated(voters []Voter, now time.Time) downtimes {
+	next := downtimes{}
+	for _, v := range voters {
+		if !v.Healthy && v.id != 0 {
+			next[v.id] = cmp.Or(d[v.id], now)
+		}
+	}
+	return next
+}
+
+// obstacle returns a voter that must be removed before the damaged one, or 0. etcd refuses to remove a voter that its
+// quorum needs, so those that are gone go first.
+//
+// If the alarm names no voter, a majority has just outvoted the damaged one. That majority is a quorum, so waiting is enough.
+func (d downtimes) obstacle(alarm *pb.AlarmMember, refusal error, now time.Time) uint64 {
+	if alarm.MemberID == 0 || !errors.Is(refusal, rpctypes.ErrUnhealthy) && !errors.Is(refusal, rpctypes.ErrMemberNotEnoughStarted) {
+		return 0
+	}
+	for id, since := range d {
+		if id != alarm.MemberID && now.Sub(since) > voterGoneAfter {
+			return id
+		}
+	}
+	return 0
 }
 
 // hashes asks the voters for a hash of their data at one revision. The result has the voters that answered, by id.

@@ -22,16 +22,23 @@ func damagedCluster(t *testing.T, n int, key string, outdated bool) (nodes []*no
 	t.Helper()
 	nodes = newNodes(t, n)
 	for _, n := range nodes {
-		n.config.HashCheckPeriod = 200 * time.Millisecond
 		n.self.EtcdPeerPort = n.config.PeerPort // without it, the autopilot takes the node for an old release
+	}
+	return nodes, runDamaged(t, nodes, key, outdated)
+}
+
+func runDamaged(t *testing.T, nodes []*node, key string, outdated bool) (damagedID uint64) {
+	t.Helper()
+	for _, n := range nodes {
+		n.config.HashCheckPeriod = 200 * time.Millisecond
 	}
 	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
 	waitConnected(t, nodes...)
-	victim := nodes[n-1]
-	client := etcdClient(t, nodes[n-1:])
+	victim := nodes[len(nodes)-1]
+	client := etcdClient(t, []*node{victim})
 	put := func(value string) {
 		waitUntil(t, "the victim has applied a write", func() bool {
 			r, err := client.Put(t.Context(), key, value)
@@ -54,11 +61,13 @@ func damagedCluster(t *testing.T, n int, key string, outdated bool) (nodes []*no
 		t.Fatal(err)
 	}
 	victim.restart()
-	waitConnected(t, nodes...)
+	if !strings.HasPrefix(key, "/estorajed/agreed/") { // the nodes refuse a damaged cluster state
+		waitConnected(t, nodes...)
+	}
 	if outdated {
 		put("newer")
 	}
-	return nodes, damagedID
+	return damagedID
 }
 
 func compact(t *testing.T, nodes []*node) {
@@ -113,6 +122,51 @@ func TestVoterWithAFlippedBitIsReplaced(t *testing.T) {
 			if _, err := client.Put(t.Context(), "other", "changed"); err != nil {
 				t.Errorf("etcd takes no changes: %v", err)
 			}
+		})
+	}
+}
+
+func TestDamagedVoterStaysUntilTheUpgradeIsFinished(t *testing.T) {
+	t.Parallel()
+	for name, key := range map[string]string{"etcd raises the alarm": "bit", "a node raises none": "/estorajed/agreed/bit"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			nodes := newNodes(t, 3)
+			old := nodes[0]
+			for _, n := range nodes[1:] {
+				n.self.EtcdPeerPort = n.config.PeerPort
+			}
+			damagedID := runDamaged(t, nodes, key, false)
+			const advice = "first release runs on node_1: finish the upgrade"
+			if key == "bit" {
+				compact(t, nodes)
+				waitUntil(t, "the leader waits", func() bool {
+					return slices.ContainsFunc(nodes, func(n *node) bool {
+						n.mu.Lock()
+						defer n.mu.Unlock()
+						return strings.Contains(strings.Join(n.logged, ""), advice)
+					})
+				})
+			}
+			waitUntil(t, "the status says what to do", func() bool {
+				return slices.ContainsFunc(nodes, func(n *node) bool { return strings.Contains(n.instance.Status().Problem(), advice) })
+			})
+			client := etcdClient(t, nodes[1:2])
+			waitUntil(t, "all voters are there, and only etcd has raised an alarm", func() bool {
+				list, err := client.MemberList(t.Context())
+				alarms, alarmErr := client.AlarmList(t.Context())
+				return err == nil && alarmErr == nil && len(list.Members) == 3 && (len(alarms.Alarms) > 0) == (key == "bit")
+			})
+			old.stop()
+			old.self.EtcdPeerPort = old.config.PeerPort
+			old.restart()
+			for _, n := range nodes[1:] {
+				n.instance.Learn(old.instance.Announcement()) // as the peers' handshake does
+			}
+			waitUntil(t, "a new voter has taken the damaged one's place", func() bool {
+				list, err := client.MemberList(t.Context())
+				return err == nil && len(list.Members) == 3 && !slices.ContainsFunc(list.Members, func(m *pb.Member) bool { return m.ID == damagedID || m.IsLearner })
+			})
 		})
 	}
 }

@@ -224,7 +224,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 		return err
 	}
 	e, err := c.electorate(ctx, etcd, snap, p, now)
-	isOldRelease := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
+	isOldRelease := func(m Member) bool { return m.isOldRelease() && !e.leaving(m) }
 	if err != nil || slices.ContainsFunc(e.nodes, isOldRelease) {
 		return err // estorajed's first release cannot handle voter changes, so wait until no node runs it
 	}

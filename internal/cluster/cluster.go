@@ -73,7 +73,8 @@ type Config struct {
 	// CheckDatabase verifies etcd's database file in a separate process before etcd opens it. If it is nil, the file
 	// is not verified.
 	CheckDatabase func(database string) error
-	OnViewChange  func(View) // called by Run with each new view, one call at a time; may be nil
+	Certificates  *security.Certificates // shown to members whose API asks for a client certificate; may be nil
+	OnViewChange  func(View)             // called by Run with each new view, one call at a time; may be nil
 	Events        Events
 }
 
@@ -134,6 +135,7 @@ type Cluster struct {
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
 	announcer  *bootstrap                 // nil unless this node is a voter that has restarted
 	monitor    *voterMonitor
+	probes     guardProbes
 	// predecessorFirstSeen and predecessorLastSeen record when the predecessor was first and last seen alive. The
 	// predecessor is the node that this node is to replace; both have the same name. Only Form uses these fields.
 	predecessorFirstSeen, predecessorLastSeen time.Time

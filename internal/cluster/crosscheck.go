@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -38,6 +39,9 @@ func (c *Cluster) crossCheck(ctx context.Context, first *clientv3.GetResponse) e
 		}
 		if slices.EqualFunc(first.Kvs, second.Kvs, func(a, b *mvccpb.KeyValue) bool { return proto.Equal(a, b) }) {
 			return nil
+		}
+		if old := c.oldReleases(); len(old) > 0 { // nobody would clear the alarm
+			return fmt.Errorf("%w; %s", errVotersDiffer, finishUpgrade(old))
 		}
 		// The alarm names no voter: etcd's leader finds out which one the majority contradicts.
 		// If this request fails, the next read repeats it.

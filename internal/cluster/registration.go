@@ -24,7 +24,8 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 		if err != nil {
 			return false, err
 		}
-		if err := checkGuards(c.config.Self, members); err != nil {
+		c.probes.ask(ctx, members, c.config.Certificates)
+		if err := checkGuards(c.config.Self, c.probes.complete(members)); err != nil {
 			return false, err
 		}
 	}

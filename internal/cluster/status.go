@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -34,6 +36,7 @@ type Status struct {
 
 	Unregistered bool     // this node has new addresses, which etcd has not recorded yet
 	GuardGaps    []string // a line for each guard, such as tokens, that only some nodes have
+	OldReleases  []string // names of the members whose release keeps voters from being replaced
 
 	Members    int
 	Epoch      uint64 // epoch of the ring table in use; 0 before the first table
@@ -76,6 +79,9 @@ func (s Status) Problem() string {
 			parts = append(parts, a.problem())
 		}
 		parts = slices.Compact(parts) // each voter raises its own NOSPACE
+		if len(s.OldReleases) > 0 && slices.ContainsFunc(s.Alarms, func(a Alarm) bool { return a.is(pb.AlarmType_CORRUPT) }) {
+			parts = slices.Insert(parts, 0, finishUpgrade(s.OldReleases))
+		}
 	case !s.Connected && s.LastError != nil:
 		parts = append(parts, fmt.Sprintf("etcd cannot be watched for changes (%v): check the voters and the network", s.LastError))
 	}
@@ -125,6 +131,7 @@ func (c *Cluster) Status() Status {
 		s.IsVoter = true
 		s.Size = embedded.Server.Backend().Size()
 	}
+	s.OldReleases = c.oldReleases()
 	if self, known := c.self(); known {
 		_, s.Unregistered = c.Locate(self)
 	}
@@ -176,7 +183,7 @@ func (c *Cluster) setView(v View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.state.view, c.state.primary, c.state.replicas, c.state.expected = v, primary, replicas, expected
-	c.state.guardGaps = describeGaps(v.Members)
+	c.state.guardGaps = describeGaps(c.probes.complete(v.Members))
 }
 
 // countHeld counts the partitions that node holds as primary, and those that it holds as a non-primary replica.

@@ -65,6 +65,9 @@ func (c Config) voters() []Initial {
 // Votes reports whether the member may be a voter, according to its registration.
 func (m Member) Votes() bool { return m.VoterID != noVote }
 
+// isOldRelease reports whether the member runs estorajed's first release, which cannot handle voter changes.
+func (m Member) isOldRelease() bool { return m.EtcdPeerPort == 0 }
+
 // voters returns the members that are voters according to Member.VoterID. A member that runs estorajed's first release
 // does not set that field. Such a member counts as a voter if chooseVoters picks it from the cluster's founding
 // members. A voter's port is 0 if it is not known.

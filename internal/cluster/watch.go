@@ -35,6 +35,7 @@ func (c *Cluster) Run(ctx context.Context) error {
 	g.Go(func() error { return c.maintain(ctx) })
 	g.Go(func() error { return c.watchQuota(ctx) })
 	g.Go(func() error { return c.watchCorruption(ctx) })
+	g.Go(func() error { return c.watchGuards(ctx) })
 	g.Go(func() error { return c.bridgeVoters(ctx) })
 	g.Go(func() error { return c.followAutopilot(ctx) })
 	g.Go(func() error { return c.runAutopilot(ctx) })

@@ -87,7 +87,7 @@ func (n *Node) clusterConfig(view *cluster.View) cluster.Config {
 	c, s := n.config, n.config.Settings
 	return cluster.Config{
 		Network: c.Network, Name: s.Name, Dir: filepath.Join(c.Directory.Path, datadir.EtcdFolder), Bind: c.Bind, Host: c.Host, ClientPort: c.EtcdClientPort, PeerPort: c.EtcdPeerPort,
-		Initial: c.InitialCluster, Join: c.Add, StoredView: view, CheckDatabase: c.CheckDatabase,
+		Initial: c.InitialCluster, Join: c.Add, StoredView: view, CheckDatabase: c.CheckDatabase, Certificates: c.Certificates,
 		Wanted: cluster.Settings{
 			Cluster: n.identity.Cluster, HashSeed: n.identity.HashSeed,
 			Partitions: s.Partitions, Replicas: s.Replicas, MaxVoters: s.MaxVoters,
