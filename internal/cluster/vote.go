@@ -63,6 +63,7 @@ func (c *Cluster) followAutopilot(ctx context.Context) error {
 			continue
 		}
 		if sup := c.localEtcd(); sup == nil {
+			c.forgetLostFiles()
 			err = c.startVoting(ctx, etcd)
 		} else if sup.expelled.Load() {
 			err = c.stopVoting(ctx, etcd, sup)
@@ -72,6 +73,17 @@ func (c *Cluster) followAutopilot(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// forgetLostFiles ends the report that etcd's files are gone, once etcd no longer counts on this node. After a rescue,
+// all nodes but one start without these files.
+func (c *Cluster) forgetLostFiles() {
+	voters := c.monitor.status().voters
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.state.connected && !slices.ContainsFunc(voters, func(v Voter) bool { return v.Name == c.config.Name }) {
+		c.state.failed, c.state.failedPermanently = nil, false
+	}
 }
 
 func (c *Cluster) startVoting(ctx context.Context, etcd *clientv3.Client) error {

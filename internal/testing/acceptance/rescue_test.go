@@ -2,12 +2,19 @@ package acceptance
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
@@ -164,6 +171,46 @@ func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 	}
 	if got, err := c.client(1, 1).Do(t.Context(), http.MethodGet, "key", nil); err != nil || string(got.Body) != "value" {
 		t.Errorf("read after the rescue = %q, %v; want \"value\"", got.Body, err)
+	}
+}
+
+// TestRescueWithoutNamesClearsAnAlarm follows the manual for an alarm that the nodes cannot clear.
+func TestRescueWithoutNamesClearsAnAlarm(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 2, "-partitions=16")
+	first, second := c.Nodes[0], c.Nodes[1]
+	requireStatus(t, http.StatusCreated)(c.client(0, 1).Put(t.Context(), "key", "value"))
+	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{net.JoinHostPort(first.Host, strconv.Itoa(first.Ports.EtcdClient))}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer etcd.Close()
+	eventually(t, outageTimeout, func() error {
+		_, err := pb.NewMaintenanceClient(etcd.ActiveConnection()).Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: 7})
+		return err
+	})
+	c.awaitReadyText(0, "the unknown alarm 7", true)
+	rescue := func(want string, succeeds bool, flags ...string) {
+		t.Helper()
+		if out, err := runEstorajed(slices.Concat([]string{"rescue"}, flags, first.Args()[1:])...); (err == nil) != succeeds || !strings.Contains(out, want) {
+			t.Fatalf("rescue %v: %v: %s; want %q", flags, err, out, want)
+		}
+	}
+	c.node(0).stop()
+	rescue("stop all nodes first", false, "-yes")
+	c.node(1).stop()
+	rescue("nothing was changed yet", false)
+	rescue("etcd was rebuilt", true, "-yes")
+	rescue("this node's has none", false, "-yes")
+	if err := os.RemoveAll(filepath.Join(second.DataPath, "etcd")); err != nil {
+		t.Fatal(err)
+	}
+	c.start(nil)
+	for i := range c.Nodes {
+		c.awaitProblem(t, i, "cluster_has_leader", 1)
+		if got := requireStatus(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "key")); string(got.Body) != "value" {
+			t.Errorf("%s returned %q", harness.NodeName(i), got.Body)
+		}
 	}
 }
 
