@@ -1,0 +1,188 @@
+package acceptance
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/harness"
+)
+
+const (
+	recipesPage   = "../../../packaging/docs/recipes.md"
+	recipeTimeout = 50 * time.Second // less than a long poll, so that a missed change fails the test
+)
+
+var recipeRE = regexp.MustCompile(`(?m)^    #!/bin/sh\n    # (\S+).*\n(?:    .*\n)+`)
+
+// A kitchen runs the manual's scripts in a folder of its own, against the balancer.
+type kitchen struct {
+	t       *testing.T
+	scripts map[string]string
+	dir     string
+	server  harness.Server
+}
+
+func TestRecipesRunAsPrinted(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile(recipesPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	scripts := map[string]string{}
+	for _, match := range recipeRE.FindAllStringSubmatch(string(page), -1) {
+		scripts[match[1]] = strings.ReplaceAll("\n"+match[0], "\n    ", "\n")[1:]
+	}
+	tests := map[string]func(kitchen){"with-lock": testLock, "watch-config": testConfigWatcher, "increment": testCounter, "cached": testCache}
+	if len(scripts) != len(tests) {
+		t.Fatalf("the page has %d scripts, but %d have a test", len(scripts), len(tests))
+	}
+	balancer := startBalancer(t, startTestCluster(t, 3).Addresses())
+	var wg sync.WaitGroup
+	for name, test := range tests {
+		wg.Go(func() { t.Run(name, func(t *testing.T) { test(kitchen{t, scripts, t.TempDir(), balancer}) }) })
+	}
+	wg.Wait()
+}
+
+// command prepares a script. When ctx ends, the script and all that it has started are killed.
+func (k kitchen) command(ctx context.Context, name string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", k.scripts[name], name}, args...)...)
+	cmd.Dir, cmd.Stderr = k.dir, k.t.Output()
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + k.dir, "url=http://" + k.server.Address()}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	return cmd
+}
+
+// start runs a script in the background, and returns a function that kills it.
+func (k kitchen) start(env, name string, args ...string) (kill func()) {
+	ctx, cancel := context.WithCancel(k.t.Context())
+	cmd := k.command(ctx, name, args...)
+	cmd.Env = append(cmd.Env, env)
+	if err := cmd.Start(); err != nil {
+		k.t.Fatal(err)
+	}
+	kill = sync.OnceFunc(func() { cancel(); _ = cmd.Wait() })
+	k.t.Cleanup(kill)
+	return kill
+}
+
+// run returns a script's output. The script must end with the code.
+func (k kitchen) run(env string, code int, name string, args ...string) string {
+	ctx, cancel := context.WithTimeout(k.t.Context(), recipeTimeout)
+	defer cancel()
+	cmd := k.command(ctx, name, args...)
+	cmd.Env = append(cmd.Env, env)
+	out, err := cmd.Output()
+	if cmd.ProcessState.ExitCode() != code {
+		k.t.Errorf("%s %q: %v, want exit code %d", name, args, err, code)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func (k kitchen) read(name string) string {
+	content, _ := os.ReadFile(filepath.Join(k.dir, name)) // a missing file counts as empty
+	return string(content)
+}
+
+func (k kitchen) await(what string, done func() bool) {
+	k.t.Helper()
+	ctx, cancel := context.WithTimeout(k.t.Context(), recipeTimeout)
+	defer cancel()
+	if err := harness.Await(ctx, func() error {
+		if !done() {
+			return fmt.Errorf("still waiting until %s", what)
+		}
+		return nil
+	}); err != nil {
+		k.t.Fatal(err)
+	}
+}
+
+func testLock(k kitchen) {
+	t, c := k.t, harness.NewClient(k.server, 1)
+	killHolder := k.start("LEASE=9", "with-lock", "job", "sh", "-c", `echo "$FENCING_TOKEN" >> tokens; exec sleep 600`)
+	k.await("the first holder runs", func() bool { return k.read("tokens") != "" })
+	first, _ := c.Get(t.Context(), "locks/job")
+	k.await("the lease is renewed", func() bool {
+		resp, _ := c.Get(t.Context(), "locks/job")
+		return resp.Status == http.StatusOK && resp.ETag() != first.ETag()
+	})
+	var wg sync.WaitGroup
+	for range 2 { // mkdir fails while another holder is inside
+		wg.Go(func() {
+			k.run("LEASE=", 7, "with-lock", "job", "sh", "-c", `mkdir inside && echo "$FENCING_TOKEN" >> tokens && sleep 1 && rmdir inside && exit 7`)
+		})
+	}
+	killHolder()
+	wg.Wait()
+	tokens := strings.Fields(k.read("tokens"))
+	if len(slices.Compact(tokens)) != 3 || !slices.IsSorted(tokens) || len(tokens[0]) != 24 {
+		t.Errorf("the fencing tokens are %q, want three that grow", tokens)
+	}
+	requireStatus(t, http.StatusNotFound)(c.Get(t.Context(), "locks/job"))
+
+	// A holder that has lost its lock stops its command.
+	k.run("LEASE=", 1, "with-lock", "job", "sh", "-c", `curl -fs -o /dev/null -d thief "$url/locks/job"; exec sleep 600`)
+}
+
+func testConfigWatcher(k kitchen) {
+	t, c := k.t, harness.NewClient(k.server, 1)
+	k.start("LANG=C", "watch-config", "app.conf", "local.conf", "sh", "-c", "cat local.conf >> applied")
+	want := ""
+	for i, value := range []string{"one\n", "two\n", "three\n"} {
+		status := http.StatusCreated
+		if i == 1 {
+			status = http.StatusOK
+		} else if i == 2 {
+			requireStatus(t, http.StatusNoContent)(c.Delete(t.Context(), "app.conf"))
+		}
+		requireStatus(t, status)(c.Put(t.Context(), "app.conf", value))
+		want += value
+		k.await("the watcher has applied "+value, func() bool { return k.read("applied") == want })
+	}
+}
+
+func testCounter(k kitchen) {
+	const callers, each = 4, 3
+	numbers := make([]int, callers*each)
+	var wg sync.WaitGroup
+	for caller := range slices.Chunk(numbers, each) {
+		wg.Go(func() {
+			for i := range caller {
+				caller[i], _ = strconv.Atoi(k.run("LANG=C", 0, "increment", "orders"))
+			}
+		})
+	}
+	wg.Wait()
+	slices.Sort(numbers)
+	for i, n := range numbers {
+		if n != i+1 {
+			k.t.Fatalf("the callers got %v, want each number from 1 on once", numbers)
+		}
+	}
+}
+
+func testCache(k kitchen) {
+	const count = "echo run >> runs; grep -c run runs"
+	k.run("TTL=", 3, "cached", "report", "sh", "-c", "echo half; exit 3")
+	for range 2 {
+		if out := k.run("TTL=", 0, "cached", "report", "sh", "-c", count); out != "1" {
+			k.t.Errorf("got %q, want the output of the first run that succeeded", out)
+		}
+	}
+	first := k.run("TTL=1s", 0, "cached", "brief", "sh", "-c", count)
+	k.await("the entry has expired", func() bool { return k.run("TTL=1s", 0, "cached", "brief", "sh", "-c", count) != first })
+}
