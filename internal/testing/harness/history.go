@@ -174,7 +174,20 @@ func (rec *Recorder) generation(n int) int {
 }
 
 func (rec *Recorder) key(n, generation int) string {
-	return fmt.Sprintf("era/%s/%d/%d", rec.era, n, generation)
+	return fmt.Sprintf("%s%d/%d", rec.Prefix(), n, generation)
+}
+
+// Prefix returns what all keys of the era begin with.
+func (rec *Recorder) Prefix() string { return "era/" + rec.era + "/" }
+
+// Keys returns all keys that the era has used.
+func (rec *Recorder) Keys() (keys []string) {
+	for n := range rec.unknownCounts {
+		for generation := range rec.generation(n) + 1 {
+			keys = append(keys, rec.key(n, generation))
+		}
+	}
+	return keys
 }
 
 // operationKinds lists the kinds of operations that a HistoryClient picks from at random.

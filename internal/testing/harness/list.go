@@ -72,7 +72,7 @@ const numberedType = "text/plain; n="
 // long as the whole list. It returns false if the list failed.
 func (c *HistoryClient) list(ctx context.Context, byFolders bool) bool {
 	rec := c.recorder
-	prefix := "era/" + rec.era + "/"
+	prefix := rec.Prefix()
 	query := url.Values{"prefix": {prefix}}
 	if byFolders {
 		query.Set("delimiter", "/")

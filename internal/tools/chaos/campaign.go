@@ -201,6 +201,8 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	for _, ledger := range c.ledgers {
 		clients.Go(func() { c.recordViolation(ledger.Run(clientCtx, ledgerPause, clientBackoff)) })
 	}
+	living := c.startLivingKeys(ctx, clientCtx, &clients, n, s, history)
+	defer living.close()
 	injected, healed, recovered, err := c.runFaults(ctx, s)
 	stop()
 	clients.Wait()
@@ -221,6 +223,9 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 		return err
 	}
 	if err := sleep(ctx, stepPause); err != nil {
+		return err
+	}
+	if err := c.checkLivingKeys(ctx, living, s); err != nil {
 		return err
 	}
 	c.historyChecks.Go(func() error { c.checkLinearizable(finished); return nil })

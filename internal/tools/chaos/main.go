@@ -6,6 +6,9 @@
 // cluster must become healthy again. Each step has its own keys, and Porcupine checks that their history is
 // linearizable.
 //
+// In each step, other clients compete for a lock with leases. No two holders may overlap, fencing tokens must grow, and
+// no key may end early. Long polls follow the lock, and streams follow the step's keys. They must hear the last states.
+//
 // Other keys last for the whole campaign, and are written once or rarely. At the end, these keys are read from every
 // node and compared with the acknowledged writes. By then all damaged files must have been repaired, and every key file
 // (a node's copy of one key) is verified.

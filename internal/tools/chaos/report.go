@@ -75,8 +75,9 @@ type report struct {
 	causes     map[string]int                      // failed requests by cause
 	faults     map[string]*faultStats              // by name of the fault
 	verdicts   [harness.NumFindings]int            // comparisons of a node's status with requests, by finding
-	notes      []string                            // results of the final checks
-	violations []error                             // guarantees that the product violated
+	living     livingCounts
+	notes      []string // results of the final checks
+	violations []error  // guarantees that the product violated
 }
 
 func newReport(seed uint64, nodes int) *report {
@@ -161,6 +162,8 @@ func (r *report) write(w io.Writer) {
 	fmt.Fprintf(w, "- the nodes' verdicts were compared with reads and writes of every partition: %d rightly said that all keys can be served, "+
 		"%d rightly reported an outage, %d were wrong; %d checks were undecided\n",
 		r.verdicts[harness.ServedAgreed], r.verdicts[harness.OutageAgreed], r.verdicts[harness.Contradicted], r.verdicts[harness.Undecided])
+	fmt.Fprintf(w, "- checked: %d holders of locks with leases, %d keys that must not end early, and %d changes that waiters heard of\n",
+		r.living.holds, r.living.witnesses, r.living.changes)
 	for _, note := range r.notes {
 		fmt.Fprintf(w, "- %s\n", note)
 	}
