@@ -18,6 +18,9 @@ import (
 // its requests' delay and the clocks' difference move the deadline.
 const deadlineTolerance = time.Minute
 
+// clockTolerance is how far this machine's clock may be from the cluster's when deadlines are read.
+const clockTolerance = 10 * time.Second
+
 // The range of ?ttl.
 const (
 	ttlMin = time.Second
@@ -29,6 +32,25 @@ var (
 	errDeadlineIgnored = errors.New("it was stored without its deadline: upgrade all nodes, and import again with -overwrite")
 	errNoExpiry        = errors.New("it has a deadline, but the node's release has no keys that expire: upgrade all nodes")
 )
+
+// compareClocks fails unless a node's clock agrees with this machine's. A wrong clock here would drop keys as expired,
+// or bring expired ones back.
+func compareClocks(ctx context.Context, pool *client.Pool) error {
+	return pool.Retry(ctx, func(c client.Client, _ func()) error {
+		asked := time.Now()
+		resp, err := c.Do(ctx, client.Request{Method: http.MethodHead, Path: "/_health"})
+		if err != nil {
+			return err
+		}
+		resp.Body.Close()
+		there, err := http.ParseTime(resp.Header.Get("Date"))
+		if err == nil && (there.Before(asked.Add(-clockTolerance)) || time.Until(there) > clockTolerance) {
+			return fmt.Errorf("the backup has keys that expire, but this machine's clock is %v off that of %s: correct the one that is wrong",
+				time.Until(there).Abs().Round(time.Second), c.URL())
+		}
+		return nil
+	})
+}
 
 // put sends one attempt to store a key, with the time that it has left. An exported key without a deadline is sent
 // with "never", so that no rule of the cluster gives it one. Ordinary files get the cluster's rules.

@@ -51,6 +51,16 @@ func TestOrdinaryFilesGetTheClustersRule(t *testing.T) {
 	})
 }
 
+func TestAWrongClockDropsNoKeyOfABackup(t *testing.T) {
+	archive := newFakeCluster(t, map[string]value{"lease": {Expires: time.Now().Add(time.Hour)}}).export(t)
+	for _, skew := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
+		c := newFakeCluster(t, nil)
+		c.change(func() { c.skew = skew })
+		wantError(t, c.job(t).Import(t.Context(), openTar(t, archive), false), "correct the one that is wrong")
+		wantError(t, c.job(t).Verify(t.Context(), openTar(t, archive)), "correct the one that is wrong")
+	}
+}
+
 func TestVerifyComparesDeadlines(t *testing.T) {
 	keys := expiringKeys()
 	archive := newFakeCluster(t, keys).export(t)

@@ -41,6 +41,7 @@ type fakeCluster struct {
 	mayLackKeys bool
 	release     string         // "refuses ttl" or "ignores ttl", as older releases do
 	defaultTTL  time.Duration  // for writes that name none
+	skew        time.Duration  // of the Date header
 	within      []tarfile.Text // what the token may read; nil for all keys
 	// fault is called when a request has taken effect. It returns after how many bytes the response is cut, or -1.
 	fault func(r *http.Request, length int) int
@@ -68,6 +69,7 @@ func (c *fakeCluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	w.Header().Set("Date", time.Now().Add(c.skew).UTC().Format(http.TimeFormat))
 	var out bytes.Buffer
 	status := http.StatusOK
 	if r.URL.Path == "/_keys" {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
@@ -42,9 +43,13 @@ func (s *scan) run(ctx context.Context, b Backup) error {
 	if _, isTar := b.(*Tar); isTar && !b.covers().exported {
 		s.history = newSorter(func(e *event) string { return e.Name })
 	}
+	checkClocks := sync.OnceValue(func() error { return compareClocks(ctx, s.job.Pool) })
 	err := b.each(&s.job.Progress, func(m tarfile.Member, source io.Reader) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
+		}
+		if !m.Expires.IsZero() && s.job.Pool != nil && checkClocks() != nil {
+			return checkClocks()
 		}
 		return s.visit(m, source)
 	})
