@@ -74,6 +74,8 @@ type Config struct {
 	// TimeLeft returns how long it takes until a read finds the record's value expired. The result is positive, so a
 	// waiter may sleep that long and then read again. For a record that never expires, ok is false. It may be nil.
 	TimeLeft func(*register.Record) (left time.Duration, ok bool)
+	// OnServed is called when a GET or HEAD has found a value, but not for a read that a write makes. It may be nil.
+	OnServed func(key.Key, *register.Record)
 	// Expire returns the lifetimes of writes without ?ttl. Its result may change at any time. It may be nil.
 	Expire func() expiry.Rules
 	// Outdated returns the names of the members whose release lacks expiry and waiting. It may be nil.

@@ -29,6 +29,9 @@ func (x *exchange) get() error {
 	if err != nil {
 		return err
 	}
+	if served := x.server.config.OnServed; served != nil && record.Present() {
+		served(x.key, &record)
+	}
 	return x.answerRead(&condition, &record, value)
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -63,6 +64,22 @@ func TestTTLIsSetRenewedAndCleared(t *testing.T) {
 		if got := r.Header.Get(apitypes.TTLHeader); r.StatusCode != step.status || got != step.ttl || method == "GET" && r.StatusCode == 200 && r.body != "value" {
 			t.Fatalf("%s: %d %q with ttl %q; want %d with ttl %q", step.request, r.StatusCode, r.body, got, step.status, step.ttl)
 		}
+	}
+}
+
+func TestOnlyAClientsReadCountsAsUse(t *testing.T) {
+	c, served := ttlConfig(t, &memKeys{}), 0
+	c.OnServed = func(key.Key, *register.Record) { served++ }
+	s := newTestServer(t, c)
+	callHandler(s, "GET", "/cache/k", nil, nil)
+	callHandler(s, "PUT", "/cache/k", nil, strings.NewReader("value"))
+	callHandler(s, "PUT", "/cache/k", headers("If-None-Match", "*", "Expect", "100-continue"), strings.NewReader("value"))
+	callHandler(s, "PATCH", "/cache/k", nil, nil)
+	if served != 0 {
+		t.Errorf("%d uses before any value was read", served)
+	}
+	if callHandler(s, "HEAD", "/cache/k", nil, nil); served != 1 {
+		t.Errorf("%d uses after one read", served)
 	}
 }
 

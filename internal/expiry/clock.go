@@ -13,6 +13,7 @@ import (
 const (
 	heardFor     = 3 * time.Second // how long a heartbeat's time counts
 	clockWaitMax = time.Second     // how long a write waits for a second clock, which comes with the next heartbeat
+	stepMax      = time.Second     // how far this node's wall clock and its monotonic clock may part while a sample counts
 	clockPoll    = 20 * time.Millisecond
 )
 
@@ -31,18 +32,25 @@ type Clock struct {
 	heard map[ring.NodeID]sample
 }
 
-// A sample is a reading of another node's clock. It was taken between two times of this node's monotonic clock.
-type sample struct{ wall, asked, answered time.Time }
+// A sample is a reading of another node's clock. It was taken between two times of this node's monotonic clock. own
+// is this node's wall clock at the second of them.
+type sample struct{ wall, own, asked, answered time.Time }
+
+// isFresh reports whether the sample's age is known and small. The monotonic clock stands still while a machine is
+// suspended, which would leave all samples behind by the same time. Such a pause looks like a step of the wall clock.
+func (s sample) isFresh(now, own time.Time) bool {
+	return now.Sub(s.asked) <= heardFor && (own.Sub(s.own)-now.Sub(s.answered)).Abs() <= stepMax
+}
 
 // Hear notes another node's time. rtt is how long ago this node asked for it.
 func (c *Clock) Hear(node ring.NodeID, wall time.Time, rtt time.Duration) {
-	now := time.Now()
+	own, now := c.Own().Round(0), time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.heard == nil {
 		c.heard = map[ring.NodeID]sample{}
 	}
-	c.heard[node] = sample{wall.Round(0), now.Add(-rtt), now}
+	c.heard[node] = sample{wall.Round(0), own, now.Add(-rtt), now}
 }
 
 // A reading is what the clocks say at one moment.
@@ -60,7 +68,7 @@ func (c *Clock) read() reading {
 	c.mu.Lock()
 	now := time.Now()
 	for node, s := range c.heard {
-		if now.Sub(s.asked) > heardFor {
+		if !s.isFresh(now, own) {
 			delete(c.heard, node)
 			continue
 		}

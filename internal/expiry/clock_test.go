@@ -69,6 +69,17 @@ func TestDelayedHeartbeatsShortenNoTTL(t *testing.T) {
 	})
 }
 
+// A suspended machine's monotonic clock stands still. So on waking, its wall clock seems to step forward.
+func TestHeartbeatsFromBeforeASuspensionShortenNoTTL(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.setClocks(0, 0, 0)
+		r.skew.Store(int64(time.Minute))
+		if start, err := r.clock.Start(t.Context()); err == nil {
+			t.Errorf("the ttl begins %v before the node woke", r.clock.Own().Sub(start))
+		}
+	})
+}
+
 func TestOffsetShowsTheWrongClock(t *testing.T) {
 	for _, tc := range []struct{ want, own, other, third time.Duration }{{time.Hour, time.Hour, 0, 0}, {-time.Hour, -time.Hour, 0, 0}, {0, 0, time.Hour, 0}} {
 		withRig(t, func(t *testing.T, r *rig) {

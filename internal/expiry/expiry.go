@@ -86,7 +86,6 @@ func (e *Expirer) Read(ctx context.Context, k key.Key, eventual bool) (register.
 		}
 		left, trusted := e.config.Clock.Until(rec.Deadline())
 		if left > 0 || !trusted {
-			e.queueRenewal(k, &rec, left)
 			return rec, body, nil
 		}
 		if body != nil {

@@ -111,6 +111,21 @@ func TestDueKeyCannotBeRenewed(t *testing.T) {
 	})
 }
 
+func TestRefusedCreationsKeepNoLockAlive(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.run()
+		r.put("lock", register.Lifetime{TTL: time.Minute, Renew: true})
+		pass(45 * time.Second)
+		create := register.Change{Kind: register.Data, Condition: register.Condition{IfNoneMatch: register.Tags{Sent: true, Any: true}}}
+		if _, err := r.Write(t.Context(), "lock", create, strings.NewReader("me"), 2); !errors.Is(err, register.ErrPrecondition) {
+			t.Fatalf("a second holder got %v", err)
+		}
+		if pass(20 * time.Second); r.stored() != 0 {
+			t.Error("the lock is still held")
+		}
+	})
+}
+
 func TestReadsRenewOnlyInTheSecondHalf(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.run()

@@ -71,6 +71,7 @@ func (r *rig) get(k key.Key) bool {
 	if err != nil {
 		r.t.Error(err)
 	}
+	r.Served(k, &rec)
 	return rec.Present()
 }
 

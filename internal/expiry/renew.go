@@ -57,10 +57,14 @@ type renewal struct {
 	ttl     time.Duration
 }
 
-// queueRenewal asks for the renewal of a value that was read in the second half of its TTL, if reads renew that value.
-func (e *Expirer) queueRenewal(k key.Key, rec *register.Record, left time.Duration) {
+// Served notes that a client has read a value. In the second half of its TTL, that renews a value that reads renew.
+// The read that precedes a write must not count: its renewal would defeat that write, or keep a dead holder's lock.
+func (e *Expirer) Served(k key.Key, rec *register.Record) {
 	r := renewal{k, rec.Version, rec.RenewedTTL()}
-	if r.ttl == 0 || left > r.ttl/2 {
+	if r.ttl == 0 {
+		return
+	}
+	if left, _ := e.config.Clock.Until(rec.Deadline()); left > r.ttl/2 {
 		return
 	}
 	if _, queued := e.renewing.LoadOrStore(r, nil); queued {

@@ -75,7 +75,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		TimeLeft: n.timeLeft, Expire: n.expireRules, Outdated: n.outdatedMembers,
+		TimeLeft: n.timeLeft, OnServed: n.expirer.Served, Expire: n.expireRules, Outdated: n.outdatedMembers,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
@@ -139,7 +139,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After,
 		// The other nodes.
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
-		Wall: p.replica.Wall, OnClock: n.clock.Hear,
+		Wall: p.replica.Wall, OnClock: n.hearClock,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
 		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.

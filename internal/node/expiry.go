@@ -9,6 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // initExpiry builds the expirer, which the API needs before the node knows its cluster. The functions below are called
@@ -24,6 +25,13 @@ func (n *Node) initExpiry() {
 		Scan:      func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
 		OnExpired: func() { n.parts.Load().repair.Expired() },
 	})
+}
+
+// hearClock passes on a peer's time. A heartbeat may be answered before n.parts is set.
+func (n *Node) hearClock(from ring.NodeID, wall time.Time, rtt time.Duration) {
+	if n.parts.Load() != nil {
+		n.clock.Hear(from, wall, rtt)
+	}
 }
 
 // SetExpire changes the lifetimes of prefixes; see Config.Expire.

@@ -23,7 +23,7 @@ func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, 
 	if !known {
 		return nil, errNotMember
 	}
-	s := &session{peer: p, outbox: newOutbox(), done: make(chan struct{}), transfersDone: make(chan struct{}, 1), calls: map[uint64]*call{}}
+	s := &session{peer: p, began: time.Now(), outbox: newOutbox(), done: make(chan struct{}), transfersDone: make(chan struct{}, 1), calls: map[uint64]*call{}}
 	for _, conn := range []**grpc.ClientConn{&s.conn, &s.bulkConn} {
 		if *conn, err = grpc.NewClient("passthrough:///"+address, p.peers.dialOptions()...); err != nil {
 			if s.conn != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// sentTimes is a ring buffer of the send times of recent heartbeats, in Unix nanoseconds. It is indexed by the
-// heartbeat's number modulo the buffer's length.
+// sentTimes is a ring buffer of the send times of recent heartbeats, in nanoseconds since session.began. It is indexed
+// by the heartbeat's number modulo the buffer's length.
 type sentTimes [32]atomic.Int64
 
 // heartbeatLoop sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too
@@ -48,7 +48,7 @@ func (s *session) heartbeatLoop() {
 		if now.Sub(latestBeat) >= HeartbeatInterval-silenceCheckInterval/2 {
 			latestBeat = now
 			seq++
-			s.sentAt[seq%uint64(len(s.sentAt))].Store(now.UnixNano())
+			s.sentAt[seq%uint64(len(s.sentAt))].Store(int64(now.Sub(s.began)))
 			_ = s.heartbeats.Send(&wire.Beat{Number: seq}) // receiveHeartbeats handles a broken stream
 			s.expireCalls(now)
 		}
@@ -80,7 +80,7 @@ func (s *session) receiveHeartbeats() {
 		s.received.Store(true)
 		s.recordPeerState(beat.GetState())
 		sent := s.sentAt[beat.GetNumber()%uint64(len(s.sentAt))].Load()
-		rtt := max(time.Now().UnixNano()-sent, 0)
+		rtt := max(int64(time.Since(s.began))-sent, 0)
 		if onClock, wall := s.peer.peers.config.OnClock, beat.GetState().GetWall(); onClock != nil && wall != 0 {
 			onClock(s.peer.node, time.UnixMicro(wall), time.Duration(rtt))
 		}

@@ -33,6 +33,7 @@ type session struct {
 	rtt      atomic.Int64          // smoothed round-trip time of heartbeats, in nanoseconds
 	reported atomic.Pointer[State] // what the peer last said of itself
 	received atomic.Bool           // a message has arrived since the last check for silence
+	began    time.Time             // the base of sentAt, so that a step of the wall clock changes no round-trip time
 	sentAt   sentTimes
 
 	transfersDone chan struct{} // signaled when the last transfer of a long value ends; capacity 1
