@@ -48,14 +48,17 @@ func (r *Repairer) purgeLoop(ctx context.Context) {
 	visited := map[int]time.Time{} // the interval in which each partition was last scanned for tombstones
 	for sleep(ctx, pollInterval) {
 		sets := r.config.Table().Sets
+		var earned errgroup.Group // spans partitions, because each has only a few tombstones
+		earned.SetLimit(earnedConcurrency)
 		for part, set := range sets {
 			// The partitions' intervals are staggered, so that purges come as a steady stream.
 			interval := time.Now().Add(-purgeInterval / time.Duration(len(sets)) * time.Duration(part)).Truncate(purgeInterval)
 			if ctx.Err() == nil && !interval.Equal(visited[part]) && r.mayPurge(set) {
 				visited[part] = interval
-				r.purgePartition(ctx, part, set)
+				r.purgePartition(ctx, part, set, &earned)
 			}
 		}
+		_ = earned.Wait()
 		r.retryPurges(ctx)
 	}
 }
@@ -74,12 +77,12 @@ func (r *Repairer) mayPurge(set ring.Set) bool {
 	return true
 }
 
-// purgePartition tries to purge those tombstones of one partition that are old enough.
-func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
+// purgePartition tries to purge those tombstones of one partition that are old enough. It does not wait for the
+// purges that expiries have earned, which run in the given group.
+func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set, earned *errgroup.Group) {
 	tombstones := r.oldTombstones(ctx, part)
-	var limited, earned errgroup.Group
+	var limited errgroup.Group
 	limited.SetLimit(purgeConcurrency)
-	earned.SetLimit(earnedConcurrency)
 	for _, k := range tombstones {
 		if r.spendPurgeCredit() {
 			earned.Go(func() error {
@@ -95,7 +98,7 @@ func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 			return nil
 		})
 	}
-	_, _ = limited.Wait(), earned.Wait()
+	_ = limited.Wait()
 }
 
 // oldTombstones returns up to purgePassMax keys whose tombstones are old enough to purge. Any others are left for the
