@@ -19,8 +19,8 @@ import (
 const (
 	expiriesPerSecond = 1000
 	expiryWriters     = 96
-	// A row is printed after every five times -length. By default the run thus outlasts the life of a tombstone.
-	expiryRows, expiryRowLengths = 12, 5
+	// A row is printed after every ten times -length. By default the run thus outlasts the life of a tombstone.
+	expiryRows, expiryRowLengths = 10, 10
 )
 
 // measureExpiry writes new keys with a short TTL at a fixed rate, and follows what they leave on the first node.
@@ -33,19 +33,21 @@ func (b *bench) measureExpiry(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	g, ctx := errgroup.WithContext(ctx)
-	began, written := time.Now(), new(atomic.Int64)
+	began, written, failed := time.Now(), new(atomic.Int64), new(atomic.Int64)
 	for i := range expiryWriters {
-		g.Go(func() error { return b.writeExpiring(ctx, nodeURL(i%numNodes, r.targetSettings.Port), began, written) })
+		g.Go(func() error {
+			return b.writeExpiring(ctx, nodeURL(i%numNodes, r.targetSettings.Port), began, written, failed)
+		})
 	}
 	g.Go(func() error {
 		defer cancel()
-		return r.printExpiryRows(ctx, r.side, began)
+		return r.printExpiryRows(ctx, r.side, began, failed)
 	})
 	return g.Wait()
 }
 
 // writeExpiring takes the next key's number, and writes that key when its turn has come. It returns nil when ctx ends.
-func (b *bench) writeExpiring(ctx context.Context, node string, began time.Time, written *atomic.Int64) error {
+func (b *bench) writeExpiring(ctx context.Context, node string, began time.Time, written, failed *atomic.Int64) error {
 	c, value := clientFor(node), strings.Repeat("v", b.manyKeysValueSize)
 	defer c.CloseIdleConnections()
 	for {
@@ -58,14 +60,16 @@ func (b *bench) writeExpiring(ctx context.Context, node string, began time.Time,
 		if ctx.Err() != nil {
 			return nil
 		}
-		if err != nil {
+		if client.StatusOf(err) >= http.StatusTooManyRequests { // the load saturates the servers' core
+			failed.Add(1)
+		} else if err != nil {
 			return err
 		}
 	}
 }
 
-func (b *bench) printExpiryRows(ctx context.Context, s *side, began time.Time) error {
-	fmt.Println("| time, s | expiries a second | oldest due key, s | keys | tombstones | files |\n| ---: | ---: | ---: | ---: | ---: | ---: |")
+func (b *bench) printExpiryRows(ctx context.Context, s *side, began time.Time, failed *atomic.Int64) error {
+	fmt.Println("| time, s | expiries a second | oldest due key, s | keys | tombstones | files | failed writes |\n| ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	lastExpired, lastAt := 0.0, began
 	for row := 1; row <= expiryRows; row++ {
 		select {
@@ -87,8 +91,8 @@ func (b *bench) printExpiryRows(ctx context.Context, s *side, began time.Time) e
 			keys, tombstones = max(keys, value("store_keys")), max(tombstones, value("store_tombstones"))
 		}
 		now := time.Now()
-		fmt.Printf("| %.0f | %.0f | %.1f | %.0f | **%.0f** | **%d** |\n", now.Sub(began).Seconds(), (expired-lastExpired)/now.Sub(lastAt).Seconds(),
-			overdue, keys, tombstones, countKeyFiles(b.nodeDir(s, 0)))
+		fmt.Printf("| %.0f | %.0f | %.1f | %.0f | **%.0f** | **%d** | %d |\n", now.Sub(began).Seconds(), (expired-lastExpired)/now.Sub(lastAt).Seconds(),
+			overdue, keys, tombstones, countKeyFiles(b.nodeDir(s, 0)), failed.Swap(0))
 		lastExpired, lastAt = expired, now
 	}
 	return nil
