@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -25,7 +26,9 @@ func (c *Cluster) crossCheck(ctx context.Context, first *clientv3.GetResponse) e
 	request := &pb.RangeRequest{
 		Key: []byte(agreedPrefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(agreedPrefix)), Revision: first.Header.Revision, Serializable: true,
 	}
-	for _, v := range c.monitor.status().voters {
+	voters := c.monitor.status().voters
+	for _, i := range rand.Perm(len(voters)) { // so that each voter is compared sooner or later
+		v := voters[i]
 		if !v.Healthy || v.Damaged || v.id == first.Header.MemberId {
 			continue
 		}
@@ -41,6 +44,9 @@ func (c *Cluster) crossCheck(ctx context.Context, first *clientv3.GetResponse) e
 			return nil
 		}
 		if old := c.oldReleases(); len(old) > 0 { // nobody would clear the alarm
+			c.mu.Lock()
+			c.state.votersDiffer = true
+			c.mu.Unlock()
 			return fmt.Errorf("%w; %s", errVotersDiffer, finishUpgrade(old))
 		}
 		// The alarm names no voter: etcd's leader finds out which one the majority contradicts.

@@ -145,8 +145,14 @@ func (s *server) onStart(etcd *embed.Etcd) {
 		case <-etcd.Server.StopNotify():
 			s.fail(errNotMember)
 		case err, open := <-etcd.Err():
-			if open {
-				s.fail(fmt.Errorf("etcd ended: %w", err))
+			select {
+			case <-etcd.Server.StoppingNotify(): // a voter that is removed before it has served also reports an error
+				<-etcd.Server.StopNotify()
+				s.fail(errNotMember)
+			default:
+				if open {
+					s.fail(fmt.Errorf("etcd ended: %w", err))
+				}
 			}
 		}
 	}()

@@ -37,6 +37,7 @@ type Status struct {
 	Unregistered bool     // this node has new addresses, which etcd has not recorded yet
 	GuardGaps    []string // a line for each guard, such as tokens, that only some nodes have
 	OldReleases  []string // names of the members whose release keeps voters from being replaced
+	VotersDiffer bool     // this node has found a damaged voter, but raises no alarm because of OldReleases
 
 	Members    int
 	Epoch      uint64 // epoch of the ring table in use; 0 before the first table
@@ -82,6 +83,8 @@ func (s Status) Problem() string {
 		if len(s.OldReleases) > 0 && slices.ContainsFunc(s.Alarms, func(a Alarm) bool { return a.is(pb.AlarmType_CORRUPT) }) {
 			parts = slices.Insert(parts, 0, finishUpgrade(s.OldReleases))
 		}
+	case s.VotersDiffer:
+		parts = append(parts, errVotersDiffer.Error(), finishUpgrade(s.OldReleases))
 	case !s.Connected && s.LastError != nil:
 		parts = append(parts, fmt.Sprintf("etcd cannot be watched for changes (%v): check the voters and the network", s.LastError))
 	}
@@ -111,6 +114,7 @@ type state struct {
 	leaseExpiry       time.Time
 	leaseLossReported bool // the lease is lost, and Events.LeaseLost has already been called
 	guardGaps         []string
+	votersDiffer      bool
 	replicas          int
 	primary           int
 	expected          float64 // how many partitions this node should hold in all, given weights and zones
@@ -138,7 +142,7 @@ func (c *Cluster) Status() Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	st := &c.state
-	s.GuardGaps = st.guardGaps
+	s.GuardGaps, s.VotersDiffer = st.guardGaps, st.votersDiffer && len(s.OldReleases) > 0
 	s.Connected, s.WatchRestarts, s.LastError = st.connected, st.watchRestarts, st.lastError
 	s.Failed, s.FailedPermanently, s.Tries = st.failed, st.failedPermanently, st.tries
 	if s.Failed != nil && !s.FailedPermanently {
