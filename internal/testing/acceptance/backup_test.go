@@ -193,7 +193,7 @@ func TestBackupCommandsWorkWithTLSTokensAndCaddy(t *testing.T) {
 		if got := as(narrow).run(nil, 0, "", "ls"); string(got) != "utf8/\n" {
 			t.Errorf("a narrow token sees %q", got)
 		}
-		as(narrow).run(nil, 0, `may read only keys that begin with ["utf8/"]`, "export")
+		as(narrow).run(nil, 0, `could read only keys that begin with ["utf8/"]`, "export")
 		o.run(nil, 0, "exported", "export", "-to", folder)
 		o.run(nil, 0, "deleted", "delete", "-prefix", "utf", "-yes")
 		o.run(nil, 1, "differences", "verify", tree)
