@@ -141,7 +141,7 @@ func testLock(k kitchen) {
 func testConfigWatcher(k kitchen) {
 	t, c := k.t, harness.NewClient(k.server, 1)
 	k.start("LANG=C", "watch-config", "app.conf", "local.conf", "sh", "-c", "cat local.conf >> applied")
-	want := ""
+	var want strings.Builder
 	for i, value := range []string{"one\n", "two\n", "three\n"} {
 		status := http.StatusCreated
 		if i == 1 {
@@ -150,8 +150,8 @@ func testConfigWatcher(k kitchen) {
 			requireStatus(t, http.StatusNoContent)(c.Delete(t.Context(), "app.conf"))
 		}
 		requireStatus(t, status)(c.Put(t.Context(), "app.conf", value))
-		want += value
-		k.await("the watcher has applied "+value, func() bool { return k.read("applied") == want })
+		want.WriteString(value)
+		k.await("the watcher has applied "+value, func() bool { return k.read("applied") == want.String() })
 	}
 }
 
