@@ -170,8 +170,14 @@ released: ## bin/released/COMMIT, the daemon of each released version
 		rm -rf bin/.released; \
 	done
 
-test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start
-	RELEASED='$(addprefix $(CURDIR)/bin/released/,$(RELEASED))' go test -tags system -count=1 -timeout 30m -v -run '^TestUpgrade' ./internal/testing/acceptance
+# The rolling upgrades take longest, and tolerate no failed request. So they do not share the machine with the other tests.
+ROLLING      := ^TestUpgrade(NodeByNode|ThreeNodesBecomeSixAndThree)$$
+ROLLING_FROM  = $(shell printf '%s\n' $(RELEASED) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2]')
+upgrade       = RELEASED='$(addprefix $(CURDIR)/bin/released/,$1)' go test -tags system -count=1 -timeout 30m -v ./internal/testing/acceptance
+
+test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start; PART=1/2 replaces only every second version
+	$(call upgrade,$(RELEASED)) -run '^TestUpgrade' -skip '$(ROLLING)'
+	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)'
 
 test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for missing images (needs Docker, docker-compose, busybox-static)
 	@# An interrupted test must not leave its stand-ins under the official names, where 'make start' would use them.
