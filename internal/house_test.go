@@ -54,7 +54,8 @@ func layers() map[string][]string {
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {},
-		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "expiry", "listing", "watch", "security", "api/httpconn"},
+		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "expiry", "listing", "watch", "security", "api/httpconn", "api/ui"},
+		"api/ui":       {},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
 		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "watch", "repair", "rebalance", "api", "telemetry"},

@@ -92,6 +92,9 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if path == "*" || path == "" { // both stand for the whole server
 		path = "/"
 	}
+	if path == "/" && opensPage(r) {
+		path = pageEntrance
+	}
 	if handle, params, _ := s.router.paths.Lookup(r.Method, path); handle != nil {
 		handle(w, r, params)
 		return

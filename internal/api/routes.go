@@ -48,6 +48,11 @@ func routes(c *Config) []route {
 		{pattern: "/_nodes/delete/:node", methods: del, grant: admin, limit: noLimit, label: "/_nodes/delete/{node}", handle: (*exchange).remove, disabled: c.Remove == nil},
 		{pattern: "/_cluster/*command", methods: []string{http.MethodPost}, grant: adminToken, limit: noLimit, label: "/_cluster/{command}", handle: (*exchange).command, disabled: c.Commands == nil},
 		{pattern: "/_cluster_status", methods: get, grant: anyToken, limit: noLimit, label: "/_cluster_status", handle: (*exchange).clusterStatus, disabled: c.Status == nil},
+
+		// The page's files hold no data, and a browser can send a token only after it has loaded them.
+		{pattern: pageEntrance, methods: get, grant: public, limit: noLimit, label: "/_ui/{file}", handle: (*exchange).redirectToPage},
+		{pattern: "/_ui/*file", methods: get, grant: public, limit: noLimit, label: "/_ui/{file}", handle: (*exchange).pageFile},
+		{pattern: "/_token", methods: get, grant: anyToken, limit: noLimit, label: "/_token", handle: (*exchange).grants},
 	}
 }
 

@@ -22,8 +22,8 @@ func examplePath(pattern string) string {
 // A row must keep out clients without a token, and tokens that are meant for other keys. The exceptions are listed
 // here, so that opening a route takes a decision in two places.
 func TestEveryRouteIsGuarded(t *testing.T) {
-	needNoToken := []string{"/_health", "/_ready", "OPTIONS /"}
-	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "OPTIONS " + keyPattern}
+	needNoToken := []string{"/_health", "/_ready", "/_ui", "/_ui/*file", "OPTIONS /"}
+	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "OPTIONS " + keyPattern}
 	events := newEventRecorder()
 	c, bearer := configWithTokens(t, events,
 		security.Token{Name: "stranger", Read: security.Prefixes{"other/"}, Write: security.Prefixes{"other/"}},

@@ -1,0 +1,65 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/ui"
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/security"
+)
+
+// pageEntrance is the path that redirects to the page.
+const pageEntrance = "/_ui"
+
+// opensPage reports whether a request for / comes from a browser's address bar.
+func opensPage(r *http.Request) bool {
+	return (r.Method == http.MethodGet || r.Method == http.MethodHead) &&
+		slices.ContainsFunc(r.Header["Accept"], func(accept string) bool { return strings.Contains(accept, "text/html") })
+}
+
+func (x *exchange) redirectToPage() error {
+	x.Header().Set("Location", ui.Path)
+	x.Header().Add("Vary", "Accept")
+	x.WriteHeader(http.StatusFound)
+	return nil
+}
+
+func (x *exchange) pageFile() error {
+	name := strings.TrimPrefix(x.params.ByName("file"), "/")
+	if !ui.Serve(x, x.request, name) {
+		return refuse(http.StatusNotFound, ReasonBadRequest, "the page has no file %.64q; open %s", name, ui.Path)
+	}
+	return nil
+}
+
+// grants tells a client what its token may do, so that the page offers nothing else.
+func (x *exchange) grants() error {
+	c := &x.server.config
+	token := &security.Token{Read: security.Prefixes{""}, Write: security.Prefixes{""}}
+	if err := x.recheckToken(func(t *security.Token) error { token = t; return nil }); err != nil {
+		return err
+	}
+	x.sendReport(apitypes.Grants{
+		Required: c.Tokens != nil, Name: token.Name, Read: escapePrefixes(token.Read), Write: escapePrefixes(token.Write),
+		Metrics: readMetrics(x) == nil, Admin: token.Admin, MaxValueSize: c.MaxValueSize,
+	})
+	return nil
+}
+
+func escapePrefixes(prefixes security.Prefixes) []string {
+	escaped := make([]string, len(prefixes))
+	for i, p := range prefixes {
+		escaped[i] = string(appendEscaped(nil, key.Key(p)))
+	}
+	return escaped
+}
+
+// sendReport sends JSON that describes this moment, so no cache may keep it.
+func (x *exchange) sendReport(v any) {
+	x.Header().Set("Cache-Control", "no-store")
+	x.Header()["X-Content-Type-Options"] = nosniff
+	x.sendJSON(http.StatusOK, v)
+}
