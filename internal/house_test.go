@@ -63,7 +63,7 @@ func layers() map[string][]string {
 		// entry: the command line
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "datadir", "key"},
-		"config":  {"expiry", "ring", "textfile"},
+		"config":  {"expiry", "ring", "security", "textfile"},
 		"cli":     {"expiry", "archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},

@@ -88,6 +88,9 @@ type Config struct {
 	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool             // leave /metrics open to clients without a token
 
+	ClientCertificates bool     // TLS asks clients for a certificate, so a browser may be logged in without a token
+	AllowOrigins       []string // the foreign origins whose pages may use the API; see security.ParseOrigins
+
 	// Traceparent appends the request's W3C traceparent to b, if the request has a trace. The server puts the
 	// traceparent into the response headers. Error bodies get only the trace id.
 	Traceparent func(ctx context.Context, b []byte) []byte

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/security"
 )
 
@@ -44,40 +45,40 @@ func locateKey(x *exchange) error {
 
 // listKeys allows the tokens that may read some key with the query's prefix. It confines the list to those keys.
 func listKeys(x *exchange) error {
-	var token *security.Token
-	err := x.checkToken(func(t *security.Token) error {
-		token = t
-		return nil
-	})
+	token, err := x.token()
 	if err != nil {
 		return err
 	}
-	if x.listing, err = parseListRequest(x.request); err != nil || token == nil {
+	if x.listing, err = parseListRequest(x.request); err != nil {
 		return err
 	}
-	q := &x.listing.query
-	if q.Within = append([]string{}, token.Read...); q.IsEmpty() {
-		return checkPrefixes(token, "read", token.Read, q.Prefix)
-	}
-	return nil
+	return confineQuery(&x.listing.query, token)
 }
 
 // watchKeys is like listKeys, for a stream.
 func watchKeys(x *exchange) error {
-	var token *security.Token
-	err := x.checkToken(func(t *security.Token) error {
-		token = t
-		return nil
-	})
+	token, err := x.token()
 	if err != nil {
 		return err
 	}
 	q, err := parseWatchQuery(x.request.URL.RawQuery)
-	if x.watched = &q; err != nil || token == nil {
+	if err != nil {
 		return err
 	}
-	q.Within = append([]string{}, token.Read...)
-	return x.grantsWatched(token)
+	x.watched = &q
+	return confineQuery(x.watched, token)
+}
+
+// confineQuery limits q to the keys that the token may read, and returns an error if none are left. A nil token may
+// read all keys.
+func confineQuery(q *listing.Query, t *security.Token) error {
+	if t == nil {
+		return nil
+	}
+	if q.Within = append([]string{}, t.Read...); q.IsEmpty() {
+		return checkPrefixes(t, "read", t.Read, q.Prefix)
+	}
+	return nil
 }
 
 // readMetrics allows tokens with the scope metrics or admin, and those that may read all keys. With Config.OpenMetrics
@@ -119,19 +120,29 @@ func adminToken(x *exchange) error {
 // checkToken returns an error unless the client has a valid token that passes check. If Config.Tokens is nil, every
 // request is permitted.
 func (x *exchange) checkToken(check func(*security.Token) error) error {
-	c := &x.server.config
-	if c.Tokens == nil {
-		return nil
+	t, err := x.token()
+	if t == nil {
+		return err
 	}
-	secret, ok := security.Bearer(x.request.Header["Authorization"])
+	return check(t)
+}
+
+// token returns the client's token, or an error if it has no valid one. If Config.Tokens is nil, both results are nil.
+func (x *exchange) token() (*security.Token, error) {
+	tokens := x.server.config.Tokens
+	if tokens == nil {
+		return nil, nil
+	}
+	secret, ok := security.SentToken(x.request.Header["Authorization"])
 	if !ok {
-		return unauthorized("a token is needed: send the header 'Authorization: Bearer TOKEN'")
+		return nil, x.unauthorized(bearerChallenge, "a token is needed: give it as the password of any user name, or send the header 'Authorization: Bearer TOKEN'")
 	}
-	if t := c.Tokens.Find(secret); t != nil {
-		x.conn.Authenticated()
-		return check(t)
+	t := tokens.Find(secret)
+	if t == nil {
+		return nil, x.refuseWrongToken(secret)
 	}
-	return x.refuseWrongToken(secret)
+	x.conn.Authenticated()
+	return t, nil
 }
 
 // recheckToken is checkToken for a request that has waited since its grant. Its token may have been revoked meanwhile.
@@ -140,32 +151,42 @@ func (x *exchange) recheckToken(check func(*security.Token) error) error {
 	if tokens == nil {
 		return nil
 	}
-	secret, _ := security.Bearer(x.request.Header["Authorization"])
+	secret, _ := security.SentToken(x.request.Header["Authorization"])
 	if t := tokens.Find(secret); t != nil {
 		return check(t)
 	}
-	return unauthorized("this token has been revoked")
+	return x.unauthorized(invalidTokenChallenge, "this token has been revoked")
 }
 
-func unauthorized(text string) *refusal {
-	return &refusal{
-		status: http.StatusUnauthorized, reason: ReasonUnauthorized, header: map[string]string{"WWW-Authenticate": "Bearer"},
-		text: text + "; nothing was done",
+// The challenges of a 401: RFC 6750, section 3, and RFC 7617, section 2.
+const (
+	bearerChallenge       = `Bearer realm="estorajed"`
+	invalidTokenChallenge = bearerChallenge + `, error="invalid_token"`
+	basicChallenge        = `Basic realm="estorajed", charset="UTF-8"`
+)
+
+// unauthorized returns a 401 with the given Bearer challenge. Many clients send their password only after a Basic
+// challenge. But that one opens a browser's dialog, which a page avoids by sending X-Requested-With.
+func (x *exchange) unauthorized(challenge, text string) *refusal {
+	r := &refusal{status: http.StatusUnauthorized, reason: ReasonUnauthorized, challenges: []string{challenge}, text: text + "; nothing was done"}
+	if len(x.request.Header["X-Requested-With"]) == 0 {
+		r.challenges = append(r.challenges, basicChallenge)
 	}
+	return r
 }
 
 // refuseWrongToken delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are
 // delayed at a time, so that attackers cannot occupy all connections. At the limit, refuseWrongToken answers at once
 // and closes the connection.
 func (x *exchange) refuseWrongToken(token string) error {
-	r := unauthorized("this token is not known here; it may have been revoked")
+	r := x.unauthorized(invalidTokenChallenge, "this token is not known here; it may have been revoked")
 	if !security.LooksLikeToken(token) {
-		r = unauthorized("this token is not known here, and is incomplete or no token at all: a token is esto_NAME_ and 64 hexadecimal digits")
+		r = x.unauthorized(invalidTokenChallenge, "this token is not known here, and is incomplete or no token at all: a token is esto_NAME_ and 64 hexadecimal digits")
 	}
 	select {
 	case x.server.wrongTokens <- struct{}{}:
 	default:
-		r.header["Connection"] = "close"
+		r.header = map[string]string{"Connection": "close"}
 		return r
 	}
 	defer func() { <-x.server.wrongTokens }()

@@ -114,14 +114,14 @@ func TestRefusalsNameWhatIsMissing(t *testing.T) {
 		text         string
 	}{
 		{"GET", "/k", nil, 401, "send the header 'Authorization: Bearer TOKEN'; nothing was done"},
-		{"GET", "/k", headers("Authorization", "Basic eDp5"), 401, "a token is needed"},
+		{"GET", "/k", headers("Authorization", "Digest eDp5"), 401, "a token is needed"},
 		{"GET", "/k", bearer["shop"], 403, `the token shop may only read keys that begin with \"orders/\" or \"a\\\"\\n\"; nothing was done`},
 		{"PUT", "/orders/1", bearer["shop"], 403, "the token shop lacks the scope write"},
 		{"GET", "/metrics", bearer["shop"], 403, "the token shop lacks the scope metrics"},
 		{"DELETE", "/_nodes/delete/n1", bearer["shop"], 403, "the token shop lacks the scope admin"},
 	} {
 		r := doRequest(t, addr, tc.method, tc.path, tc.header, "")
-		if r.StatusCode != tc.status || !strings.Contains(r.body, tc.text) || (r.Header.Get("WWW-Authenticate") == "Bearer") != (tc.status == 401) {
+		if r.StatusCode != tc.status || !strings.Contains(r.body, tc.text) || strings.HasPrefix(r.Header.Get("WWW-Authenticate"), bearerChallenge) != (tc.status == 401) {
 			t.Errorf("%s %s = %d %v %s, want %d %s", tc.method, tc.path, r.StatusCode, r.Header, r.body, tc.status, tc.text)
 		}
 	}

@@ -77,6 +77,17 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
+// readShortBody returns the whole body of a request that carries no value.
+func (x *exchange) readShortBody(limit int64) (body []byte, err error) {
+	if x.request.ContentLength <= limit {
+		body, err = io.ReadAll(io.LimitReader(&x.body, limit+1))
+	}
+	if x.request.ContentLength > limit || int64(len(body)) > limit {
+		return nil, refuse(http.StatusRequestEntityTooLarge, ReasonTooLarge, "the body of %s may have at most %d bytes; nothing was done", x.request.Method, limit)
+	}
+	return body, err
+}
+
 // receive reads from the client, and records how long that took.
 func (b *body) receive(p []byte) (int, error) {
 	began := time.Now()

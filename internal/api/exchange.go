@@ -59,7 +59,10 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k ke
 		}
 		x.body.open(&x.conn, x.ResponseWriter, x.request, limit)
 	}
-	err := row.grant(x)
+	err := x.checkOrigin()
+	if err == nil {
+		err = row.grant(x)
+	}
 	if err == nil {
 		err = row.limit(x)
 	}
@@ -141,6 +144,15 @@ func (x *exchange) sendError(resp errorResponse) {
 	}
 	for name, value := range resp.header {
 		h.Set(name, value)
+	}
+	for _, challenge := range resp.challenges {
+		h.Add("WWW-Authenticate", challenge)
+	}
+	if resp.body != nil {
+		h["Content-Type"], h["X-Content-Type-Options"] = []string{"application/json"}, nosniff
+		x.WriteHeader(resp.status)
+		_, _ = x.Write(resp.body) // fails only if the client has gone
+		return
 	}
 	x.sendJSON(resp.status, errorBody{Error: resp.text, TraceID: x.server.traceID(x.ctx)})
 }

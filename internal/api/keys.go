@@ -46,7 +46,7 @@ func wantsEventual(u *url.URL, isWrite bool, allowed ...string) (bool, error) {
 
 func unknownQueryError(query string) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest,
-		"?%.64s is not part of the key, and writes accept no query parameter except consistency and, with PUT, POST and PATCH, ttl: if the key contains a question mark, encode it as %%3F; nothing was done", query)
+		"?%.64s is not part of the key, and writes accept no query parameter except consistency, ttl (PUT, POST, PATCH) and ID (PUT, POST, UNLOCK): if the key contains a question mark, encode it as %%3F; nothing was done", query)
 }
 
 // keyOptions answers OPTIONS for a key.

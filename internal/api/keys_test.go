@@ -11,7 +11,7 @@ import (
 )
 
 // The Allow headers of keys and of most endpoints.
-const keyMethods, endpointMethods = "GET, HEAD, PUT, POST, PATCH, DELETE, OPTIONS", "GET, HEAD, OPTIONS"
+const keyMethods, endpointMethods = "GET, HEAD, PUT, POST, PATCH, DELETE, LOCK, UNLOCK, OPTIONS", "GET, HEAD, OPTIONS"
 
 func TestEachPathIsASeparateKey(t *testing.T) {
 	keysByPath := map[string]key.Key{

@@ -103,7 +103,8 @@ func (x *exchange) sendListPart(contentType string, part []byte) error {
 	if x.status == 0 {
 		h := x.Header()
 		h["Content-Type"], h["X-Content-Type-Options"] = []string{contentType}, nosniff
-		h["Cache-Control"], h["Vary"] = []string{"no-store"}, []string{"Accept"}
+		h["Cache-Control"], h["Vary"] = []string{"no-store"}, append(h["Vary"], "Accept")
+		x.confine(contentType)
 		x.WriteHeader(http.StatusOK)
 	}
 	if x.request.Method == http.MethodHead {

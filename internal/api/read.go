@@ -45,6 +45,9 @@ func (x *exchange) answerRead(condition *condition, record *register.Record, val
 		x.WriteHeader(http.StatusNotFound)
 		return nil
 	}
+	if err := x.confineValue(record); err != nil { // also for a 304, which updates the headers of a cached value
+		return err
+	}
 	x.setTTL(record)
 	switch condition.readStatus(record) {
 	case http.StatusPreconditionFailed:

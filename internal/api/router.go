@@ -88,6 +88,10 @@ func withOptions(table []route) []route {
 
 // ServeHTTP answers a request by its row, or refuses it if it matches none.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if s.isAllowedPreflight(r) {
+		s.answer(w, r, &preflightRow, "", nil)
+		return
+	}
 	path := r.URL.Path
 	if path == "*" || path == "" { // both stand for the whole server
 		path = "/"

@@ -31,6 +31,8 @@ func routes(c *Config) []route {
 		{pattern: keyPattern, methods: put, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).put},
 		{pattern: keyPattern, methods: []string{http.MethodPatch}, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).patch},
 		{pattern: keyPattern, methods: del, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).delete},
+		{pattern: keyPattern, methods: []string{methodLock}, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).lock},
+		{pattern: keyPattern, methods: []string{methodUnlock}, grant: writeKey, limit: inFlight, label: RouteKey, handle: (*exchange).unlock},
 		{pattern: keyPattern, methods: options, grant: anyToken, limit: noLimit, label: RouteKey, handle: (*exchange).keyOptions},
 		{pattern: waitPattern, methods: get, grant: readKey, limit: polls, label: RouteWait, handle: (*exchange).wait, disabled: c.Watcher == nil},
 		{pattern: "/_watch", methods: get, grant: watchKeys, limit: streams, label: RouteWatch, handle: (*exchange).watch, disabled: c.Watcher == nil},

@@ -151,7 +151,7 @@ func TestNewRouteIsOneRow(t *testing.T) {
 		{"BREW", "/a/1", "writer", 200, `"a/1"`, ""},
 		{"BREW", "/a/1", "reader", 403, "lacks the scope write", ""},
 		{"BREW", "/", "writer", 400, "empty", ""},
-		{"TASTE", "/a/1", "reader", 405, "", "GET, HEAD, PUT, POST, PATCH, DELETE, BREW, OPTIONS"},
+		{"TASTE", "/a/1", "reader", 405, "", "GET, HEAD, PUT, POST, PATCH, DELETE, LOCK, UNLOCK, BREW, OPTIONS"},
 		{"TASTE", "/_new/b/c", "reader", 200, `"/b/c"`, ""},
 		{"TASTE", "/_new/b/c", "", 401, "", ""},
 		{"OPTIONS", "/_new/", "reader", 200, "", "GET, TASTE, OPTIONS"},

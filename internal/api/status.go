@@ -23,6 +23,8 @@ type errorResponse struct {
 	text       string
 	retryAfter time.Duration     // value of the Retry-After header; 0 omits the header
 	header     map[string]string // further headers
+	challenges []string          // the lines of WWW-Authenticate
+	body       []byte            // JSON that replaces the usual body, or nil
 	reason     string            // a Reason constant if the request was refused, otherwise ""
 	report     bool              // whether to report the cause to the operator, through Events.Failed
 }

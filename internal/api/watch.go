@@ -79,6 +79,7 @@ func (x *exchange) sendEvents(events []watch.Event) error {
 	if x.status == 0 {
 		h := x.Header()
 		h["Content-Type"], h["X-Content-Type-Options"], h["Cache-Control"] = []string{apitypes.EventStreamType}, nosniff, []string{"no-store"}
+		x.confine(apitypes.EventStreamType)
 		h.Set("X-Accel-Buffering", "no") // nginx would hold the events back
 		if narrowedTo(*x.watched) != nil {
 			h.Set(apitypes.ListNarrowedHeader, "by the token")
@@ -114,11 +115,11 @@ func (x *exchange) sendEvents(events []watch.Event) error {
 
 // grantsWatched returns an error unless the token selects the same keys as at the stream's start.
 func (x *exchange) grantsWatched(t *security.Token) error {
-	now := listing.Query{Prefix: x.watched.Prefix, Within: append([]string{}, t.Read...)}
-	switch {
-	case now.IsEmpty():
-		return checkPrefixes(t, "read", t.Read, now.Prefix)
-	case !slices.Equal(now.Ranges(), x.watched.Ranges()):
+	now := listing.Query{Prefix: x.watched.Prefix}
+	if err := confineQuery(&now, t); err != nil {
+		return err
+	}
+	if !slices.Equal(now.Ranges(), x.watched.Ranges()) {
 		return &refusal{status: http.StatusServiceUnavailable, text: fmt.Sprintf("the prefixes of the token %s have changed; connect again", t.Name)}
 	}
 	return nil

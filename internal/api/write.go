@@ -10,7 +10,7 @@ import (
 
 // put answers PUT and POST, both of which write the key's value.
 func (x *exchange) put() error {
-	if _, err := wantsEventual(x.request.URL, true, ttlParameter); err != nil {
+	if _, err := wantsEventual(x.request.URL, true, ttlParameter, lockParameter); err != nil {
 		return err
 	}
 	lifetime, _, err := x.lifetime()

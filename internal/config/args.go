@@ -107,7 +107,7 @@ func (f Flag) takeValue(args []string, known []Flag) (string, []string, error) {
 func (a *Args) add(f Flag, text string) error {
 	s := Setting{Name: f.Name, Text: text, From: "-" + f.Name, rank: rankFlag}
 	if f.isSetting() {
-		if prev, repeated := a.settings[f.Name]; repeated && f.Name == expireFlag {
+		if prev, repeated := a.settings[f.Name]; repeated && takesList(f.Name) {
 			s.Text = prev.Text + " " + text
 		} else if repeated && prev.Text != text {
 			s.overridden = prev.Text

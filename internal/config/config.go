@@ -32,6 +32,7 @@ type Config struct {
 	StallTimeout time.Duration // how long a client may make no progress before it is disconnected
 	TokenFile    string        // empty if clients need no token
 	OpenMetrics  bool
+	AllowOrigins []string
 	MaxValueSize int64 // bytes
 	Expire       expiry.Rules
 	Partitions   int // a power of two

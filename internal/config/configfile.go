@@ -66,7 +66,7 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, line := pair[0].Value, pair[0].Line
 		location := fmt.Sprintf("%s, line %d", file, line)
-		if name == expireFlag {
+		if takesList(name) {
 			joinList(pair[1])
 		}
 		switch _, known := LookupFlag(name); {

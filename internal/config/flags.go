@@ -5,6 +5,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/security"
 )
 
 // A Flag describes one command-line flag. It is one row of the table in FlagGroups. The table drives the parsing of the
@@ -28,8 +29,13 @@ type FlagGroup struct {
 
 const FileFlag = "config"
 
-// expireFlag is the one setting that takes a list. Its items are joined with spaces.
-const expireFlag = "expire"
+const (
+	expireFlag      = "expire"
+	allowOriginFlag = "allow-origin"
+)
+
+// takesList reports whether a setting takes a list. Its items are joined with spaces.
+func takesList(name string) bool { return name == expireFlag || name == allowOriginFlag }
 
 // The values of -tls.
 const (
@@ -119,6 +125,11 @@ func FlagGroups() []FlagGroup {
 				"open-metrics", "", "false", "",
 				"/metrics needs no token",
 				fieldSetter(parseBool, func(c *Config) *bool { return &c.OpenMetrics }),
+			},
+			{
+				allowOriginFlag, "ORIGIN", "", "none",
+				"web pages of this origin, such as https://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces",
+				fieldSetter(security.ParseOrigins, func(c *Config) *[]string { return &c.AllowOrigins }),
 			},
 		}},
 		{"Store", []Flag{

@@ -81,7 +81,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
-		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics,
+		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
 	})
 }
 

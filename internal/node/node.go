@@ -73,8 +73,9 @@ type Config struct {
 	Mutual       bool                   // the API's clients must have a certificate
 	Network      *security.Network      // TLS between nodes; nil means plain text
 
-	Tokens      *security.Tokens // client tokens; nil means that clients need no token
-	OpenMetrics bool             // /metrics needs no token
+	Tokens       *security.Tokens // client tokens; nil means that clients need no token
+	OpenMetrics  bool             // /metrics needs no token
+	AllowOrigins []string         // the foreign origins whose pages may use the API
 
 	MaxValueSize int64         // bytes
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long

@@ -225,7 +225,7 @@ func TestTokensAreReadHoweverTheyWereSaved(t *testing.T) {
 		t.Errorf("the token from the UTF-16 file is %+v", a)
 	}
 	for _, saved := range []string{"\ufeff" + token, "\xff\xfe" + token + "\r", `"` + token + `"`} {
-		if sent, _ := Bearer([]string{"Bearer " + saved}); tokens.Find(sent) == nil {
+		if sent, _ := SentToken([]string{"Bearer " + saved}); tokens.Find(sent) == nil {
 			t.Errorf("%q is refused", saved)
 		}
 	}

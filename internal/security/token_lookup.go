@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
+	"encoding/base64"
 	"encoding/hex"
 	"strings"
 	"sync/atomic"
@@ -113,14 +114,21 @@ func (t *Tokens) Find(token string) *Token {
 	return entry
 }
 
-// Bearer returns the bearer token in a request's Authorization header (RFC 6750). There must be exactly one such
-// header.
-func Bearer(authorization []string) (token string, ok bool) {
+// SentToken returns the token in a request's Authorization header. That is a bearer token (RFC 6750), or the password of
+// Basic authentication (RFC 7617), whose user name is ignored. There must be exactly one such header.
+func SentToken(authorization []string) (token string, ok bool) {
 	if len(authorization) != 1 {
 		return "", false
 	}
 	scheme, token, _ := strings.Cut(strings.TrimSpace(authorization[0]), " ")
-	if !strings.EqualFold(scheme, "Bearer") {
+	switch {
+	case strings.EqualFold(scheme, "Basic"):
+		login, err := base64.StdEncoding.DecodeString(strings.TrimSpace(token))
+		if err != nil {
+			return "", false
+		}
+		_, token, _ = strings.Cut(string(login), ":")
+	case !strings.EqualFold(scheme, "Bearer"):
 		return "", false
 	}
 	token = CleanToken(token)

@@ -3,6 +3,7 @@ package security
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -277,7 +278,9 @@ func TestAnyGrantSurvivesTheFile(t *testing.T) {
 	}
 }
 
-func TestBearerTakesOneHeader(t *testing.T) {
+func basic(login string) string { return "Basic " + base64.StdEncoding.EncodeToString([]byte(login)) }
+
+func TestTokenIsBearerOrPassword(t *testing.T) {
 	for _, tc := range []struct {
 		headers []string
 		want    string
@@ -288,11 +291,20 @@ func TestBearerTakesOneHeader(t *testing.T) {
 		{[]string{"Bearer"}, ""},
 		{[]string{"Bearer "}, ""},
 		{[]string{"x"}, ""},
-		{[]string{"Basic eDp5"}, ""},
+		{[]string{basic("x:y")}, "y"},
+		{[]string{"basic  eDp5"}, "y"},
+		{[]string{basic(":y")}, "y"},
+		{[]string{basic("jürgen:y:z\r")}, "y:z"},
+		{[]string{basic("x:")}, ""},
+		{[]string{basic("x")}, ""},
+		{[]string{"Basic x:y"}, ""},
+		{[]string{"Basic eDp5!"}, ""},
+		{[]string{"Digest eDp5"}, ""},
+		{[]string{basic("x:y"), "Bearer y"}, ""},
 		{[]string{"Bearer x", "Bearer x"}, ""},
 	} {
-		if got, ok := Bearer(tc.headers); ok != (tc.want != "") || ok && got != tc.want {
-			t.Errorf("Bearer(%q) = %q, %v; want %q", tc.headers, got, ok, tc.want)
+		if got, ok := SentToken(tc.headers); ok != (tc.want != "") || ok && got != tc.want {
+			t.Errorf("SentToken(%q) = %q, %v; want %q", tc.headers, got, ok, tc.want)
 		}
 	}
 }
@@ -314,8 +326,8 @@ func FuzzTokenFile(f *testing.F) {
 	})
 }
 
-func FuzzBearer(f *testing.F) {
-	for _, seed := range []string{"", "Bearer esto_a_" + testSecret, "bearer  esto_b_" + testSecret, "Bearer esto_a_", "Basic x", "Bearer _", "Bearer esto__"} {
+func FuzzSentToken(f *testing.F) {
+	for _, seed := range []string{"", "Bearer esto_a_" + testSecret, "bearer  esto_b_" + testSecret, "Bearer esto_a_", "Basic x", basic("u:esto_a_" + testSecret), "Bearer _", "Bearer esto__"} {
 		f.Add(seed)
 	}
 	tokens, err := OpenTokens(writeTokenFile(f, tokenEntry("a")+"  admin: true\n"))
@@ -323,7 +335,7 @@ func FuzzBearer(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, header string) {
-		token, ok := Bearer([]string{header})
+		token, ok := SentToken([]string{header})
 		if found := tokens.Find(token); found != nil && (!ok || token != "esto_a_"+testSecret) {
 			t.Fatalf("%q was wrongly accepted as token %s", header, found.Name)
 		}

@@ -43,6 +43,7 @@ flags=(
 	'(-stall-timeout --stall-timeout)'{-,--}stall-timeout'=[disconnect a client that transfers no data for this long; there is no minimum speed (default\: 10m)]:TIME: '
 	'(-token-file --token-file)'{-,--}token-file'=[file of hashed client tokens, written by '\''estorajed token'\''; reloaded when it changes (default\: none, so clients need no token)]:FILE:_files'
 	'(-open-metrics --open-metrics)'{-,--}open-metrics'=-[/metrics needs no token (default\: false)]::VALUE:(true false)'
+	'(-allow-origin --allow-origin)'{-,--}allow-origin'=[web pages of this origin, such as https\://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces (default\: none)]:ORIGIN: '
 	'(-max-value-size --max-value-size)'{-,--}max-value-size'=[maximum size of a value, up to 1GiB; larger request bodies get 413 (default\: 64MiB)]:SIZE: '
 	'(-expire --expire)'{-,--}expire'=[lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces (default\: none, so only keys written with ?ttl expire)]:RULE: '
 	'(-partitions --partitions)'{-,--}partitions'=[partitions of the hash space, a power of two; fixed when the cluster is created (default\: 1024)]:N: '

@@ -49,6 +49,9 @@ dataPath: /var/lib/estorajed
 # /metrics needs no token (default: false)
 #open-metrics: false
 
+# web pages of this origin, such as https://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces (default: none)
+#allow-origin: ""
+
 ## Store
 
 # maximum size of a value, up to 1GiB; larger request bodies get 413 (default: 64MiB)

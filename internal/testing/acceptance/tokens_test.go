@@ -55,8 +55,8 @@ func TestTokensGuardACluster(t *testing.T) {
 	expect(lb, shop, http.MethodPut, "carts/1", http.StatusForbidden)
 	expect(lb, shop, http.MethodGet, "carts/1", http.StatusNotFound)
 	expect(lb, shop+"0", http.MethodGet, "orders/1", http.StatusUnauthorized)
-	if got, err := lb.Get(t.Context(), "orders/1"); err != nil || got.Status != http.StatusUnauthorized || got.Header.Get("WWW-Authenticate") != "Bearer" {
-		t.Errorf("GET without a token: %v, %v; want 401 with WWW-Authenticate: Bearer", got, err)
+	if got, err := lb.Get(t.Context(), "orders/1"); err != nil || got.Status != http.StatusUnauthorized || len(got.Header.Values("WWW-Authenticate")) != 2 {
+		t.Errorf("GET without a token: %v, %v; want 401 with two challenges", got, err)
 	}
 
 	// Running nodes accept a newly created token, and reject it once it is removed from the file.

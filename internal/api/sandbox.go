@@ -1,0 +1,64 @@
+package api
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// A browser adds its user's login to each request: a remembered password, or a client certificate. So whoever may write
+// one key must not get a script to run in the node's origin. A node that asks for no login serves values as they are.
+
+// Header values that all responses share. Nothing may change them.
+var (
+	sandboxPolicy = []string{"sandbox"} // no scripts, no forms, and an origin of its own
+	sameOrigin    = []string{"same-origin"}
+)
+
+// scriptDestinations are the values of Sec-Fetch-Dest with which a browser runs the response.
+var scriptDestinations = []string{"script", "worker", "sharedworker", "serviceworker", "audioworklet", "paintworklet", "xslt"}
+
+func (s *Server) needsLogin() bool { return s.config.Tokens != nil || s.config.ClientCertificates }
+
+// confineValue refuses to serve a value as a script of this origin, and confines it otherwise. The sandbox applies only
+// to documents. It would not stop a service worker, which sees all requests of its origin with their tokens.
+func (x *exchange) confineValue(record *register.Record) error {
+	if !x.server.needsLogin() {
+		return nil
+	}
+	h := x.request.Header
+	if len(h["Service-Worker"]) > 0 || slices.Contains(scriptDestinations, h.Get("Sec-Fetch-Dest")) && !x.server.allowsOrigin(x.request) {
+		return refuse(http.StatusForbidden, ReasonForbidden, "this node needs a login, so it serves no stored value as a script or a worker; nothing was done")
+	}
+	mediaType := record.MediaType()
+	if mediaType == "" {
+		mediaType = guessContentType(x.key)
+	}
+	x.confine(mediaType)
+	return nil
+}
+
+// confine sets the headers that keep content of the given type from using its viewer's login.
+func (x *exchange) confine(mediaType string) {
+	if !x.server.needsLogin() {
+		return
+	}
+	h := x.Header()
+	h["X-Content-Type-Options"] = nosniff // the exceptions below rely on the declared type
+	kind, subtype, _ := strings.Cut(baseMediaType(mediaType), "/")
+	if strings.Count(mediaType, "/") > 1 { // it may be a list of types, of which browsers take the last
+		kind, subtype = "", ""
+	}
+	// Browsers show PDFs and media in viewers of their own, which a sandbox breaks. Any type with +xml may be a document.
+	hasViewer := kind == "application" && subtype == "pdf" || (kind == "audio" || kind == "video") && !strings.Contains(subtype, "+")
+	if !hasViewer {
+		h["Content-Security-Policy"] = sandboxPolicy
+	}
+	// A sandboxed page is foreign to its own pictures and styles, so those stay open to embedding. All else is closed.
+	// Otherwise a foreign page could run a stored script with the viewer's login, and read the data in it.
+	if !slices.Contains([]string{"image", "audio", "video"}, kind) && (kind != "text" || subtype != "css") {
+		h["Cross-Origin-Resource-Policy"] = sameOrigin
+	}
+}
