@@ -54,7 +54,7 @@ func layers() map[string][]string {
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {},
-		"api":          {"api/apitypes", "archive/tarfile", "key", "ring", "register", "expiry", "listing", "watch", "security", "api/httpconn", "api/ui"},
+		"api":          {"api/apitypes", "archive/tarfile", "inventory", "key", "ring", "register", "expiry", "listing", "watch", "security", "api/httpconn", "api/ui"},
 		"api/ui":       {},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},

@@ -124,6 +124,12 @@ func (x *exchange) Stalled() {
 	}
 }
 
+// acquireList moves a request on a key to the lists semaphore, once it turns out to need a list.
+func (x *exchange) acquireList() error {
+	x.release() // holding the old slot while waiting would block short requests
+	return x.acquire(&x.server.lists)
+}
+
 // resumeList waits for a new slot if the list has lost its slot in a stall. It is too late to refuse the request.
 func (x *exchange) resumeList() error {
 	if x.slot.Load() != nil {

@@ -110,6 +110,7 @@ type Config struct {
 	Problem func() string
 	Metrics http.Handler
 	Nodes   func() []apitypes.Node                         // for /_nodes_discovery and /_nodes_discovery_plain
+	Members func() []apitypes.Node                         // like Nodes, but with those that are down; required if Nodes is set
 	Locate  func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
 	Copies  func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
 	Status  func() any                                     // for /_cluster_status: encoded as JSON

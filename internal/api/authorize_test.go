@@ -40,6 +40,7 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 	}
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "up 1\n") })
 	c.Nodes = func() []apitypes.Node { return nil }
+	c.Members = c.Nodes
 	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
 	c.List, c.Watcher = listPages(), stoppedWatcher{}
 	c.Commands = http.NotFoundHandler()

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -46,8 +47,31 @@ func (x *exchange) clusterStatus() error {
 	return nil
 }
 
+// discovery ignores formats that it does not know, as earlier releases ignored the query.
 func (x *exchange) discovery() error {
+	if x.request.URL.Query().Get("format") == "prometheus" {
+		return x.discoveryForPrometheus()
+	}
 	x.sendJSON(http.StatusOK, map[string][]apitypes.Node{"nodes": x.server.config.Nodes()})
+	return nil
+}
+
+// A targetGroup is an element of the answer to Prometheus's http_sd_configs.
+type targetGroup struct {
+	Targets []string          `json:"targets"`
+	Labels  map[string]string `json:"labels"`
+}
+
+// discoveryForPrometheus lists all members. If a node that is down were left out, its alert would vanish with it.
+func (x *exchange) discoveryForPrometheus() error {
+	var groups []targetGroup
+	for _, n := range x.server.config.Members() {
+		groups = append(groups, targetGroup{[]string{n.Address}, map[string]string{"instance": n.Name, "__scheme__": cmp.Or(n.Scheme, "http")}})
+	}
+	if groups == nil { // Prometheus keeps its targets after an error, but drops them after an empty list
+		return &register.NotReadyError{Why: "this node does not know its cluster yet"}
+	}
+	x.sendJSON(http.StatusOK, groups)
 	return nil
 }
 

@@ -35,7 +35,7 @@ type exchange struct {
 	key          key.Key                   // set if the path is a key
 	params       httprouter.Params         // the parts of the path that the route's pattern names
 	slot         atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
-	listing      *listRequest              // set by the grant of /_keys
+	listing      *listRequest              // set by the grants of /_keys and PROPFIND
 	watched      *listing.Query            // set by the grant of /_watch
 	began        time.Time
 	body         body  // the request's body

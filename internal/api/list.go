@@ -64,7 +64,7 @@ func (x *exchange) sendList(encoding listEncoding) error {
 		if len(body) == 0 && l.isSilent() {
 			body = encoding.appendKeepAlive(body)
 		}
-		if err := x.sendListPart(encoding.contentType(), body); err != nil {
+		if err := x.sendListPart(http.StatusOK, encoding.contentType(), body); err != nil {
 			return err
 		}
 		body = body[:0]
@@ -77,7 +77,7 @@ func (x *exchange) sendList(encoding listEncoding) error {
 	if l.buffered {
 		x.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	}
-	return x.sendListPart(encoding.contentType(), body)
+	return x.sendListPart(http.StatusOK, encoding.contentType(), body)
 }
 
 // notePage counts a page's items. A page that may lack lost keys ends the list with an error, unless the client has
@@ -99,13 +99,13 @@ func (x *exchange) notePage(page listing.Page) error {
 }
 
 // sendListPart sends the next bytes of a list at once. The first call also sends the headers.
-func (x *exchange) sendListPart(contentType string, part []byte) error {
+func (x *exchange) sendListPart(status int, contentType string, part []byte) error {
 	if x.status == 0 {
 		h := x.Header()
 		h["Content-Type"], h["X-Content-Type-Options"] = []string{contentType}, nosniff
 		h["Cache-Control"], h["Vary"] = []string{"no-store"}, append(h["Vary"], "Accept")
 		x.confine(contentType)
-		x.WriteHeader(http.StatusOK)
+		x.WriteHeader(status)
 	}
 	if x.request.Method == http.MethodHead {
 		return nil

@@ -23,7 +23,7 @@ const (
 // bufferedLimitMax is the highest limit of a list over HTTP/1.0, which is held in memory until it is complete.
 const bufferedLimitMax = 10_000
 
-// A listRequest is a valid request for /_keys.
+// A listRequest is a valid request for /_keys, or a PROPFIND.
 type listRequest struct {
 	query  listing.Query
 	format string
@@ -31,6 +31,7 @@ type listRequest struct {
 	buffered bool
 	// incomplete is set if the client takes a list that may lack lost keys, with a warning in place of an error.
 	incomplete bool
+	mayBeFile  bool      // the path of a PROPFIND does not end in a slash, and the token may read its key
 	listed     int64     // keys and folders in the response so far
 	sentAt     time.Time // of the last bytes of the body
 }

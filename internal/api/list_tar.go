@@ -80,7 +80,7 @@ func entryOf(v *listing.Value) tarfile.Entry {
 type archiveBody struct{ x *exchange }
 
 func (b archiveBody) Write(p []byte) (int, error) {
-	if err := b.x.sendListPart(tarfile.MediaType, p); err != nil {
+	if err := b.x.sendListPart(http.StatusOK, tarfile.MediaType, p); err != nil {
 		return 0, err
 	}
 	return len(p), nil

@@ -14,6 +14,9 @@ import (
 
 // get answers GET and HEAD.
 func (x *exchange) get() error {
+	if err := x.checkPlainRead(); err != nil {
+		return err
+	}
 	eventual, err := wantsEventual(x.request.URL, false)
 	if err != nil {
 		return err

@@ -37,6 +37,8 @@ func routes(c *Config) []route {
 		{pattern: waitPattern, methods: get, grant: readKey, limit: polls, label: RouteWait, handle: (*exchange).wait, disabled: c.Watcher == nil},
 		{pattern: "/_watch", methods: get, grant: watchKeys, limit: streams, label: RouteWatch, handle: (*exchange).watch, disabled: c.Watcher == nil},
 		{pattern: "/_keys", methods: get, grant: listKeys, limit: lists, label: RouteList, handle: (*exchange).list, disabled: c.List == nil},
+		{pattern: keyPattern, methods: []string{methodPropfind}, grant: findKeys, limit: inFlight, label: RouteList, handle: (*exchange).propfind, disabled: c.List == nil},
+		{pattern: "/", methods: []string{methodPropfind}, grant: findKeys, limit: inFlight, label: RouteList, handle: (*exchange).propfind, disabled: c.List == nil},
 		{pattern: "/metrics", methods: get, grant: readMetrics, limit: noLimit, label: "/metrics", handle: (*exchange).metrics, disabled: c.Metrics == nil},
 
 		// Load balancers send no token. If health checks required a token, balancers would consider every node down.

@@ -23,7 +23,7 @@ func examplePath(pattern string) string {
 // here, so that opening a route takes a decision in two places.
 func TestEveryRouteIsGuarded(t *testing.T) {
 	needNoToken := []string{"/_health", "/_ready", "/_ui", "/_ui/*file", "OPTIONS /"}
-	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "OPTIONS " + keyPattern}
+	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "OPTIONS " + keyPattern, "PROPFIND /"}
 	events := newEventRecorder()
 	c, bearer := configWithTokens(t, events,
 		security.Token{Name: "stranger", Read: security.Prefixes{"other/"}, Write: security.Prefixes{"other/"}},
@@ -151,7 +151,7 @@ func TestNewRouteIsOneRow(t *testing.T) {
 		{"BREW", "/a/1", "writer", 200, `"a/1"`, ""},
 		{"BREW", "/a/1", "reader", 403, "lacks the scope write", ""},
 		{"BREW", "/", "writer", 400, "empty", ""},
-		{"TASTE", "/a/1", "reader", 405, "", "GET, HEAD, PUT, POST, PATCH, DELETE, LOCK, UNLOCK, BREW, OPTIONS"},
+		{"TASTE", "/a/1", "reader", 405, "", "GET, HEAD, PUT, POST, PATCH, DELETE, LOCK, UNLOCK, PROPFIND, BREW, OPTIONS"},
 		{"TASTE", "/_new/b/c", "reader", 200, `"/b/c"`, ""},
 		{"TASTE", "/_new/b/c", "", 401, "", ""},
 		{"OPTIONS", "/_new/", "reader", 200, "", "GET, TASTE, OPTIONS"},
@@ -173,7 +173,7 @@ func TestOverloadRefusesOnlyOperationsOnKeys(t *testing.T) {
 		s.requests <- struct{}{}
 		for _, row := range withOptions(routes(&c)) {
 			for _, method := range row.methods {
-				want := row.pattern == keyPattern && method != http.MethodOptions
+				want := (row.pattern == keyPattern || row.pattern == "/") && method != http.MethodOptions
 				if r := callHandler(s, method, examplePath(row.pattern), nil, nil); (r.Code == 429) != want {
 					t.Errorf("%s %s = %d; want 429: %v", method, row.pattern, r.Code, want)
 				}

@@ -10,6 +10,9 @@ import (
 
 // put answers PUT and POST, both of which write the key's value.
 func (x *exchange) put() error {
+	if err := x.checkPlainWrite(); err != nil {
+		return err
+	}
 	if _, err := wantsEventual(x.request.URL, true, ttlParameter, lockParameter); err != nil {
 		return err
 	}
@@ -145,12 +148,20 @@ func (x *exchange) rootCause(err error) error {
 
 // delete answers DELETE.
 func (x *exchange) delete() error {
+	if err := x.checkPlainWrite(); err != nil {
+		return err
+	}
 	if _, err := wantsEventual(x.request.URL, true); err != nil {
 		return err
 	}
 	condition, err := writeConditionOf(x.request.Header)
 	if err != nil {
 		return err
+	}
+	if !condition.appliesToWrites() { // a condition is about one key
+		if err := x.checkNotAFolder(); err != nil {
+			return err
+		}
 	}
 	change := register.Change{Kind: register.Tombstone}
 	if change.Condition, err = x.precheckCondition(&condition); err != nil {

@@ -79,7 +79,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
-		Nodes: n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
+		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
 	})

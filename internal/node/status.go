@@ -55,6 +55,16 @@ func (n *Node) nodes() []apitypes.Node {
 	return list
 }
 
+// members returns all nodes of the cluster, whether they are up or not.
+func (n *Node) members() (list []apitypes.Node) {
+	if view := n.view.Load(); view != nil {
+		for _, m := range view.Members {
+			list = append(list, toAPINode(m))
+		}
+	}
+	return list
+}
+
 func (n *Node) placement(k key.Key) (apitypes.Placement, error) {
 	if n.parts.Load() == nil {
 		return apitypes.Placement{}, readiness{n}.notReadyError()

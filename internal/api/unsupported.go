@@ -1,0 +1,120 @@
+package api
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// Clients of S3, WebDAV and the like get far with plain reads and writes. This file refuses their requests that look
+// like those but mean something else. Carried out, they would destroy a value, or claim what was not done.
+
+// unsupportedHeaders says what a header asks of a write. A name that ends in a hyphen stands for all that begin with it.
+var unsupportedHeaders = []struct{ name, asks string }{
+	{"X-Amz-Copy-Source", "a copy"},
+	{"X-Goog-Copy-Source", "a copy"},
+	{"X-Ms-Copy-Source", "a copy"},
+	{"X-Copy-From", "a copy"},
+	{"X-Amz-Rename-Source", "a move"},
+	{"X-Amz-Write-Offset-Bytes", "a write of a part"},
+	{"X-Update-Range", "a write of a part"},
+	{"X-Object-Manifest", "an upload in parts"},
+	{"Oc-Chunked", "an upload in parts"},
+	{"X-Amz-Decoded-Content-Length", "a body in S3's chunks"},
+	{"X-Amz-Server-Side-Encryption", "encryption"},
+	{"X-Amz-Server-Side-Encryption-", "encryption"},
+	{"X-Amz-Object-Lock-", "retention"},
+	{"X-Amz-Tagging", "tags"},
+	{"X-Amz-If-Match-", "a condition of S3"},
+	{"If", "a condition of WebDAV"},
+}
+
+// checkPlainWrite refuses a write or delete that means more than to store or remove one value.
+func (x *exchange) checkPlainWrite() error {
+	h := x.request.Header
+	for name := range h {
+		if !strings.HasPrefix(name, "X-") && name != "If" && name != "Oc-Chunked" { // the usual headers skip the table
+			continue
+		}
+		for _, u := range unsupportedHeaders {
+			if name == u.name || strings.HasSuffix(u.name, "-") && strings.HasPrefix(name, u.name) {
+				return unsupported("the header " + u.name + " asks for " + u.asks)
+			}
+		}
+	}
+	for _, coding := range h["Content-Encoding"] {
+		if strings.Contains(strings.ToLower(coding), "aws-chunked") {
+			return unsupported("Content-Encoding asks for a body in S3's chunks")
+		}
+	}
+	if method := h.Get("X-Http-Method-Override"); method != "" && !x.isSameOperation(method) {
+		return unsupported("the header X-HTTP-Method-Override asks for another method")
+	}
+	switch {
+	case !isS3(h):
+	case strings.HasPrefix(h.Get("X-Amz-Content-Sha256"), "STREAMING-"):
+		return unsupported("the header X-Amz-Content-Sha256 asks for a body in S3's chunks")
+	case !strings.Contains(strings.TrimSuffix(string(x.key), "/"), "/"):
+		return unsupported("this S3 request asks for a bucket to be made or removed")
+	}
+	return nil
+}
+
+func (x *exchange) isSameOperation(method string) bool {
+	method = strings.ToUpper(method)
+	return method == x.request.Method || method == http.MethodPut && x.request.Method == http.MethodPost
+}
+
+// checkPlainRead refuses an S3 client's read of tags, permissions, versions or a bucket's list. Other clients' reads
+// ignore the query, but this one would take the value, or a 404, for the answer.
+func (x *exchange) checkPlainRead() error {
+	if x.request.URL.RawQuery == "" || !isS3(x.request.Header) {
+		return nil
+	}
+	for name := range x.request.URL.Query() {
+		if name != "x-id" && name != "consistency" && !strings.HasPrefix(name, "response-") {
+			return unsupported("the query of this S3 request asks for more than a value")
+		}
+	}
+	return nil
+}
+
+// isS3 reports whether the request has the header that S3 requires of every signed request.
+func isS3(h http.Header) bool { return len(h["X-Amz-Content-Sha256"]) > 0 }
+
+func unsupported(what string) error {
+	return refuse(http.StatusBadRequest, ReasonBadRequest, "%s, which is not supported: this is no S3 or WebDAV server; nothing was done", what)
+}
+
+// checkNotAFolder refuses a DELETE that can only mean a folder with keys. Its 204 would claim that they are gone. A key
+// that has a value is deleted as ever, even if its name ends in a slash.
+func (x *exchange) checkNotAFolder() error {
+	c := &x.server.config
+	if c.List == nil || !strings.HasSuffix(string(x.key), "/") && len(x.request.Header["Depth"]) == 0 {
+		return nil
+	}
+	record, value, err := c.Keys.Read(x.ctx, x.key, false)
+	if value != nil {
+		value.Close()
+	}
+	if _, damaged := errors.AsType[*register.DamageError](err); damaged || err == nil && record.Present() {
+		return nil // a delete is what makes a damaged key usable again
+	}
+	if err != nil {
+		return err
+	}
+	err = c.List(x.ctx, listing.Query{Prefix: folderOf(x.key), Limit: 1}, func(page listing.Page) error {
+		if len(page.Items) == 0 || page.Items[0].Key == x.key {
+			return nil
+		}
+		return refuse(http.StatusConflict, ReasonBadRequest,
+			"this is a folder with keys, and DELETE removes only one key: delete each of them, for example with 'estorajed delete' or 'rclone delete'; nothing was changed")
+	})
+	if u, ok := errors.AsType[*listing.UnavailableError](err); ok && len(u.Upgrade) > 0 {
+		return nil // nodes that cannot list have no clients that see folders
+	}
+	return err
+}
