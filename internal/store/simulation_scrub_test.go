@@ -158,12 +158,16 @@ func (w *simWorld) recordUndetected(k key.Key, hash uint64) {
 }
 
 // mayReportDamage reports whether the store is allowed to report k as damaged. That is the case if a file in the same
-// leaf was tampered with, or if the disk has crashed.
+// leaf was tampered with, or if the disk has crashed. It is also the case if a failed sync may have torn the key's
+// file. Recovery then restores that file from the journal.
 func (w *simWorld) mayReportDamage(k key.Key) bool {
 	if w.disk.Crashed() {
 		return true
 	}
 	hash, part := w.locate(k)
+	if w.s.m.failed != nil && w.s.recent.lookup(hash).Kind != register.None {
+		return true
+	}
 	for other, m := range w.model {
 		h, p := w.locate(other)
 		if m.tampered && p == part && leafOf(h) == leafOf(hash) {
