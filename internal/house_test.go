@@ -27,6 +27,7 @@ func layers() map[string][]string {
 		"valueio":         {},
 		"inventory":       {"key", "register"},
 		"api/apitypes":    {},
+		"overview":        {"api/apitypes"},
 		"archive/tarfile": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
 		"store":         {"key", "register", "inventory", "valueio", "store/hang", "store/index", "store/journal", "store/keyfile", "store/vfs"},
@@ -58,13 +59,13 @@ func layers() map[string][]string {
 		"api/ui":       {},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
-		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "watch", "repair", "rebalance", "api", "telemetry"},
+		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "watch", "repair", "rebalance", "api", "api/apitypes", "telemetry"},
 		"node":         {anyPackage},
 		// entry: the command line
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "datadir", "key"},
 		"config":  {"expiry", "ring", "security", "textfile"},
-		"cli":     {"expiry", "archive", "client", "config", "node", "admin", "api/apitypes", "cluster", "datadir", "observe", "security", "telemetry"},
+		"cli":     {"expiry", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

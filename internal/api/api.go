@@ -114,6 +114,8 @@ type Config struct {
 	Locate  func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
 	Copies  func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
 	Status  func() any                                     // for /_cluster_status: encoded as JSON
+	// Overview implements /_overview. Its result may be shared, and is not modified.
+	Overview func() *apitypes.Overview
 	// List implements /_keys; see listing.Lister.List.
 	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
 	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far.

@@ -14,6 +14,11 @@ import (
 // pageEntrance is the path that redirects to the page.
 const pageEntrance = "/_ui"
 
+// IsPageRoute reports whether label names one of the routes that exist for the page.
+func IsPageRoute(label string) bool {
+	return slices.Contains([]string{"/_ui/{file}", "/_token", "/_overview", "/_requests"}, label)
+}
+
 // opensPage reports whether a request for / comes from a browser's address bar.
 func opensPage(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) &&
@@ -55,6 +60,11 @@ func escapePrefixes(prefixes security.Prefixes) []string {
 		escaped[i] = string(appendEscaped(nil, key.Key(p)))
 	}
 	return escaped
+}
+
+func (x *exchange) overview() error {
+	x.sendReport(x.server.config.Overview())
+	return nil
 }
 
 // sendReport sends JSON that describes this moment, so no cache may keep it.

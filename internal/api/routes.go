@@ -57,6 +57,7 @@ func routes(c *Config) []route {
 		{pattern: pageEntrance, methods: get, grant: public, limit: noLimit, label: "/_ui/{file}", handle: (*exchange).redirectToPage},
 		{pattern: "/_ui/*file", methods: get, grant: public, limit: noLimit, label: "/_ui/{file}", handle: (*exchange).pageFile},
 		{pattern: "/_token", methods: get, grant: anyToken, limit: noLimit, label: "/_token", handle: (*exchange).grants},
+		{pattern: "/_overview", methods: get, grant: anyToken, limit: noLimit, label: "/_overview", handle: (*exchange).overview, disabled: c.Overview == nil},
 	}
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 const threeNodes = `{"cluster":"c","node":"node_1","epoch":4,"partitions":1024,"replicas":3,"degraded_partitions":1024,
@@ -89,7 +88,7 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		if err := o.write(&out); err != nil || !strings.HasPrefix(out.String(), tc.want) {
+		if err := writeOverview(&out, o); err != nil || !strings.HasPrefix(out.String(), tc.want) {
 			t.Errorf("%s: error %v, output:\n%s\nwant it to begin with:\n%s", tc.name, err, out.String(), tc.want)
 		}
 	}
@@ -127,28 +126,5 @@ func TestStatusShowsMovesOfConnectedDecider(t *testing.T) {
 				t.Errorf("the moves are %q, want %q", o.Moves, want)
 			}
 		})
-	}
-}
-
-func TestWatchShowsRatesBetweenSamples(t *testing.T) {
-	began := time.Now()
-	row := func(requests uint64, start uint64, seconds int) nodeRow {
-		r := nodeRow{fetchedAt: began.Add(time.Duration(seconds) * time.Second)}
-		r.Name, r.Requests, r.Start = "n", requests, start
-		return r
-	}
-	for _, tc := range []struct {
-		name   string
-		before nodeRow
-		want   float64
-	}{
-		{"two seconds", row(100, 1, 0), 450},
-		{"restarted meanwhile", row(100, 0, 0), 0},
-	} {
-		now := &overview{Members: []nodeRow{row(1000, 1, 2)}}
-		now.computeRates(&overview{Members: []nodeRow{tc.before}})
-		if got := now.Members[0].Rate; got != tc.want {
-			t.Errorf("%s: rate %v, want %v", tc.name, got, tc.want)
-		}
 	}
 }

@@ -79,7 +79,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
-		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
+		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() }, Overview: n.overview,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
 	})
@@ -136,7 +136,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		// This node.
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version,
 		Start: n.identity.Start, IncarnationID: n.identity.IncarnationID,
-		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After,
+		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After, Describe: n.describe,
 		// The other nodes.
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
 		Wall: p.replica.Wall, OnClock: n.hearClock,

@@ -19,7 +19,7 @@
 // peers remember (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
 // commands.go carries out the operator's commands, verdict.go judges the cluster, and status.go answers
-// /_cluster_status.
+// /_cluster_status. overview.go adds the other nodes' statuses, for the page.
 package node
 
 import (
@@ -129,6 +129,7 @@ type Node struct {
 	halt            context.CancelCauseFunc
 	tables          tableState
 	verdictCache    verdictCache
+	overviewCache   overviewCache
 	fullDetector    fullDetector
 	removalReported atomic.Bool // another node has said that this one was removed
 	leaving         atomic.Bool // true while handOffPartitions waits for partitions to move to other nodes

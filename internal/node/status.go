@@ -121,13 +121,19 @@ func (n *Node) copies(ctx context.Context, k key.Key) []apitypes.Copy {
 }
 
 func (n *Node) status() apitypes.Status {
+	s, _ := n.statusAndVerdict()
+	return s
+}
+
+// statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster.
+func (n *Node) statusAndVerdict() (apitypes.Status, verdict) {
 	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}}
 	parts := n.parts.Load()
 	if parts == nil {
 		s.Etcd, s.Waiting = n.etcdStatus(nil, nil), n.waitReason()
 		s.Etcd.Problem, s.Verdict = n.nodeProblem(false), notServing+s.Waiting
 		s.Members = append(s.Members, n.memberStatus(n.initialMember))
-		return s
+		return s, verdict{}
 	}
 	v, moves := n.verdict(), parts.rebalancer.Status()
 	view, reports := v.view, n.reports(v.view)
@@ -148,7 +154,7 @@ func (n *Node) status() apitypes.Status {
 		s.Verdict = notServing + s.Waiting
 	}
 	s.Members = n.memberStatuses(view, reports)
-	return s
+	return s, v
 }
 
 const notServing = "This node serves no keys yet: "

@@ -287,11 +287,14 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 // foldRequest keeps the number of request series small by recording several methods as one. labels[0] is the index of
 // the route. labels[1] is the index of the method, and is rewritten in place:
 //   - A request for a key keeps its method.
+//   - The routes of the page take only GET, HEAD and OPTIONS, which all become GET.
 //   - On endpoints such as /_health, GET and HEAD become GET. All other methods become _OTHER.
 //   - On reserved paths that have no endpoint, and in malformed requests, every method becomes _OTHER.
 func foldRequest(labels []int) {
 	switch route := Routes.Values[labels[0]]; {
 	case route == api.RouteKey:
+	case api.IsPageRoute(route):
+		labels[1] = MethodGet
 	case route == api.RouteReserved || route == api.RouteMalformed || labels[1] > MethodHead:
 		labels[1] = MethodOther
 	default:

@@ -198,7 +198,7 @@ var (
 		MethodGet: "GET", MethodHead: "HEAD", MethodPost: "POST", MethodPut: "PUT", MethodDelete: "DELETE", MethodPatch: "PATCH", MethodOther: "_OTHER",
 	})
 	Codes = label("code", []string{
-		"200", "201", "202", "204", "206", "207", "302", "304", "400", "401", "403", "404", "405", "408", "409", "411", "412", "413", "416", "417", "423", "429", "431",
+		"200", "201", "202", "204", "206", "207", "304", "400", "401", "403", "404", "405", "408", "409", "411", "412", "413", "416", "417", "423", "429", "431",
 		"499", "500", "501", "503", "504", "507", "other",
 	})
 	CodeClasses = label("code_class", []string{Class1xx: "1xx", Class2xx: "2xx", Class3xx: "3xx", Class4xx: "4xx", Class5xx: "5xx"})

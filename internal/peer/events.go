@@ -24,17 +24,18 @@ const (
 	KindList
 	KindScan
 	KindFeed
+	KindStatus
 	KindStage
 	KindFetch
 )
 
 func (k Kind) String() string {
-	return [...]string{"ask", "read", "carry", "get", "unstage", "table", "cancel", "digests", "list", "scan", "feed", "stage", "fetch"}[k]
+	return [...]string{"ask", "read", "carry", "get", "unstage", "table", "cancel", "digests", "list", "scan", "feed", "status", "stage", "fetch"}[k]
 }
 
 // isKnownKind reports whether this release can handle envelopes of kind k. A later release may send other kinds; this
 // node answers them with an error.
-func isKnownKind(k wire.Kind) bool { return k > wire.Kind_NONE && k <= wire.Kind_FEED }
+func isKnownKind(k wire.Kind) bool { return k > wire.Kind_NONE && k <= wire.Kind_STATUS }
 
 // Reasons for which a peer went down.
 const (

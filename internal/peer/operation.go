@@ -125,6 +125,8 @@ func (op *inboundOperation) do() (*wire.Envelope, error) {
 		return op.scan()
 	case wire.Kind_FEED:
 		return op.feed()
+	case wire.Kind_STATUS:
+		return op.describe()
 	case wire.Kind_ASK, wire.Kind_READ, wire.Kind_CARRY, wire.Kind_GET:
 	default:
 		return nil, fmt.Errorf("operation kind %d is not supported by %v", e.GetKind(), op.peers.config.Name)

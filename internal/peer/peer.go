@@ -123,6 +123,8 @@ type Config struct {
 	LSN          func() uint64 // current log sequence number of the store; may be nil
 	// Feed answers Peer.Feed. It may block until ctx ends, but not while this node stops. May be nil.
 	Feed func(ctx context.Context, at inventory.FeedPosition) inventory.FeedPage
+	// Describe answers Peer.Describe. It must not block. May be nil.
+	Describe func() ([]byte, error)
 	// OnPeerState is called with the state that another node reports. The callback should advance this node's clock to
 	// State.Clock. Otherwise a write that this node forwards to the other node could arrive already expired, because
 	// this node computes the write's deadline from its own clock. May be nil.

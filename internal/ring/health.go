@@ -83,11 +83,10 @@ func (t *Table) Redundancy(part int, nodes map[NodeID]Condition, wanted int) Red
 	intactNext := 0
 	for node := range s.Members() {
 		c := nodes[node]
-		if !c.Up || c.StuckAt != 0 && c.StuckAt < s.Epoch {
+		if !c.answers(s) {
 			continue
 		}
-		filled := !c.Incomplete.Has(part) && !s.Joins(node)
-		if filled {
+		if c.filled(s, part, node) {
 			readable.Ack(node)
 		}
 		if c.ReadOnly {
@@ -98,7 +97,7 @@ func (t *Table) Redundancy(part int, nodes map[NodeID]Condition, wanted int) Red
 			continue
 		}
 		intact.Ack(node)
-		if filled {
+		if t.IsComplete(part, node, c) {
 			r.Complete++
 		}
 		if !s.Leaves(node) {
@@ -120,6 +119,18 @@ func (t *Table) Redundancy(part int, nodes map[NodeID]Condition, wanted int) Red
 		r.Health = Degraded
 	}
 	return r
+}
+
+// IsComplete reports whether a holder's copy of a partition counts towards Redundancy.Complete.
+func (t *Table) IsComplete(part int, node NodeID, c Condition) bool {
+	s := t.Sets[part]
+	return c.answers(s) && c.filled(s, part, node) && !c.ReadOnly && !c.Damaged.Has(part)
+}
+
+func (c Condition) answers(s Set) bool { return c.Up && (c.StuckAt == 0 || c.StuckAt >= s.Epoch) }
+
+func (c Condition) filled(s Set, part int, node NodeID) bool {
+	return !c.Incomplete.Has(part) && !s.Joins(node)
 }
 
 // An Assessment sums up the Redundancy of all partitions.

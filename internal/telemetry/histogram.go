@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
 )
 
 // Every histogram has classic buckets, whose bounds its row lists, and native buckets, which grow exponentially.
@@ -31,6 +32,7 @@ func newHistogramVec(row *Metric) *prometheus.HistogramVec {
 // A Histogram is one series of a client_golang histogram. It attaches the ids of sampled traces as exemplars.
 type Histogram struct {
 	observer     func() prometheus.Observer // the first call creates the series
+	exists       atomic.Bool                // set by that call
 	lastExemplar atomic.Pointer[exemplar]
 }
 
@@ -42,7 +44,11 @@ type exemplar struct {
 // newHistogram returns the series of vec with these label values. If hideUnused is set, scrapes show the series only
 // after its first observation.
 func newHistogram(vec *prometheus.HistogramVec, labels []string, hideUnused bool) *Histogram {
-	h := &Histogram{observer: sync.OnceValue(func() prometheus.Observer { return vec.WithLabelValues(labels...) })}
+	h := &Histogram{}
+	h.observer = sync.OnceValue(func() prometheus.Observer {
+		defer h.exists.Store(true)
+		return vec.WithLabelValues(labels...)
+	})
 	if !hideUnused {
 		h.observer()
 	}
@@ -56,6 +62,22 @@ func (h *Histogram) Observe(v float64, t Trace) {
 		return
 	}
 	h.observer().Observe(v)
+}
+
+// Counts returns the number of observations, and the cumulative count of each classic bucket. A series that is still
+// hidden stays so, and has no buckets.
+func (h *Histogram) Counts() (total uint64, buckets []uint64) {
+	if !h.exists.Load() {
+		return 0, nil
+	}
+	var m dto.Metric
+	_ = h.observer().(prometheus.Metric).Write(&m) // never fails for a histogram
+	for _, b := range m.GetHistogram().GetBucket() {
+		if !math.IsInf(b.GetUpperBound(), 1) { // that bucket appears if it has an exemplar
+			buckets = append(buckets, b.GetCumulativeCount())
+		}
+	}
+	return m.GetHistogram().GetSampleCount(), buckets
 }
 
 // exemplarInterval is the minimum time between two exemplars of a series. Storing an exemplar is slower than ten calls

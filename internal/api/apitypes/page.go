@@ -10,3 +10,62 @@ type Grants struct {
 	Admin        bool     `json:"admin"`
 	MaxValueSize int64    `json:"max_value_size"` // in bytes
 }
+
+// An Overview is the response body of /_overview: what `estorajed status` shows, with advice and the ring.
+type Overview struct {
+	Status
+	Members     []OverviewMember `json:"members"`         // sorted by name
+	Moves       []string         `json:"moves,omitempty"` // hides Status.Moves, which Ring replaces
+	Summary     []string         `json:"summary"`         // the verdict, followed by all else that needs attention
+	Severity    string           `json:"severity"`        // one of the Severity constants
+	EtcdSummary string           `json:"etcd_summary"`
+	RingSummary string           `json:"ring_summary"`
+	Advice      []Advice         `json:"advice"`
+	Ring        []RingSpan       `json:"ring"` // in the order of the partitions
+}
+
+// The values of Overview.Severity.
+const (
+	SeverityOK      = "ok"
+	SeverityWarning = "warning" // all keys are served, but something needs attention
+	SeverityOutage  = "outage"  // some requests at this node fail
+)
+
+// An OverviewMember is a Member, with what that node says of itself.
+type OverviewMember struct {
+	Member
+	Missed             int      `json:"missed_keys"` // keys whose writes the node has yet to receive
+	CatchingUp         bool     `json:"catching_up"`
+	StateText          string   `json:"state_text"`
+	CertificateExpires string   `json:"certificate_expires,omitempty"` // RFC 3339; empty without TLS
+	Traffic            *Traffic `json:"traffic,omitempty"`             // nil if the node gave no report
+}
+
+// Traffic counts a node's requests for keys since its start.
+type Traffic struct {
+	At       float64  `json:"at"` // when they were counted, in seconds on the node's monotonic clock
+	Requests uint64   `json:"requests"`
+	Errors   uint64   `json:"errors"`  // 5xx and 429
+	Latency  []Bucket `json:"latency"` // cumulative; slower requests are in no bucket
+}
+
+// A Bucket counts the requests that took at most Seconds.
+type Bucket struct {
+	Seconds float64 `json:"le"`
+	Count   uint64  `json:"count"`
+}
+
+// An Advice is one thing that an operator can do.
+type Advice struct {
+	Text    string `json:"text"`
+	Command string `json:"command"` // quoted for a shell; may be empty
+}
+
+// A RingSpan describes neighbouring partitions that are alike.
+type RingSpan struct {
+	Owners  []string `json:"owners"`            // in preference order
+	Next    []string `json:"next,omitempty"`    // the owners after the move; set only while the partitions move
+	Missing []string `json:"missing,omitempty"` // the owners whose copies the verdict does not count
+	State   string   `json:"state,omitempty"`   // degraded, damaged, read_only or unavailable; empty if healthy
+	Count   int      `json:"count"`
+}

@@ -51,6 +51,7 @@ const (
 	Kind_LIST    Kind = 9  // list the receiver's copies, key by key
 	Kind_SCAN    Kind = 10 // read a range of the receiver's index, in key order; sent only to nodes whose Hello announces it
 	Kind_FEED    Kind = 11 // get notices of the records that the receiver has stored; held for a moment if there are none
+	Kind_STATUS  Kind = 12 // get what the receiver says of itself; sent only to nodes whose Hello announces it
 )
 
 // Enum value maps for Kind.
@@ -68,6 +69,7 @@ var (
 		9:  "LIST",
 		10: "SCAN",
 		11: "FEED",
+		12: "STATUS",
 	}
 	Kind_value = map[string]int32{
 		"NONE":    0,
@@ -82,6 +84,7 @@ var (
 		"LIST":    9,
 		"SCAN":    10,
 		"FEED":    11,
+		"STATUS":  12,
 	}
 )
 
@@ -220,6 +223,7 @@ type Hello struct {
 	Past          *Past                  `protobuf:"bytes,11,opt,name=past,proto3" json:"past,omitempty"`                       // progress of the sender's data directory at startup
 	Lineage       bool                   `protobuf:"varint,12,opt,name=lineage,proto3" json:"lineage,omitempty"`                // the sender remembers states that are too old for a record's history (register.Lineage)
 	Scan          bool                   `protobuf:"varint,13,opt,name=scan,proto3" json:"scan,omitempty"`                      // the sender answers SCAN requests
+	Status        bool                   `protobuf:"varint,14,opt,name=status,proto3" json:"status,omitempty"`                  // the sender answers STATUS requests
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,6 +345,13 @@ func (x *Hello) GetLineage() bool {
 func (x *Hello) GetScan() bool {
 	if x != nil {
 		return x.Scan
+	}
+	return false
+}
+
+func (x *Hello) GetStatus() bool {
+	if x != nil {
+		return x.Status
 	}
 	return false
 }
@@ -880,6 +891,7 @@ type Envelope struct {
 	ScanRequest   *ScanRequest           `protobuf:"bytes,19,opt,name=scan_request,json=scanRequest,proto3" json:"scan_request,omitempty"`       // set in a SCAN request
 	ScanAnswer    *ScanAnswer            `protobuf:"bytes,20,opt,name=scan_answer,json=scanAnswer,proto3" json:"scan_answer,omitempty"`          // answers SCAN
 	Feed          *Feed                  `protobuf:"bytes,21,opt,name=feed,proto3" json:"feed,omitempty"`                                        // set in a FEED request, and in its answer
+	Status        []byte                 `protobuf:"bytes,22,opt,name=status,proto3" json:"status,omitempty"`                                    // answers STATUS with the JSON of an overview.Report
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1057,6 +1069,13 @@ func (x *Envelope) GetScanAnswer() *ScanAnswer {
 func (x *Envelope) GetFeed() *Feed {
 	if x != nil {
 		return x.Feed
+	}
+	return nil
+}
+
+func (x *Envelope) GetStatus() []byte {
+	if x != nil {
+		return x.Status
 	}
 	return nil
 }
@@ -3018,7 +3037,7 @@ var File_internal_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xdd\x02\n" +
+	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xf5\x02\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3033,7 +3052,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	" \x01(\tR\x04life\x12+\n" +
 	"\x04past\x18\v \x01(\v2\x17.estorajed.peer.v1.PastR\x04past\x12\x18\n" +
 	"\alineage\x18\f \x01(\bR\alineage\x12\x12\n" +
-	"\x04scan\x18\r \x01(\bR\x04scan\"Z\n" +
+	"\x04scan\x18\r \x01(\bR\x04scan\x12\x16\n" +
+	"\x06status\x18\x0e \x01(\bR\x06status\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
@@ -3075,7 +3095,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05Batch\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.estorajed.peer.v1.EnvelopeR\tenvelopes\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\x12\x12\n" +
-	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\xb1\a\n" +
+	"\x04mark\x18\x03 \x01(\x06R\x04mark\"\xc9\a\n" +
 	"\bEnvelope\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12+\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x17.estorajed.peer.v1.KindR\x04kind\x12%\n" +
@@ -3101,7 +3121,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\fscan_request\x18\x13 \x01(\v2\x1e.estorajed.peer.v1.ScanRequestR\vscanRequest\x12>\n" +
 	"\vscan_answer\x18\x14 \x01(\v2\x1d.estorajed.peer.v1.ScanAnswerR\n" +
 	"scanAnswer\x12+\n" +
-	"\x04feed\x18\x15 \x01(\v2\x17.estorajed.peer.v1.FeedR\x04feed\"\xbf\x01\n" +
+	"\x04feed\x18\x15 \x01(\v2\x17.estorajed.peer.v1.FeedR\x04feed\x12\x16\n" +
+	"\x06status\x18\x16 \x01(\fR\x06status\"\xbf\x01\n" +
 	"\x04Feed\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x10\n" +
@@ -3302,7 +3323,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
 	"OTHER_LIFE\x10\x0e\x12\r\n" +
 	"\tNOT_READY\x10\x0f\x12\f\n" +
-	"\bBUILDING\x10\x10*\x86\x01\n" +
+	"\bBUILDING\x10\x10*\x92\x01\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\a\n" +
 	"\x03ASK\x10\x01\x12\b\n" +
@@ -3317,7 +3338,9 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04LIST\x10\t\x12\b\n" +
 	"\x04SCAN\x10\n" +
 	"\x12\b\n" +
-	"\x04FEED\x10\v2\xca\x02\n" +
+	"\x04FEED\x10\v\x12\n" +
+	"\n" +
+	"\x06STATUS\x10\f2\xca\x02\n" +
 	"\x04Peer\x12>\n" +
 	"\x04Talk\x12\x18.estorajed.peer.v1.Batch\x1a\x18.estorajed.peer.v1.Batch(\x010\x01\x12=\n" +
 	"\x05Pulse\x12\x17.estorajed.peer.v1.Beat\x1a\x17.estorajed.peer.v1.Beat(\x010\x01\x12?\n" +

@@ -1,0 +1,93 @@
+package node
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/ring"
+)
+
+func TestRingSpansFollowTheVerdict(t *testing.T) {
+	ids, names := func(nodes ...ring.NodeID) []ring.NodeID { return nodes }, strings.Fields
+	view := testView(4)
+	view.Table.Sets = []ring.Set{
+		{Current: ids(1, 2, 4)},
+		{Current: ids(1, 2, 4)},
+		{Current: ids(1, 2, 4)},
+		{Current: ids(1, 2, 3), Next: ids(1, 2, 4)},
+		{Current: ids(1, 3, lostNode)},
+	}
+	v := newVerdict(view, 3, testReports("+i-+")).judged()
+	want := []apitypes.RingSpan{
+		{Owners: names("n1 n2 n4"), Missing: names("n2"), State: "degraded", Count: 1},
+		{Owners: names("n1 n2 n4"), Count: 2},
+		{Owners: names("n1 n2 n3"), Next: names("n1 n2 n4"), Missing: names("n3"), State: "degraded", Count: 1},
+		{Owners: []string{"n1", "n3", "the former n3"}, Missing: []string{"n3", "the former n3"}, State: "unavailable", Count: 1},
+	}
+	asJSON := func(spans []apitypes.RingSpan) string {
+		b, _ := json.Marshal(spans)
+		return string(b)
+	}
+	if diff := cmp.Diff(asJSON(want), asJSON(v.spans(true))); diff != "" {
+		t.Error(diff)
+	}
+	v = v.withoutWrites("its disk has failed")
+	count := map[string]int{}
+	for _, span := range v.spans(true) {
+		count[span.State] += span.Count
+	}
+	if diff := cmp.Diff(map[string]int{"read_only": v.Count[ring.ReadOnly], "unavailable": v.Count[ring.Unavailable]}, count); diff != "" {
+		t.Error("at a node that takes no writes:", diff)
+	}
+}
+
+func (s *testNode) awaitOverview(what string, holds func(o *apitypes.Overview) bool) *apitypes.Overview {
+	s.t.Helper()
+	for deadline, tick := time.Now().Add(time.Minute), time.Tick(100*time.Millisecond); ; <-tick {
+		var o apitypes.Overview
+		_, body := s.call("GET", "/_overview", "")
+		if err := json.Unmarshal([]byte(body), &o); err == nil && len(o.Members) > 0 && holds(&o) {
+			return &o
+		}
+		if time.Now().After(deadline) {
+			s.t.Fatalf("the overview never showed %s: %s", what, body)
+		}
+	}
+}
+
+func TestOverviewFollowsTheCluster(t *testing.T) {
+	configs := threeNodeConfigs(t)
+	first := startNode(t, configs[0]())
+	if o := first.awaitOverview("itself", func(*apitypes.Overview) bool { return true }); o.Severity != "outage" || o.Ring == nil || o.Waiting == "" {
+		t.Errorf("while the cluster forms: %+v", o)
+	}
+	second, third := startNode(t, configs[1]()), startNode(t, configs[2]())
+	first.waitReady()
+	third.waitReady()
+	second.waitReady().expect("PUT", "/k", "v", 201, "")
+	o := first.awaitOverview("the write at n2", func(o *apitypes.Overview) bool {
+		m := o.Members
+		return o.Severity == "ok" && m[1].Traffic != nil && m[1].Traffic.Requests == 1 && m[2].Storage != nil && m[2].Storage.Keys == 1
+	})
+	if o.Summary[0] != "3 of 3 nodes serve. All keys can be served." || len(o.Advice) != 0 || o.Members[0].Traffic.Requests != 0 {
+		t.Errorf("while all is well, and n1 was only polled: %+v", o)
+	}
+	if err := third.stop(); err != nil {
+		t.Fatal(err)
+	}
+	o = first.awaitOverview("n3 as down", func(o *apitypes.Overview) bool { return o.Members[2].State == "down" && o.Severity == "warning" })
+	partitions := 0
+	for _, span := range o.Ring {
+		if partitions += span.Count; span.State != "degraded" || !strings.Contains(strings.Join(span.Missing, " "), "n3") {
+			t.Errorf("with n3 down: %+v", span)
+		}
+	}
+	if partitions != o.Degraded || o.Members[2].Traffic != nil || !strings.HasPrefix(o.Advice[0].Text, "Start n3") {
+		t.Errorf("with n3 down: %+v", o)
+	}
+}

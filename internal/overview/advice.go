@@ -1,0 +1,209 @@
+package overview
+
+import (
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+)
+
+// The values of apitypes.Member.State that need an operator.
+const (
+	stateDown       = "down"
+	stateServing    = "serving" // but not ready
+	stateReadOnly   = "read_only"
+	stateDiskHung   = "disk_hung"
+	stateClockAhead = "clock_ahead"
+)
+
+// certificateNotice is how long before a certificate's end the advice to renew it appears. The alert uses the same time.
+const certificateNotice = 30 * 24 * time.Hour
+
+// DefaultEtcdPort is the default of -etcd-peer-port.
+const DefaultEtcdPort = 2380
+
+// An adviser collects advice, the most urgent first. It never proposes a command that loses keys without asking again.
+type adviser struct {
+	*Cluster
+	sources Sources
+	list    []apitypes.Advice
+}
+
+// advise returns what to do, and how urgent the cluster's state is.
+func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
+	a := &adviser{Cluster: o, sources: s, list: []apitypes.Advice{}}
+	if o.Waiting != "" { // this node's view of the others is not reliable yet
+		a.add("", "Wait for %s, or give it what it waits for. The page of a node that serves shows the cluster's state.", o.Node)
+		return a.list, apitypes.SeverityOutage
+	}
+	a.onDownNodes()
+	a.onUnfitNodes()
+	a.onMissingCopies()
+	a.onCertificates()
+	a.onSettings()
+	switch {
+	case o.Unavailable+o.ReadOnly+o.Damaged > 0:
+		severity = apitypes.SeverityOutage
+	case len(a.list) > 0 || o.Etcd.Problem != "" || slices.ContainsFunc(o.Members, func(m Member) bool { return !m.Ready }):
+		severity = apitypes.SeverityWarning
+	default:
+		severity = apitypes.SeverityOK
+	}
+	// A small cluster may be intended, so this advice raises no warning.
+	if more := o.WantedReplicas - len(o.Members); severity == apitypes.SeverityOK && more > 0 {
+		a.add(a.joinCommand("NAME", "HOST"), "Each key gets %d copies once the cluster has %[1]d nodes. Start each new node with its own NAME and HOST.", o.WantedReplicas)
+	}
+	return a.list, severity
+}
+
+func (a *adviser) add(command, format string, args ...any) {
+	a.list = append(a.list, apitypes.Advice{Text: fmt.Sprintf(format, args...), Command: command})
+}
+
+// onDownNodes follows packaging/docs/lost-disks.md.
+func (a *adviser) onDownNodes() {
+	hasMajority := a.etcdHasMajority()
+	var down []Member
+	var names []string
+	staying := 0
+	for _, m := range a.Members {
+		switch {
+		case m.State != stateDown && !m.Drained:
+			staying++
+		case m.State != stateDown:
+		case !m.Leaving || a.Unavailable > 0 || !hasMajority: // a removal needs the node only if others cannot replace it
+			down, names = append(down, m), append(names, m.Name)
+		}
+	}
+	if len(down) == 0 {
+		return
+	}
+	a.add("", "Start %s again, or repair the network. A node that returns catches up by itself.", strings.Join(names, ", "))
+	switch {
+	case !hasMajority:
+		a.add(command(slices.Concat([]string{"rescue"}, names, []string{"-config", "/etc/estorajed/estorajed.yaml"})...),
+			"%s may be the one that is cut off, so ask the other nodes first. Only if their disks are lost for good: stop all nodes, "+
+				"and follow \"When too many disks are lost\" in the manual. This command only says what would be lost.", a.Node)
+	case a.Unavailable > 0:
+		a.add(command(append([]string{"forget"}, names...)...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost.")
+	default:
+		for _, m := range down {
+			if staying >= a.Replicas {
+				a.add(command("remove", m.Name), "If %s is gone for good, remove it. The other nodes then make its copies.", m.Name)
+			} else {
+				a.add(a.joinCommand(m.Name, hostOf(m)), "If %s has lost its disk, start it with an empty data directory, its other settings, and -add.", m.Name)
+			}
+		}
+	}
+}
+
+// etcdHasMajority reports whether most voters run. A node that started without a majority may know no voters.
+func (a *adviser) etcdHasMajority() bool {
+	running := 0
+	for _, v := range a.Etcd.Voters {
+		if !v.Former && a.isUp(v.Name) {
+			running++
+		}
+	}
+	return running > len(a.Etcd.Voters)/2 || len(a.Etcd.Voters) == 0 && a.Unavailable == 0
+}
+
+func (a *adviser) isUp(name string) bool {
+	return slices.ContainsFunc(a.Members, func(m Member) bool { return m.Name == name && m.State != stateDown })
+}
+
+func (a *adviser) onUnfitNodes() {
+	for _, m := range a.Members {
+		switch {
+		case m.State == stateDown:
+		case m.State == stateDiskHung:
+			a.add("", "Check the disk of %s, which does not answer. The node goes on by itself once it does.", m.Name)
+		case m.State == stateClockAhead:
+			a.add(healthCommand(m), "Correct the clock of %s. This command says what else the node needs.", m.Name)
+		case m.GaveBack:
+			a.add("", "Give %s a larger disk or a lower -weight, and restart it.", m.Name)
+		case m.Full:
+			a.add("", "Make room on the disk of %s: delete large values or other files, or grow the disk. Writes resume by themselves.", m.Name)
+		case m.State == stateReadOnly || m.State == stateServing && !m.Ready:
+			a.add(healthCommand(m), "Check the disk of %s. This command says what the node needs.", m.Name)
+		}
+	}
+}
+
+func (a *adviser) onMissingCopies() {
+	if a.Damaged > 0 {
+		a.add("", "The nodes' logs name the damaged files. A key is repaired once enough intact copies can be reached. If there are none, write or delete the key.")
+	}
+	if names := a.sources.Forgotten; len(names) > 0 {
+		a.add(a.joinCommand("NAME", "HOST"), "Too few nodes are left for all copies. Start a new node with its own NAME and HOST.")
+		a.add(command("remove", names[0]), "Or go on with fewer copies.")
+	}
+	if r := a.Rebalance; r != nil && r.Hold != "" {
+		a.add(command("resume"), "Moves are %s, so no partition gets a new owner. Let them go on.", r.Hold)
+	}
+	if len(a.list) == 0 && a.Degraded > 0 && a.Unavailable+a.ReadOnly == 0 {
+		a.add(command("status", "-watch"), "There is nothing to do but wait: the nodes restore the missing copies by themselves.")
+	}
+}
+
+func (a *adviser) onCertificates() {
+	for _, m := range a.Members {
+		if end := a.sources.Reports[m.ID].CertificateExpires; !end.IsZero() && end.Sub(a.sources.Now) < certificateNotice {
+			a.add(command("certs", m.Name+"="+hostOf(m)), "The certificate of %s, or its CA, is valid only until %s. "+
+				"Renew it on the machine that has the CA's key, and copy the new files to the node.", m.Name, end.UTC().Format(time.DateOnly))
+		}
+	}
+}
+
+func (a *adviser) onSettings() {
+	if a.ZoneRisk != "" {
+		a.add("", "Spread the nodes over three zones or more, and keep three copies or more of each key.")
+	}
+	if len(a.nodesByTokenDigest) > 1 {
+		a.add("", "Give all nodes the same -token-file.")
+	}
+}
+
+// joinCommand returns the command that starts a node with an empty directory. Its list needs a voter that runs.
+func (a *adviser) joinCommand(name, host string) string {
+	i := slices.IndexFunc(a.Etcd.Voters, func(v apitypes.Voter) bool { return !v.Former && a.isUp(v.Name) })
+	if i < 0 {
+		return ""
+	}
+	voter, url := a.Etcd.Voters[i].Name, a.sources.EtcdURLs[name]
+	if url == "" {
+		url = "http://" + net.JoinHostPort(host, strconv.Itoa(DefaultEtcdPort))
+	}
+	return command("-name", name, "-host", host, "-add", "-initialCluster", voter+"="+a.sources.EtcdURLs[voter]+","+name+"="+url)
+}
+
+func healthCommand(m Member) string {
+	if m.Scheme == "" {
+		return command("health", "-url", "http://"+m.Address)
+	}
+	return command("health", "-url", m.Scheme+"://"+m.Address)
+}
+
+func hostOf(m Member) string {
+	host, _, _ := net.SplitHostPort(m.Address) // a node joins its address from host and port
+	return host
+}
+
+var plainWord = regexp.MustCompile(`^[A-Za-z0-9_./:,-][A-Za-z0-9_./:,=-]*$`)
+
+// command returns a command line of estorajed, quoted for a shell.
+func command(args ...string) string {
+	words := []string{"estorajed"}
+	for _, arg := range args {
+		if !plainWord.MatchString(arg) {
+			arg = "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
+		}
+		words = append(words, arg)
+	}
+	return strings.Join(words, " ")
+}

@@ -1,0 +1,96 @@
+// Package overview merges what the nodes say of themselves, and puts the result into words.
+//
+// Both `estorajed status` and /_overview use it, so the command and the page cannot disagree. It does no I/O.
+package overview
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+)
+
+// A Cluster is a cluster as one node sees it, together with what each of the other nodes says about itself. Its JSON is
+// the output of `estorajed status -json`.
+type Cluster struct {
+	apitypes.Status
+	Members []Member `json:"members"` // sorted by name
+
+	nodesByTokenDigest map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
+	fetchedAt          time.Time           // when the members' Requests were sampled
+}
+
+// A Member is one node of a Cluster.
+type Member struct {
+	apitypes.Member
+	Rate       float64 `json:"requests_per_second"`
+	Missed     int     `json:"missed_keys"` // keys whose writes this node missed; the highest count that a peer reports
+	CatchingUp bool    `json:"catching_up"`
+}
+
+// Merge adds the other nodes' statuses to a node's own. statuses has one element for each of own.Members. It is zero
+// for a node that did not answer.
+func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time) *Cluster {
+	o := &Cluster{Status: own, fetchedAt: fetchedAt}
+	statuses = slices.Clone(statuses)
+	for i, m := range own.Members {
+		if m.Name == own.Node {
+			statuses[i] = own
+		}
+		o.Members = append(o.Members, Member{Member: m})
+		o.Members[i].addSelfReport(statuses[i])
+	}
+	slices.SortFunc(o.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	o.nodesByTokenDigest = map[string][]string{}
+	haveConnectedDecider := false
+	for _, status := range statuses {
+		if status.Node != "" {
+			o.nodesByTokenDigest[status.Tokens] = append(o.nodesByTokenDigest[status.Tokens], status.Node)
+		}
+		// The decider is the node that schedules partition moves. Only the decider knows what blocks a move. A node
+		// that is cut off from etcd may wrongly claim to be the decider, so prefer a node that is connected to etcd.
+		// A decider of an older release does not count the copies that are being filled.
+		older := status.Verdict == "" && o.Verdict != ""
+		if !haveConnectedDecider && !older && status.Rebalance != nil && status.Node == status.Rebalance.Decider {
+			o.Rebalance, o.Moves = status.Rebalance, status.Moves
+			if status.Verdict == o.Verdict { // so that the forecasts in both lines agree
+				o.Outlook = status.Outlook
+			}
+			haveConnectedDecider = status.Etcd.Connected
+		}
+		if status.Repair == nil {
+			continue
+		}
+		for j := range o.Members {
+			for _, p := range status.Repair.Peers {
+				if p.Name == o.Members[j].Name {
+					o.Members[j].Missed = max(o.Members[j].Missed, p.OwedKeys)
+				}
+			}
+		}
+	}
+	return o
+}
+
+// addSelfReport fills in the fields that only the node itself knows, using the status that it returned.
+func (r *Member) addSelfReport(status apitypes.Status) {
+	for _, self := range status.Members {
+		if self.Name == r.Name && status.Node == r.Name {
+			r.Storage, r.Expected, r.Requests = self.Storage, self.Expected, self.Requests
+			r.CatchingUp = status.Repair != nil && status.Repair.CatchingUp
+		}
+	}
+}
+
+// ComputeRates computes each node's requests per second since the earlier overview.
+func (o *Cluster) ComputeRates(prev *Cluster) {
+	for i := range o.Members {
+		m := &o.Members[i]
+		for _, old := range prev.Members {
+			if old.Name == m.Name && old.Start == m.Start && old.Requests <= m.Requests {
+				m.Rate = float64(m.Requests-old.Requests) / o.fetchedAt.Sub(prev.fetchedAt).Seconds()
+			}
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package overview
+
+import (
+	"fmt"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+)
+
+func TestRatesAreComputedBetweenSamples(t *testing.T) {
+	sample := func(requests, start uint64, seconds int64) *Cluster {
+		m := apitypes.Member{Node: apitypes.Node{Name: "n"}, Requests: requests, Start: start}
+		return Merge(apitypes.Status{Node: "n", Members: []apitypes.Member{m}}, make([]apitypes.Status, 1), time.Unix(seconds, 0))
+	}
+	for _, tc := range []struct {
+		name   string
+		before *Cluster
+		want   float64
+	}{
+		{"two seconds", sample(100, 1, 0), 450},
+		{"restarted meanwhile", sample(100, 0, 0), 0},
+	} {
+		now := sample(1000, 1, 2)
+		if now.ComputeRates(tc.before); now.Members[0].Rate != tc.want {
+			t.Errorf("%s: rate %v, want %v", tc.name, now.Members[0].Rate, tc.want)
+		}
+	}
+}
+
+// healthy returns a cluster of the nodes n1, n2, ... as n1 sees it. The first three vote.
+func healthy(nodes int) Sources {
+	s := Sources{Reports: map[uint32]Report{}, EtcdURLs: map[string]string{}, Now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	s.Own = apitypes.Status{Node: "n1", Verdict: "All keys can be served", Partitions: 8, Replicas: min(nodes, 3), WantedReplicas: 3}
+	for i := 1; i <= nodes; i++ {
+		name := fmt.Sprint("n", i)
+		m := apitypes.Member{Node: apitypes.Node{ID: uint32(i), Name: name, Address: fmt.Sprintf("h%d:8000", i)}, State: stateServing, Ready: true}
+		s.Own.Members, s.EtcdURLs[name] = append(s.Own.Members, m), fmt.Sprintf("http://h%d:2380", i)
+		m.Storage = &apitypes.Storage{Keys: int64(i)}
+		s.Reports[m.ID] = Report{Status: apitypes.Status{Node: name, Members: []apitypes.Member{m}}, Traffic: apitypes.Traffic{Requests: uint64(i)}}
+		if i <= 3 {
+			s.Own.Etcd.Voters = append(s.Own.Etcd.Voters, apitypes.Voter{Name: name, Healthy: true})
+		}
+	}
+	return s
+}
+
+func (s *Sources) stop(nodes ...int) {
+	for _, i := range nodes {
+		s.Own.Members[i-1].State, s.Own.Members[i-1].Ready, s.Own.Degraded = stateDown, false, 1
+	}
+}
+
+func TestAdviceFitsTheSituation(t *testing.T) {
+	const join = "|estorajed -name NAME -host HOST -add -initialCluster n1=http://h1:2380,NAME=http://HOST:2380"
+	for _, tc := range []struct {
+		name     string
+		nodes    int
+		change   func(s *Sources)
+		severity string
+		want     []string // for each advice: the start of its text, |, and its command
+	}{
+		{"all is well", 3, func(*Sources) {}, "ok", nil},
+		{"one node is no trouble", 1, func(*Sources) {}, "ok", []string{"Each key gets 3 copies once the cluster has 3 nodes" + join}},
+		{"others can take over", 5, func(s *Sources) { s.stop(4) }, "warning", []string{"Start n4 again|", "If n4 is gone for good|estorajed remove n4"}},
+		{
+			"a removal would cost a copy", 3, func(s *Sources) { s.stop(3) }, "warning",
+			[]string{"Start n3|", "If n3 has lost its disk|estorajed -name n3 -host h3 -add -initialCluster n1=http://h1:2380,n3=http://h3:2380"},
+		},
+		{"it is being removed", 5, func(s *Sources) { s.stop(4); s.Own.Members[3].Leaving = true }, "warning", []string{"There is nothing to do|estorajed status -watch"}},
+		{"keys are out of reach", 5, func(s *Sources) { s.stop(4, 5); s.Own.Unavailable = 1 }, "outage", []string{"Start n4, n5|", "If the disks are lost|estorajed forget n4 n5"}},
+		{
+			"etcd has no majority", 3, func(s *Sources) { s.stop(2, 3); s.Own.Unavailable = 8 }, "outage",
+			[]string{"Start n2, n3|", "n1 may be the one that is cut off|estorajed rescue n2 n3 -config /etc/estorajed/estorajed.yaml"},
+		},
+		{"a disk is full", 3, func(s *Sources) { s.Own.Members[1].Full, s.Own.Degraded = true, 8 }, "warning", []string{"Make room on the disk of n2|"}},
+		{"a disk has failed", 3, func(s *Sources) { s.Own.Members[1].State = stateReadOnly }, "warning", []string{"Check the disk of n2|estorajed health -url http://h2:8000"}},
+		{"a disk hangs", 3, func(s *Sources) { s.Own.Members[1].State = stateDiskHung }, "warning", []string{"Check the disk of n2, which does not answer|"}},
+		{"keys are damaged", 3, func(s *Sources) { s.Own.Damaged = 1 }, "outage", []string{"The nodes' logs name the damaged files|"}},
+		{
+			"waiting does not help while moves are paused", 3, func(s *Sources) { s.Own.Degraded, s.Own.Rebalance = 1, &apitypes.Rebalance{Hold: "paused", Left: 1} },
+			"warning",
+			[]string{"Moves are paused|estorajed resume"},
+		},
+		{
+			"nor after forget", 2, func(s *Sources) { s.Own.Degraded, s.Forgotten = 8, []string{"n3"} }, "warning",
+			[]string{"Too few nodes" + join, "Or go on|estorajed remove n3"},
+		},
+		{
+			"one certificate ends soon", 3, func(s *Sources) {
+				s.Reports[2], s.Reports[3] = Report{CertificateExpires: s.Now.AddDate(0, 0, 29)}, Report{CertificateExpires: s.Now.AddDate(0, 0, 31)}
+			},
+			"warning",
+			[]string{"The certificate of n2, or its CA, is valid only until 2030-01-30|estorajed certs n2=h2"},
+		},
+		{"only one node has tokens", 3, func(s *Sources) { s.Own.Tokens = "abc" }, "warning", []string{"Give all nodes the same -token-file|"}},
+		{"the node is starting", 3, func(s *Sources) { s.stop(2, 3); s.Own.Waiting = "waiting for n2" }, "outage", []string{"Wait for n1|"}},
+	} {
+		s := healthy(tc.nodes)
+		tc.change(&s)
+		page := ForPage(s)
+		if page.Severity != tc.severity || page.Advice == nil || !slices.EqualFunc(page.Advice, tc.want, func(a apitypes.Advice, want string) bool {
+			text, command, _ := strings.Cut(want, "|")
+			return strings.HasPrefix(a.Text, text) && a.Command == command
+		}) {
+			t.Errorf("%s: %s %q, want %s %q", tc.name, page.Severity, page.Advice, tc.severity, tc.want)
+		}
+	}
+}
+
+func TestOnlyNodesThatReportHaveDetails(t *testing.T) {
+	s := healthy(4)
+	s.stop(3)
+	delete(s.Reports, 4)
+	slices.Reverse(s.Own.Members)
+	m := ForPage(s).Members
+	if m[1].Name != "n2" || m[1].Storage.Keys != 2 || m[1].Traffic.Requests != 2 || m[1].CertificateExpires != "" {
+		t.Errorf("n2 is %+v", m[1])
+	}
+	for i, state := range map[int]string{2: "down for 0s", 3: "serving"} {
+		if m[i].Storage != nil || m[i].Traffic != nil || m[i].StateText != state {
+			t.Errorf("%+v, want %q and no details", m[i], state)
+		}
+	}
+}
+
+func TestShellReadsCommandsAsTheyAreMeant(t *testing.T) {
+	args := []string{"n1", "", "a b", "it's", "$HOME", "`id`", "a=http://[::1]:2380", "*", "~", "a\nb", "a;b", "=x"}
+	out, err := exec.Command("sh", "-c", `estorajed() { printf '%s|' "$@"; }; `+command(args...)).Output()
+	if want := strings.Join(args, "|") + "|"; err != nil || string(out) != want {
+		t.Errorf("the shell read %q, %v; want %q", out, err, want)
+	}
+}

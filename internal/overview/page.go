@@ -1,0 +1,49 @@
+package overview
+
+import (
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+)
+
+// A Report is what a node says of itself to another node. Nodes of different releases exchange its JSON, so fields may
+// only be added.
+type Report struct {
+	Status             apitypes.Status  `json:"status"`
+	Traffic            apitypes.Traffic `json:"traffic"`
+	CertificateExpires time.Time        `json:"certificate_expires,omitzero"`
+}
+
+// Sources holds all that an apitypes.Overview is made from.
+type Sources struct {
+	Own       apitypes.Status
+	Reports   map[uint32]Report // by node id, including the node itself; a node that gave none is absent
+	Ring      []apitypes.RingSpan
+	EtcdURLs  map[string]string // by name: each member's URL in -initialCluster
+	Forgotten []string          // the forgotten nodes, if the members are too few to hold their copies
+	Now       time.Time
+}
+
+// ForPage returns the body of /_overview.
+func ForPage(s Sources) *apitypes.Overview {
+	statuses, reports := make([]apitypes.Status, len(s.Own.Members)), map[string]Report{}
+	for i, m := range s.Own.Members {
+		if r, ok := s.Reports[m.ID]; ok && m.State != stateDown {
+			statuses[i], reports[m.Name] = r.Status, r
+		}
+	}
+	o := Merge(s.Own, statuses, s.Now)
+	page := &apitypes.Overview{Status: o.Status, Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring}
+	for _, m := range o.Members {
+		member := apitypes.OverviewMember{Member: m.Member, Missed: m.Missed, CatchingUp: m.CatchingUp, StateText: m.StateText()}
+		if r, ok := reports[m.Name]; ok {
+			member.Traffic = &r.Traffic
+			if !r.CertificateExpires.IsZero() {
+				member.CertificateExpires = r.CertificateExpires.UTC().Format(time.RFC3339)
+			}
+		}
+		page.Members = append(page.Members, member)
+	}
+	page.Advice, page.Severity = advise(o, s)
+	return page
+}
