@@ -1,12 +1,9 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -17,7 +14,9 @@ import (
 )
 
 const (
-	reportTimeout  = time.Second // how long an overview waits for a node that hangs
+	// reportTimeout is how long an overview waits for a node that hangs. It is below observe.DefaultSlow, so that an
+	// open page does not fill the log with slow requests.
+	reportTimeout  = 750 * time.Millisecond
 	overviewMaxAge = time.Second
 )
 
@@ -43,7 +42,7 @@ func (n *Node) overview() *apitypes.Overview {
 func (n *Node) makeOverview() *apitypes.Overview {
 	reports := n.askForReports() // first, so that the verdict is fresh even if this takes long
 	own, v := n.statusAndVerdict()
-	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, EtcdURLs: map[string]string{}, Now: time.Now()}
+	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, EtcdScheme: "http", EtcdPorts: map[string]int{}, Now: time.Now()}
 	if self := slices.IndexFunc(own.Members, func(m apitypes.Member) bool { return m.Name == own.Node }); self >= 0 {
 		reports[own.Members[self].ID] = n.selfReport(own)
 	}
@@ -51,7 +50,10 @@ func (n *Node) makeOverview() *apitypes.Overview {
 		return overview.ForPage(s)
 	}
 	for _, m := range v.view.Members {
-		s.EtcdURLs[m.Name] = "http://" + net.JoinHostPort(m.Host, strconv.Itoa(cmp.Or(m.EtcdPeerPort, overview.DefaultEtcdPort)))
+		s.EtcdPorts[m.Name] = m.EtcdPeerPort
+	}
+	if n.config.Network != nil {
+		s.EtcdScheme = "https"
 	}
 	switch {
 	case own.Waiting == "":

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"regexp"
@@ -24,8 +25,8 @@ const (
 // certificateNotice is how long before a certificate's end the advice to renew it appears. The alert uses the same time.
 const certificateNotice = 30 * 24 * time.Hour
 
-// DefaultEtcdPort is the default of -etcd-peer-port.
-const DefaultEtcdPort = 2380
+// defaultEtcdPort is the default of -etcd-peer-port.
+const defaultEtcdPort = 2380
 
 // An adviser collects advice, the most urgent first. It never proposes a command that loses keys without asking again.
 type adviser struct {
@@ -56,7 +57,7 @@ func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 	}
 	// A small cluster may be intended, so this advice raises no warning.
 	if more := o.WantedReplicas - len(o.Members); severity == apitypes.SeverityOK && more > 0 {
-		a.add(a.joinCommand("NAME", "HOST"), "Each key gets %d copies once the cluster has %[1]d nodes. Start each new node with its own NAME and HOST.", o.WantedReplicas)
+		a.add(a.joinCommand("NAME", "HOST"), "Each key gets %d copies once the cluster has %[1]d nodes. Start each new node with its own NAME and HOST, and the settings of the others.", o.WantedReplicas)
 	}
 	return a.list, severity
 }
@@ -105,16 +106,17 @@ func (a *adviser) onDownNodes() {
 // etcdHasMajority reports whether most voters run. A node that started without a majority may know no voters.
 func (a *adviser) etcdHasMajority() bool {
 	running := 0
-	for _, v := range a.Etcd.Voters {
-		if !v.Former && a.isUp(v.Name) {
+	for _, m := range a.Members {
+		if a.votes(m) {
 			running++
 		}
 	}
 	return running > len(a.Etcd.Voters)/2 || len(a.Etcd.Voters) == 0 && a.Unavailable == 0
 }
 
-func (a *adviser) isUp(name string) bool {
-	return slices.ContainsFunc(a.Members, func(m Member) bool { return m.Name == name && m.State != stateDown })
+// votes reports whether m is a voter that runs.
+func (a *adviser) votes(m Member) bool {
+	return m.State != stateDown && slices.ContainsFunc(a.Etcd.Voters, func(v apitypes.Voter) bool { return v.Name == m.Name && !v.Former })
 }
 
 func (a *adviser) onUnfitNodes() {
@@ -140,7 +142,7 @@ func (a *adviser) onMissingCopies() {
 		a.add("", "The nodes' logs name the damaged files. A key is repaired once enough intact copies can be reached. If there are none, write or delete the key.")
 	}
 	if names := a.sources.Forgotten; len(names) > 0 {
-		a.add(a.joinCommand("NAME", "HOST"), "Too few nodes are left for all copies. Start a new node with its own NAME and HOST.")
+		a.add(a.joinCommand("NAME", "HOST"), "Too few nodes are left for all copies. Start a new node with its own NAME and HOST, and the settings of the others.")
 		a.add(command("remove", names[0]), "Or go on with fewer copies.")
 	}
 	if r := a.Rebalance; r != nil && r.Hold != "" {
@@ -171,22 +173,20 @@ func (a *adviser) onSettings() {
 
 // joinCommand returns the command that starts a node with an empty directory. Its list needs a voter that runs.
 func (a *adviser) joinCommand(name, host string) string {
-	i := slices.IndexFunc(a.Etcd.Voters, func(v apitypes.Voter) bool { return !v.Former && a.isUp(v.Name) })
+	i := slices.IndexFunc(a.Members, a.votes)
 	if i < 0 {
 		return ""
 	}
-	voter, url := a.Etcd.Voters[i].Name, a.sources.EtcdURLs[name]
-	if url == "" {
-		url = "http://" + net.JoinHostPort(host, strconv.Itoa(DefaultEtcdPort))
+	entry := func(name, host string) string {
+		port := cmp.Or(a.sources.EtcdPorts[name], defaultEtcdPort)
+		return name + "=" + a.sources.EtcdScheme + "://" + net.JoinHostPort(host, strconv.Itoa(port))
 	}
-	return command("-name", name, "-host", host, "-add", "-initialCluster", voter+"="+a.sources.EtcdURLs[voter]+","+name+"="+url)
+	voter := a.Members[i]
+	return command("-name", name, "-host", host, "-add", "-initialCluster", entry(voter.Name, hostOf(voter))+","+entry(name, host))
 }
 
 func healthCommand(m Member) string {
-	if m.Scheme == "" {
-		return command("health", "-url", "http://"+m.Address)
-	}
-	return command("health", "-url", m.Scheme+"://"+m.Address)
+	return command("health", "-url", cmp.Or(m.Scheme, "http")+"://"+m.Address)
 }
 
 func hostOf(m Member) string {

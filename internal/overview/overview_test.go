@@ -33,12 +33,12 @@ func TestRatesAreComputedBetweenSamples(t *testing.T) {
 
 // healthy returns a cluster of the nodes n1, n2, ... as n1 sees it. The first three vote.
 func healthy(nodes int) Sources {
-	s := Sources{Reports: map[uint32]Report{}, EtcdURLs: map[string]string{}, Now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	s := Sources{Reports: map[uint32]Report{}, EtcdScheme: "http", EtcdPorts: map[string]int{"n3": 2390}, Now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
 	s.Own = apitypes.Status{Node: "n1", Verdict: "All keys can be served", Partitions: 8, Replicas: min(nodes, 3), WantedReplicas: 3}
 	for i := 1; i <= nodes; i++ {
 		name := fmt.Sprint("n", i)
 		m := apitypes.Member{Node: apitypes.Node{ID: uint32(i), Name: name, Address: fmt.Sprintf("h%d:8000", i)}, State: stateServing, Ready: true}
-		s.Own.Members, s.EtcdURLs[name] = append(s.Own.Members, m), fmt.Sprintf("http://h%d:2380", i)
+		s.Own.Members = append(s.Own.Members, m)
 		m.Storage = &apitypes.Storage{Keys: int64(i)}
 		s.Reports[m.ID] = Report{Status: apitypes.Status{Node: name, Members: []apitypes.Member{m}}, Traffic: apitypes.Traffic{Requests: uint64(i)}}
 		if i <= 3 {
@@ -68,7 +68,7 @@ func TestAdviceFitsTheSituation(t *testing.T) {
 		{"others can take over", 5, func(s *Sources) { s.stop(4) }, "warning", []string{"Start n4 again|", "If n4 is gone for good|estorajed remove n4"}},
 		{
 			"a removal would cost a copy", 3, func(s *Sources) { s.stop(3) }, "warning",
-			[]string{"Start n3|", "If n3 has lost its disk|estorajed -name n3 -host h3 -add -initialCluster n1=http://h1:2380,n3=http://h3:2380"},
+			[]string{"Start n3|", "If n3 has lost its disk|estorajed -name n3 -host h3 -add -initialCluster n1=http://h1:2380,n3=http://h3:2390"},
 		},
 		{"it is being removed", 5, func(s *Sources) { s.stop(4); s.Own.Members[3].Leaving = true }, "warning", []string{"There is nothing to do|estorajed status -watch"}},
 		{"keys are out of reach", 5, func(s *Sources) { s.stop(4, 5); s.Own.Unavailable = 1 }, "outage", []string{"Start n4, n5|", "If the disks are lost|estorajed forget n4 n5"}},

@@ -16,12 +16,13 @@ type Report struct {
 
 // Sources holds all that an apitypes.Overview is made from.
 type Sources struct {
-	Own       apitypes.Status
-	Reports   map[uint32]Report // by node id, including the node itself; a node that gave none is absent
-	Ring      []apitypes.RingSpan
-	EtcdURLs  map[string]string // by name: each member's URL in -initialCluster
-	Forgotten []string          // the forgotten nodes, if the members are too few to hold their copies
-	Now       time.Time
+	Own        apitypes.Status
+	Reports    map[uint32]Report // by node id, including the node itself; a node that gave none is absent
+	Ring       []apitypes.RingSpan
+	EtcdScheme string         // of the URLs in -initialCluster
+	EtcdPorts  map[string]int // in those URLs, by name; 0 if unknown
+	Forgotten  []string       // the forgotten nodes, if the members are too few to hold their copies
+	Now        time.Time
 }
 
 // ForPage returns the body of /_overview.
