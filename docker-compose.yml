@@ -64,6 +64,7 @@ services:
       BALANCER_NODES: node1:8000 node2:8000 node3:8000 node4:8000 node5:8000
       BALANCER_PORT: "8000"
       BALANCER_LOG: WARN
+      BALANCER_UI: "on" # the port is published on loopback only
       BALANCER_ADMIN: 0.0.0.0:2019 # for Prometheus; never publish this port
       BALANCER_TRACING: "on"
       XDG_CONFIG_HOME: /tmp # the image's own folders belong to root

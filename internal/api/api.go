@@ -116,6 +116,8 @@ type Config struct {
 	Status  func() any                                     // for /_cluster_status: encoded as JSON
 	// Overview implements /_overview. Its result may be shared, and is not modified.
 	Overview func() *apitypes.Overview
+	// RecentRequests implements /_requests.
+	RecentRequests func() apitypes.RecentRequests
 	// List implements /_keys; see listing.Lister.List.
 	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
 	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far.

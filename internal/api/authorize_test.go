@@ -44,6 +44,7 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
 	c.List, c.Watcher = listPages(), stoppedWatcher{}
 	c.Overview = func() *apitypes.Overview { return &apitypes.Overview{} }
+	c.RecentRequests = func() apitypes.RecentRequests { return apitypes.RecentRequests{} }
 	c.Commands = http.NotFoundHandler()
 	c.Status = func() any { return 1 }
 	c.Remove = func(context.Context, string) (string, error) { return "it begins", nil }

@@ -108,6 +108,9 @@ func (x *exchange) locate() error {
 	if err != nil {
 		return err
 	}
+	if readMetrics(x) != nil {
+		placement.KeyHash = "" // only those who may read /_requests have a use for it
+	}
 	if x.request.URL.Query().Get("copies") == "true" && x.server.config.Copies != nil {
 		placement.Copies = x.server.config.Copies(x.ctx, k)
 	}

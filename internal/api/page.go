@@ -67,6 +67,11 @@ func (x *exchange) overview() error {
 	return nil
 }
 
+func (x *exchange) recentRequests() error {
+	x.sendReport(x.server.config.RecentRequests())
+	return nil
+}
+
 // sendReport sends JSON that describes this moment, so no cache may keep it.
 func (x *exchange) sendReport(v any) {
 	x.Header().Set("Cache-Control", "no-store")

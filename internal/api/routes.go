@@ -58,6 +58,7 @@ func routes(c *Config) []route {
 		{pattern: "/_ui/*file", methods: get, grant: public, limit: noLimit, label: "/_ui/{file}", handle: (*exchange).pageFile},
 		{pattern: "/_token", methods: get, grant: anyToken, limit: noLimit, label: "/_token", handle: (*exchange).grants},
 		{pattern: "/_overview", methods: get, grant: anyToken, limit: noLimit, label: "/_overview", handle: (*exchange).overview, disabled: c.Overview == nil},
+		{pattern: "/_requests", methods: get, grant: readMetrics, limit: noLimit, label: "/_requests", handle: (*exchange).recentRequests, disabled: c.RecentRequests == nil},
 	}
 }
 

@@ -202,6 +202,8 @@ func printGreeting(stdout io.Writer, address string, c config.Config, certificat
   %[2]s %[3]s/greeting
   %[2]s -X DELETE %[3]s/greeting
 
+See the cluster and its keys in a browser: %[3]s/_ui/
+
 `, address, curl, url)
 }
 

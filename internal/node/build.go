@@ -76,7 +76,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
 		TimeLeft: n.timeLeft, OnServed: n.expirer.Served, Expire: n.expireRules, Outdated: n.outdatedMembers,
-		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop,
+		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() }, Overview: n.overview,

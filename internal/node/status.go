@@ -71,7 +71,7 @@ func (n *Node) placement(k key.Key) (apitypes.Placement, error) {
 	}
 	_, part := n.locate(k)
 	table := n.table()
-	p := apitypes.Placement{Partition: part, Epoch: table.Epoch, Replicas: []apitypes.Node{}}
+	p := apitypes.Placement{Partition: part, Epoch: table.Epoch, Replicas: []apitypes.Node{}, KeyHash: n.observer.HashKey(k)}
 	for id := range table.Sets[part].Members() {
 		node := apitypes.Node{ID: uint32(id)}
 		if m, known := n.member(id); known {

@@ -228,7 +228,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 		Overwrote: func(ctx context.Context, k key.Key, version register.Stamp) {
 			m.RegisterOverwrites.At().Inc()
 			o.logger.Warn("a write is replacing an unreadable value; too many copies of the key are damaged",
-				logFields(ctx, "key_hash", o.hashKey(k), "version", version.String())...)
+				logFields(ctx, "key_hash", o.HashKey(k), "version", version.String())...)
 		},
 		Unknown: func(context.Context, error) { m.RegisterUnknown.At().Inc() },
 	}

@@ -71,8 +71,8 @@ func (ik *instrumentedKeys) Read(ctx context.Context, k key.Key, eventual bool) 
 	return rec, body, err
 }
 
-// hashKey returns the hash of k as 16 hexadecimal digits. Spans and log lines show the hash instead of the key.
-func (o *Observer) hashKey(k key.Key) string {
+// HashKey returns the hash of k as 16 hexadecimal digits. Spans and log lines show the hash instead of the key.
+func (o *Observer) HashKey(k key.Key) string {
 	var hash [8]byte
 	binary.BigEndian.PutUint64(hash[:], o.hash(k))
 	return hex.EncodeToString(hash[:])

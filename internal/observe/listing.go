@@ -43,7 +43,7 @@ func (o *Observer) Listing(self ring.NodeID, c listing.Config) listing.Config {
 		ctx, span := o.tracer.Start(ctx, "list read")
 		rec, err := read(ctx, k)
 		if span.Recording() {
-			endSpan(span, resultOfRead(&rec, err), err, keyHashKey.String(o.hashKey(k)))
+			endSpan(span, resultOfRead(&rec, err), err, keyHashKey.String(o.HashKey(k)))
 		}
 		return rec, err
 	}

@@ -76,6 +76,7 @@ type Observer struct {
 	slowThreshold  time.Duration
 	quickThreshold time.Duration
 	scrubPeriod    time.Duration
+	recent         recentRequests
 	lateAnswers    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts how often that node answered too slowly
 }
 

@@ -255,7 +255,7 @@ type instrumentedLocal struct {
 func (a *instrumentedLocal) begin(ctx context.Context, kind int, k key.Key) (context.Context, telemetry.Span) {
 	ctx, span := a.o.tracer.StartWithOptions(ctx, peerSpanNames[kind], serverSpanOptions)
 	if span.Recording() {
-		span.Set(keyHashKey.String(a.o.hashKey(k)))
+		span.Set(keyHashKey.String(a.o.HashKey(k)))
 	}
 	return ctx, span
 }
@@ -274,7 +274,7 @@ func (a *instrumentedLocal) Ask(ctx context.Context, k key.Key, m register.Messa
 		span = a.o.backdateSpan(ctx, peerSpanNames[phaseIndex(m.Phase)], start, start.elapsed(), resultOf(err), serverSpanOptions.Kind)
 	}
 	if span.Recording() {
-		endAskSpan(span, &answer, err, keyHashKey.String(a.o.hashKey(k)))
+		endAskSpan(span, &answer, err, keyHashKey.String(a.o.HashKey(k)))
 	}
 	return answer, err
 }

@@ -58,7 +58,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			case result == repair.Blocked:
 				logBlocked(ctx, k, err)
 			case err != nil && logLimiter.Allow():
-				o.logger.Warn("a key could not be repaired; it will be tried again", logFields(ctx, "key_hash", o.hashKey(k), "cause", string(cause), "error", err)...)
+				o.logger.Warn("a key could not be repaired; it will be tried again", logFields(ctx, "key_hash", o.HashKey(k), "cause", string(cause), "error", err)...)
 			}
 		},
 		CaughtUp: func(took time.Duration) {
@@ -99,7 +99,7 @@ func (o *Observer) blockedLogger() func(ctx context.Context, k key.Key, err erro
 	return func(ctx context.Context, k key.Key, err error) {
 		obstacle := repair.ObstacleOf(err)
 		if logLimiter := limiters[obstacle]; logLimiter != nil && logLimiter.Allow() {
-			o.logger.Error("a damaged copy cannot be repaired", logFields(ctx, "key_hash", o.hashKey(k), "cause", string(obstacle), "error", err, "hint", hints[obstacle])...)
+			o.logger.Error("a damaged copy cannot be repaired", logFields(ctx, "key_hash", o.HashKey(k), "cause", string(obstacle), "error", err, "hint", hints[obstacle])...)
 		}
 	}
 }

@@ -76,6 +76,7 @@ type requestContext struct {
 
 	// Used only by the request's own goroutine.
 	cause       error       // why the request failed
+	rejection   string      // the reason of api.Events.Rejected
 	coordinated bool        // whether an operation on a key was started
 	coordinator ring.NodeID // node that coordinates the operation; 0 means this node
 }
@@ -160,6 +161,7 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 	}
 	if s.Status >= http.StatusBadRequest || slow || state.cause != nil || ro.logger.IsDebug() {
 		ro.log(ctx, state, s, slow)
+		ro.remember(ctx, state, s, slow)
 	}
 	if state.span.Recording() {
 		ro.endServerSpan(state, s)
@@ -221,7 +223,7 @@ func (ro *requestObserver) keyHashOf(r *http.Request, route string) (string, boo
 		return "", false
 	}
 	k, err := key.FromPath(r.URL.EscapedPath())
-	return ro.hashKey(k), err == nil
+	return ro.HashKey(k), err == nil
 }
 
 // endServerSpan ends the server span. Only a 5xx status marks the span as failed: "4xx MUST be left unset" (semantic
@@ -282,7 +284,11 @@ func appendServerAttrs(attrs []attribute.KeyValue, host string) []attribute.KeyV
 
 func (ro *requestObserver) rejected(ctx context.Context, reason string) {
 	ro.metrics.HTTPRejected.At(Rejections.Index(reason)).Inc()
-	if state := requestOf(ctx); state != nil && state.span.Recording() {
+	state := requestOf(ctx)
+	if state == nil {
+		return
+	}
+	if state.rejection = reason; state.span.Recording() {
 		state.span.Event("rejected", reasonKey.String(reason))
 	}
 }

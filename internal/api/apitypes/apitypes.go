@@ -13,9 +13,10 @@ type Node struct {
 // Placement describes a key's partition and replicas.
 type Placement struct {
 	Partition int    `json:"partition"`
-	Epoch     uint64 `json:"epoch"`            // version of the table that assigns partitions to nodes
-	Replicas  []Node `json:"replicas"`         // in preference order
-	Copies    []Copy `json:"copies,omitempty"` // in the order of Replicas; set only for ?copies=true
+	Epoch     uint64 `json:"epoch"`              // version of the table that assigns partitions to nodes
+	Replicas  []Node `json:"replicas"`           // in preference order
+	Copies    []Copy `json:"copies,omitempty"`   // in the order of Replicas; set only for ?copies=true
+	KeyHash   string `json:"key_hash,omitempty"` // as in the log; set only for clients that may read /_requests
 }
 
 // A Copy describes one replica's copy of a key.

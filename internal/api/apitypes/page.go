@@ -69,3 +69,25 @@ type RingSpan struct {
 	State   string   `json:"state,omitempty"`   // degraded, damaged, read_only or unavailable; empty if healthy
 	Count   int      `json:"count"`
 }
+
+// RecentRequests is the response body of /_requests.
+type RecentRequests struct {
+	Node        string    `json:"node"`
+	SlowSeconds float64   `json:"slow_seconds"` // a request that takes longer is slow; long values get more time
+	Capacity    int       `json:"capacity"`     // the most requests that the node keeps
+	Requests    []Request `json:"requests"`     // newest first
+}
+
+// A Request describes a request that was slow, has failed or was refused. It never holds a key.
+type Request struct {
+	Time        string  `json:"time"` // when it ended; RFC 3339 with milliseconds
+	Method      string  `json:"method"`
+	Route       string  `json:"route"`
+	KeyHash     string  `json:"key_hash,omitempty"` // as in the log
+	Status      int     `json:"status"`
+	Seconds     float64 `json:"seconds"`
+	Slow        bool    `json:"slow"`
+	Coordinator string  `json:"coordinator,omitempty"`
+	TraceID     string  `json:"trace_id,omitempty"`
+	Error       string  `json:"error,omitempty"`
+}

@@ -17,7 +17,7 @@ import (
 
 func TestStackLifecycle(t *testing.T) {
 	s := newStack(t)
-	if out := s.runScript("start", "load"); !strings.Contains(out, s.storeURL) {
+	if out := s.runScript("start", "load"); !strings.Contains(out, s.storeURL+"/_ui/") {
 		t.Errorf("make start does not print the address %s:\n%s", s.storeURL, out)
 	}
 	s.runScript("acceptance")
@@ -26,6 +26,7 @@ func TestStackLifecycle(t *testing.T) {
 		t.Errorf("make cluster-status does not list node3:\n%s", status)
 	}
 	s.run("curl", "-sf", "-d", "hello", s.storeURL+"/greeting")
+	s.run("curl", "-sf", s.storeURL+"/_ui/")
 
 	s.checkMetrics()
 	s.checkTraces()

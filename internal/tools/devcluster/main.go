@@ -143,7 +143,9 @@ Kill a node and continue to read and write. The cluster keeps working with one n
 		fmt.Fprintf(e.out, "  kill -9 %-8d # %s; its log is %s\n", d.PID(), harness.NodeName(i), d.LogPath)
 	}
 	fmt.Fprintf(e.out, `
-  curl -i http://%s/greeting                    # one of the remaining nodes
+  curl -i http://%[1]s/greeting                    # one of the remaining nodes
+
+See the cluster and its keys in a browser, at any node: http://%[1]s/_ui/
 
 Ctrl-C stops everything; the data stays.
 
