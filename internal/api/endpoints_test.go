@@ -154,3 +154,22 @@ func TestCopyReportShowsReplicaState(t *testing.T) {
 		}
 	}
 }
+
+func TestPrometheusGetsEveryMemberAsATarget(t *testing.T) {
+	var members []apitypes.Node
+	c := testConfig(&memKeys{}, nil)
+	c.Nodes, c.Members = func() []apitypes.Node { return []apitypes.Node{} }, func() []apitypes.Node { return members }
+	s := newTestServer(t, c)
+	if r := callHandler(s, "GET", "/_nodes_discovery?format=prometheus", nil, nil); r.Code != 503 {
+		t.Errorf("without members: %d %s, want 503", r.Code, r.Body)
+	}
+	members = []apitypes.Node{{Name: "a", Address: "h:1"}, {Name: "b", Address: "[::1]:2", Scheme: "https"}}
+	for format, want := range map[string]string{
+		"prometheus": `[{"targets":["h:1"],"labels":{"__scheme__":"http","instance":"a"}},{"targets":["[::1]:2"],"labels":{"__scheme__":"https","instance":"b"}}]`,
+		"json":       `{"nodes":[]}`,
+	} {
+		if r := callHandler(s, "GET", "/_nodes_discovery?format="+format, nil, nil); r.Body.String() != want+"\n" || r.Header().Get("Content-Type") != "application/json" {
+			t.Errorf("format=%s: %d %s, want %s", format, r.Code, r.Body, want)
+		}
+	}
+}

@@ -31,7 +31,7 @@ type Events struct {
 // Summary describes a finished request.
 type Summary struct {
 	Route    string // the label of the request's route; see Routes
-	Method   string // a method that HTTP defines, or MethodOther
+	Method   string // a method that HTTP defines or that has a route, or MethodOther
 	Status   int    // the status sent; if the response was aborted, a status that says why, such as StatusClientGone
 	BytesIn  int64  // bytes read from the request's body
 	BytesOut int64  // bytes written to the response's body
@@ -46,13 +46,13 @@ type Summary struct {
 // client. If the server itself aborts a response, Summary.Status is 408 (the client stalled) or 503 (the node stopped).
 const StatusClientGone = 499
 
-// MethodOther stands for all methods that HTTP does not define.
+// MethodOther stands for all methods that HTTP does not define and that have no route.
 const MethodOther = "_OTHER"
 
 func methodName(method string) string {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodPost, http.MethodPut, http.MethodDelete,
-		http.MethodOptions, http.MethodPatch, http.MethodConnect, http.MethodTrace:
+		http.MethodOptions, http.MethodPatch, http.MethodConnect, http.MethodTrace, methodLock, methodUnlock, methodPropfind:
 		return method
 	}
 	return MethodOther

@@ -312,6 +312,7 @@ func foldRequestCode(labels []int) {
 	isWaiter := Routes.Values[labels[0]] == api.RouteWait || Routes.Values[labels[0]] == api.RouteWatch
 	switch code := Codes.Values[labels[2]]; {
 	case slices.Contains([]string{"200", "400", "404", "405", "408", "431", "499", "500", "503"}, code):
+	case Routes.Values[labels[0]] == api.RouteList && code == "207": // PROPFIND
 	case isWaiter && slices.Contains([]string{"304", "429", "501"}, code):
 	default:
 		labels[2] = len(Codes.Values) - 1

@@ -32,6 +32,7 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 		{"a PUT whose connection breaks", http.MethodPut, nil, "breaks", false, http.StatusBadGateway, "unknown"},
 		{"a POST whose connection breaks", http.MethodPost, nil, "breaks", false, http.StatusBadGateway, "unknown"},
 		{"a DELETE whose connection breaks", http.MethodDelete, nil, "breaks", false, http.StatusBadGateway, "unknown"},
+		{"an UNLOCK whose connection breaks", "UNLOCK", nil, "breaks", false, http.StatusBadGateway, "unknown"},
 		{"a DELETE with an Idempotency-Key", http.MethodDelete, []string{"Idempotency-Key", "1"}, "breaks", false, http.StatusBadGateway, "unknown"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
