@@ -1,6 +1,6 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger nfpm cluster test test-rules test-system test-observability test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster test test-rules test-system test-observability test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
@@ -10,6 +10,7 @@ SEED      ?=
 PROFILE   ?=
 BASE      ?=
 PART      ?=
+TOOLS     ?=
 SECONDS   ?= 60
 FUZZTIME  ?= 30s
 FUZZ      ?= cmd internal
@@ -26,6 +27,7 @@ PROMETHEUS         := v0.316.0
 PROMETHEUS_VERSION := -X github.com/prometheus/common/version.Version=3.16.0
 PROMETHEUS_TAGS    := netgo,remove_all_sd,enable_dns_sd
 NFPM      := v2.45.2
+TOFU      := v1.10.10
 IMAGE     ?= estorajed
 VERSION    = $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
@@ -44,7 +46,7 @@ PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e 
 # Binaries for releases and benchmarks are optimised with the profile in cmd/estorajed/default.pgo. Using a profile
 # recompiles every package, so the targets on the next line turn it off and share the same cached packages. The tests of
 # the image, the Debian package and the dashboards keep the profile, because they run the build that is shipped.
-released test test-system test-upgrade test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
+released test test-system test-upgrade test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
@@ -79,6 +81,9 @@ prometheus: ## bin/prometheus and bin/promtool, for the tests of dashboards and 
 
 jaeger: ## bin/jaeger, for the tests of traces; the first build takes about five minutes
 	$(call program,jaeger,github.com/jaegertracing/jaeger,$(JAEGER),cmd/jaeger,-X github.com/jaegertracing/jaeger/internal/version.latestVersion=v2.12.0)
+
+tofu: ## bin/tofu, OpenTofu for make test-clients; the first build takes about four minutes
+	$(call program,tofu,github.com/opentofu/opentofu,$(TOFU),cmd/tofu,-X github.com/opentofu/opentofu/version.dev=no)
 
 image: ## the container image estorajed: the daemon and nothing else (needs Docker); IMAGE=name:tag
 	@mkdir -p bin/image/data
@@ -199,6 +204,20 @@ test-package: debian-tree ## the Debian package on three machines, from install 
 
 test-observability: build caddy prometheus jaeger ## dashboards, alerts and traces against a live cluster with faults; takes about five minutes
 	go test -tags system -count=1 -timeout 15m ./internal/testing/observability
+
+# Debian has neither Terraform nor OpenTofu. Terraform runs if it is installed. OpenTofu takes minutes to build, so it
+# runs only without PART.
+TERRAFORM = $(if $(shell command -v terraform),terraform)
+OPENTOFU  = $(if $(or $(PART),$(TOOLS)),$(filter tofu,$(TOOLS)),tofu)
+clients   = go test -C internal/testing/clients -tags system -count=1 -timeout 30m -v -args -part='$(PART)' -tools='$(TOOLS)' -also='$(TERRAFORM) $(OPENTOFU)'
+
+test-clients: caddy prometheus $(OPENTOFU) ## the manual's recipes for ccache, Terraform, rclone and others, with the real programs (needs those of make client-packages); PART=2/5 for the cheap ones and every fifth heavy one, TOOLS='nix git' for only these
+	@test -n '$(TOOLS)$(TERRAFORM)' || echo 'skipped: Terraform is not installed'
+	@test -n '$(TOOLS)$(OPENTOFU)' || echo 'skipped: OpenTofu runs only without PART'
+	$(clients)
+
+client-packages: ## print the Debian packages that make test-clients needs; PART and TOOLS as above
+	@out=$$($(clients) -packages) || { echo "$$out" >&2; exit 1; }; echo "$$out" | sed -n 's/^packages://p' | xargs -n 1 | sort -u | xargs
 
 test-install: ## 'go install' of HEAD from a repository, and basic use of the installed binary (needs curl)
 	go test -tags system -count=1 -timeout 15m ./internal/testing/install

@@ -85,6 +85,7 @@ func layers() map[string][]string {
 		"tools/dashboards": {"telemetry", "observe"},
 		// end-to-end test suites
 		"testing/observability": {anyPackage},
+		"testing/clients":       {anyPackage},
 		"testing/compose":       {anyPackage},
 		"testing/install":       {anyPackage},
 		"testing/packaging":     {anyPackage},
@@ -93,7 +94,7 @@ func layers() map[string][]string {
 
 // testPackages lists the packages for tests and tools, which the daemon must not import.
 func testPackages() []string {
-	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
+	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/clients", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
 }
 
 // allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may

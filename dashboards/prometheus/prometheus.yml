@@ -1,6 +1,8 @@
-# The Prometheus configuration for docker-compose.yml. To use it elsewhere, list your nodes in the job 'estorajed' and
-# keep the rest. Dashboards and alerts rely on the job names. They also need the label 'instance' to be the node's name,
-# so that it matches the label 'peer' in the metrics of other nodes.
+# The Prometheus configuration for docker-compose.yml. It finds the containers by Docker's DNS. Elsewhere, start from
+# packaging/deb/prometheus.yml, which asks the nodes for the members of their cluster.
+#
+# Dashboards and alerts rely on the job names. They also need the label 'instance' to be the node's name, so that it
+# matches the label 'peer' in the metrics of other nodes.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s

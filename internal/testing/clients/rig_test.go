@@ -1,0 +1,141 @@
+//go:build system
+
+package clients
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/harness"
+)
+
+// patience bounds each wait and each script. It only ends a test that hangs.
+const patience = 4 * time.Minute
+
+// estorajed runs a command of the daemon in dir, and returns its output.
+func estorajed(t *testing.T, dir string, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), daemon, args...)
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("estorajed %q: %v\n%s", args, err, &stderr)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// newCluster configures nodes that use dir/tokens.yaml, but does not start them.
+func newCluster(t *testing.T, dir string, nodes int, flags ...string) *harness.Cluster {
+	t.Helper()
+	c, err := harness.NewCluster(daemon, dir, nodes, append(flags, "-token-file="+filepath.Join(dir, "tokens.yaml"))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		c.Kill()
+		for i, d := range c.Nodes {
+			if t.Failed() {
+				t.Logf("%s:\n%s", harness.NodeName(i), d.LogTail())
+			}
+		}
+	})
+	return c
+}
+
+// startBalancer starts Caddy with the shipped Caddyfile, and returns its URL. With a folder of certificates as site, it
+// speaks TLS to clients.
+func startBalancer(t *testing.T, c *harness.Cluster, site string) string {
+	t.Helper()
+	b, err := harness.NewBalancer("caddy", filepath.Join(repoRoot, "packaging/Caddyfile"), t.TempDir(), 0, c.Addresses()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	url := "http://" + b.Address()
+	if site != "" {
+		url = "https://" + b.Address()
+		b.Env = append(b.Env, "BALANCER_SCHEME=https", "BALANCER_SITE="+site)
+		b.Healthy = url + "/_health"
+	}
+	t.Cleanup(b.Kill)
+	inTime(t, b.Start)
+	return url
+}
+
+// inTime fails the test unless f succeeds within patience.
+func inTime(t *testing.T, f func(context.Context) error) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	if err := f(ctx); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eventually fails the test unless check succeeds within patience.
+func eventually(t *testing.T, check func(context.Context) error) {
+	t.Helper()
+	inTime(t, func(ctx context.Context) error { return harness.Await(ctx, func() error { return check(ctx) }) })
+}
+
+// awaitServing waits until each running node counts just the running nodes as serving.
+func awaitServing(t *testing.T, c *harness.Cluster, g getter) {
+	t.Helper()
+	eventually(t, func(ctx context.Context) error {
+		for _, d := range c.Nodes {
+			if !d.Running() {
+				continue
+			}
+			list, err := g.get(ctx, d.URL("_nodes_discovery_plain"))
+			if err != nil {
+				return err
+			}
+			for _, other := range c.Nodes {
+				if strings.Contains(string(list), other.Address()) != other.Running() {
+					return fmt.Errorf("%s runs: %t, but %s lists %q", other.Address(), other.Running(), d.Address(), list)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// A getter sends GET requests with a token.
+type getter struct {
+	client *http.Client
+	token  string
+}
+
+// get returns the body of the answer, which must be a 200.
+func (g getter) get(ctx context.Context, url string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	req.Header.Set("Authorization", "Bearer "+g.token)
+	resp, err := g.client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("GET %s: %s: %s", url, resp.Status, body)
+	}
+	return body, err
+}
+
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
