@@ -71,13 +71,19 @@ func (x *exchange) propfind() error {
 	return x.sendFolder(m, depth == "1")
 }
 
+// errNoSuchFolder stands in place of an empty list, with which a sync from a misspelt folder would empty its target.
+var errNoSuchFolder = refuse(http.StatusNotFound, "", "there is no such key, and no key in a folder of that name")
+
 // sendFolder sends the status once it is known whether the folder exists, and then each page as it comes. After a later
 // error the connection is cut and the XML lacks its end, so no client takes a part for the whole.
 func (x *exchange) sendFolder(m *multistatus, withMembers bool) error {
+	q := x.listing.query
+	if len(q.Prefix) > key.Max {
+		return errNoSuchFolder
+	}
 	if err := x.acquireList(); err != nil {
 		return err
 	}
-	q := x.listing.query
 	if !withMembers {
 		q.Limit = 1
 	}
@@ -109,8 +115,8 @@ func (x *exchange) sendFolder(m *multistatus, withMembers bool) error {
 	switch {
 	case err != nil:
 		return err
-	case !exists: // an empty list would let a sync from a misspelt folder delete all files at its target
-		return refuse(http.StatusNotFound, "", "there is no such key, and no key in a folder of that name")
+	case !exists:
+		return errNoSuchFolder
 	}
 	return x.sendMultistatus(m.appendEnd(body))
 }

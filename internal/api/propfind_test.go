@@ -232,3 +232,13 @@ func FuzzPropfind(f *testing.F) {
 	f.Add(`<d:propfind xmlns:d="DAV:"><d:prop><d:getcontenttype/><o:a xmlns:o="b"/></d:prop></d:propfind>`, "/a", "<")
 	f.Fuzz(checkMultistatus)
 }
+
+// Other nodes refuse a prefix that is longer than any key.
+func TestLongestKeyIsNoFolder(t *testing.T) {
+	s := newTestServer(t, listConfig(nil, listPages(&listing.UnavailableError{})))
+	for method, want := range map[string]int{"PROPFIND": 404, "DELETE": 204} {
+		if r := callHandler(s, method, "/"+strings.Repeat("k", key.Max), headers("Depth", "0"), nil); r.Code != want {
+			t.Errorf("%s = %d %s, want %d", method, r.Code, r.Body, want)
+		}
+	}
+}

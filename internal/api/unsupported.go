@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -93,7 +94,8 @@ func unsupported(what string) error {
 // that has a value is deleted as ever, even if its name ends in a slash.
 func (x *exchange) checkNotAFolder() error {
 	c := &x.server.config
-	if c.List == nil || !strings.HasSuffix(string(x.key), "/") && len(x.request.Header["Depth"]) == 0 {
+	mayMeanFolder := strings.HasSuffix(string(x.key), "/") || len(x.request.Header["Depth"]) > 0
+	if !mayMeanFolder || c.List == nil || len(x.key) == key.Max { // the longest key has no room for members
 		return nil
 	}
 	record, value, err := c.Keys.Read(x.ctx, x.key, false)
