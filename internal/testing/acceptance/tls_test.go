@@ -414,9 +414,10 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 		t.Helper()
 		b := startBalancer(t, []string{s.Address()}, env...)
 		eventually(t, probeTimeout, func() error {
-			got, text, err := doRequest(http.DefaultClient, "PUT", "http://"+b.Address()+"/k", "v")
-			if err == nil && got.StatusCode >= 300 {
-				err = fmt.Errorf("%d %s", got.StatusCode, text)
+			// Over TLS, Caddy replaces Host. A page from the balancer's own origin may write all the same.
+			got, err := harness.NewClient(b, 0).Put(t.Context(), "k", "v", "Origin", "http://"+b.Address())
+			if err == nil && got.Status >= 300 {
+				err = errors.New(got.String())
 			}
 			return err
 		})
@@ -432,8 +433,8 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	}
 	putViaBalancer("BALANCER_TLS=on", "BALANCER_CERTS="+clientCerts)
 	url := "https://" + s.Address() + "/k"
-	if _, text, err := doRequest(newTLSClient(t, clientCerts, true), "GET", url, ""); err != nil || text != "v" {
-		t.Errorf("with a certificate: %q, %v", text, err)
+	if got, text, err := doRequest(newTLSClient(t, clientCerts, true), "GET", url, ""); err != nil || text != "v" || got.Header.Get("Content-Security-Policy") != "sandbox" {
+		t.Errorf("with a certificate: %q, %v; want the value in a sandbox", text, err)
 	}
 	if _, _, err := doRequest(newTLSClient(t, clientCerts, false), "GET", url, ""); err == nil {
 		t.Error("a client without a certificate was served; want it rejected")
