@@ -1,0 +1,116 @@
+// The cluster view. All sentences come from the node, so they are those of 'estorajed status'.
+
+import { curl } from "./api.js";
+import { h } from "./dom.js";
+import { bytes, count, countOf, date, duration, none, percent } from "./format.js";
+import { nodeLabel, paletteOf, ringCard } from "./ring.js";
+import { trafficCard } from "./traffic.js";
+import { badge, card, command, icon, table } from "./widgets.js";
+
+const day = 86_400_000;
+
+export function clusterView() {
+  return { render };
+}
+
+function render(overview) {
+  const palette = paletteOf(overview.members);
+  return [
+    verdict(overview),
+    movesCard(overview),
+    h("div", { class: "columns", "data-id": "columns" },
+      ringCard(overview, palette),
+      h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette))),
+    h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary), command(curl("/_overview"))),
+  ];
+}
+
+function verdict({ severity, summary, advice }) {
+  return h("section", { class: `verdict ${severity}`, "data-id": "verdict" },
+    icon(severity),
+    h("div", null,
+      h("h1", null, summary[0]),
+      summary.length > 1 && h("p", null, summary.slice(1).join(" ")),
+      advice?.length > 0 && h("div", { class: "advice" },
+        h("h2", null, "What to do"),
+        h("ul", null, advice.map((step) => h("li", null, h("p", null, step.text), step.command && command(step.command)))))));
+}
+
+function nodesCard({ members, node, partitions }, palette) {
+  const columns = [{ name: "Node" }, { name: "State" }, { name: "Share" }, { name: "Keys", class: "number" }, { name: "Disk" }, { name: "Version" }, { name: "Certificate" }];
+  const rows = members.map((member) => ({
+    id: member.name,
+    cells: [
+      twoLines([nodeLabel(member.name, palette), member.name === node && h("span", { class: "tag" }, "this node")], [member.address, member.zone && ` · ${member.zone}`]),
+      twoLines(badge(severityOf(member), member.state_text), member.reason),
+      twoLines(percent(partitions && member.partitions / partitions), `${count(member.partitions)} of ${count(partitions)}`),
+      member.storage ? twoLines(count(member.storage.keys), bytes(member.storage.bytes)) : none,
+      disk(member),
+      h("span", { class: "version", title: member.version }, member.version || none),
+      certificate(member),
+    ],
+  }));
+  return card("Nodes", null, table("nodes", columns, rows));
+}
+
+function twoLines(first, second) {
+  return [h("div", null, first), second && h("div", { class: "muted" }, second)];
+}
+
+function severityOf(member) {
+  if (member.state === "down") return "outage";
+  if (!member.ready || member.full) return "warning";
+  return member.state_text === "serving" ? "ok" : "info";
+}
+
+function disk({ storage, full }) {
+  if (!storage?.size_bytes) return none;
+  const used = 1 - storage.free_bytes / storage.size_bytes;
+  const bar = h("progress", { value: used.toFixed(3), class: full || used > 0.9 ? "warning" : "plain", "aria-label": `${percent(used)} of the disk are used` });
+  return twoLines(bar, `${bytes(storage.free_bytes)} free`);
+}
+
+function certificate({ certificate_expires: expires, scheme }) {
+  if (!expires) return h("span", { class: "muted" }, scheme === "https" ? none : "no TLS");
+  const left = new Date(expires) - Date.now();
+  if (left <= 0) return twoLines(badge("outage", "expired"), date(expires));
+  const text = `${duration(left / 1000)} left`;
+  return twoLines(left < 30 * day ? badge("warning", text) : text, date(expires));
+}
+
+function movesCard({ rebalance, members }) {
+  const jobs = [rebalance && (rebalance.partitions_left > 0 || rebalance.hold) && moves(rebalance), ...members.flatMap(repairs)].filter(Boolean);
+  return jobs.length > 0 && card("Moves and repairs", null, h("ul", { class: "jobs" }, jobs));
+}
+
+function moves({ partitions_done: done, partitions_left: left, expected_seconds: expected, hold, waits, transfers = [] }) {
+  const end = hold ? `moves are ${hold}` : expected ? `about ${duration(expected)} to go` : "the end cannot be told yet";
+  const transfer = ({ from, to, partitions, reason, waits }) => h("li", null,
+    h("strong", null, from && `from ${from} `, to && `to ${to}`),
+    `: ${countOf(partitions, "partition")}, because ${reason}`, waits && `; ${waits}`);
+  return job("moves", `${count(done)} of ${countOf(done + left, "partition")} have arrived`, end, done / (done + left || 1),
+    waits && h("p", null, `No further move can start: ${waits}.`),
+    h("ul", { class: "transfers" }, transfers.map(transfer)));
+}
+
+const mostMissed = new Map(); // node -> the longest backlog of its current repair, which the progress is measured by
+
+function repairs({ name, state, missed_keys: missed, catching_up: catchingUp, storage }) {
+  const most = missed > 0 ? Math.max(missed, mostMissed.get(name) ?? 0) : 0;
+  mostMissed.set(name, most);
+  const index = storage?.index;
+  return [
+    missed > 0 && job(`repair ${name}`, `${name} has missed writes of ${countOf(missed, "key")}`,
+      state === "down" ? "it gets them when it is back" : "they are being sent", 1 - missed / most),
+    !missed && catchingUp && job(`repair ${name}`, `${name} is catching up`, "it compares its copies with the others", null),
+    index && !index.ready && job(`index ${name}`, `${name} builds its index of keys`, `${percent(index.progress)} done`, index.progress),
+  ];
+}
+
+// A job's progress is a fraction, or null if it is not known.
+function job(id, title, remark, progress, ...details) {
+  return h("li", { "data-id": id },
+    h("div", { class: "spread" }, h("strong", null, title), h("span", { class: "muted" }, remark)),
+    h("progress", { value: progress?.toFixed(3), "aria-label": title }),
+    details);
+}

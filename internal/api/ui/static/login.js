@@ -1,0 +1,22 @@
+// Asks for a token.
+
+import { h } from "./dom.js";
+import { command, notice } from "./widgets.js";
+
+export function loginView(problem, signIn) {
+  const submit = (event) => {
+    event.preventDefault();
+    event.target.querySelector("button").disabled = true; // a wrong token is answered only after a second
+    signIn(event.target.token.value.trim());
+  };
+  return h("form", { class: "card login", "data-id": "login", onsubmit: submit },
+    h("h1", null, "This node needs a token"),
+    h("p", { class: "muted" }, "The page shows what the token may see. It forgets the token when you close the tab."),
+    problem && notice("outage", problem),
+    !isSecureContext && notice("warning", "This connection has no TLS, so the token travels as plain text."),
+    h("label", null, "Token",
+      h("input", { id: "token", type: "password", required: true, pattern: "\\s*[!-~]+\\s*", placeholder: "esto_…", autocomplete: "current-password" })),
+    h("button", { class: "primary" }, "Sign in"),
+    h("p", { class: "muted" }, "An administrator makes one that may read everything with:"),
+    command("sudo estorajed token viewer -read="));
+}

@@ -1,0 +1,41 @@
+// Repeats a request for as long as a view is open.
+
+const interval = 2000;
+const maxInterval = 15_000;
+
+// A Poller calls load again and again, and passes each result or error to show. One request runs at a time. After a
+// costly request it pauses longer, so that an open page keeps a node busy for at most a hundredth of the time.
+export class Poller {
+  #load;
+  #show;
+  #steady;
+  #timer;
+  #round = 0; // an answer from an earlier round is out of date
+
+  // A steady poller keeps its pace, and goes on while the tab is hidden.
+  constructor(load, show, { steady = false } = {}) {
+    this.#load = load;
+    this.#show = show;
+    this.#steady = steady;
+    document.addEventListener("visibilitychange", this.refresh);
+    this.refresh();
+  }
+
+  refresh = async () => {
+    clearTimeout(this.#timer);
+    const round = ++this.#round;
+    if (!this.#load || (document.hidden && !this.#steady)) return;
+    const began = performance.now();
+    const [result, error] = await this.#load().then((result) => [result, null], (error) => [null, error]);
+    if (round !== this.#round) return;
+    const pause = this.#steady || error ? 0 : Math.min(100 * (performance.now() - began), maxInterval);
+    this.#timer = setTimeout(this.refresh, Math.max(pause, interval));
+    this.#show(result, error);
+  };
+
+  stop() {
+    document.removeEventListener("visibilitychange", this.refresh);
+    this.#load = null;
+    this.refresh();
+  }
+}

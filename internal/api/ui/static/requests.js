@@ -1,0 +1,79 @@
+// The requests view: the latest slow and failed requests of the node.
+
+import { curl, getJSON, session } from "./api.js";
+import { h } from "./dom.js";
+import { clock, count, dateTime, latency, none } from "./format.js";
+import { Poller } from "./poll.js";
+import { badge, button, command, copy, failure, iconButton, placeholder, table } from "./widgets.js";
+
+const hasFailed = ({ status }) => status >= 500 || status === 429 || status === 408;
+
+const filters = {
+  All: () => true,
+  Failed: hasFailed,
+  Slow: (request) => request.slow,
+  Refused: (request) => request.status >= 400 && !hasFailed(request),
+};
+
+const columns = [{ name: "Time" }, { name: "Status" }, { name: "Request" }, { name: "Duration", class: "number" }, { name: "Coordinator" }, { name: "Trace id" }];
+
+export function requestsView(draw) {
+  let log = null;
+  let problem = null;
+  let filter = "All";
+  // Without the scope nothing is asked: each refusal would become an entry.
+  const load = async () => (session.grants.metrics ? getJSON("/_requests") : null);
+  const poller = new Poller(load, (result, error) => {
+    [log, problem] = [result, error];
+    draw();
+  });
+
+  function filterButton(name) {
+    const choose = () => {
+      filter = name;
+      draw();
+    };
+    const label = `${name} ${count(log.requests.filter(filters[name]).length)}`;
+    return button(label, null, choose, { "data-id": name, "aria-pressed": String(name === filter) });
+  }
+
+  function render() {
+    if (!session.grants.metrics) {
+      return h("section", { class: "card" }, placeholder("lock", "This token may not see requests",
+        h("p", null, "They concern all keys, so they need a token that may read the metrics."),
+        command("sudo estorajed token operator -metrics")));
+    }
+    if (!log) return problem && failure(problem);
+    const shown = log.requests.filter(filters[filter]);
+    return [
+      h("div", { class: "spread" },
+        h("div", null,
+          h("h1", null, `Slow and failed requests at ${log.node}`),
+          h("p", { class: "muted" }, `The latest since the node started; slow is over ${latency(log.slow_seconds)}. As in the log, a key appears only as its hash.`)),
+        h("div", { class: "switch", role: "group", "aria-label": "Filter" }, Object.keys(filters).map(filterButton))),
+      h("section", { class: "card" }, shown.length > 0 ? table("requests", columns, shown.map(row)) :
+        placeholder("ok", filter === "All" ? "No request was slow, and none has failed" : `No ${filter.toLowerCase()} requests`, h("p", null, "New ones appear here by themselves."))),
+      h("footer", null, command(curl("/_requests"))),
+    ];
+  }
+
+  return { render, close: () => poller.stop() };
+}
+
+function row(request) {
+  const severity = hasFailed(request) ? "outage" : request.status >= 400 ? "warning" : "ok";
+  return {
+    id: `${request.time} ${request.trace_id}`,
+    cells: [
+      h("time", { datetime: request.time, title: dateTime(request.time) }, Date.now() - new Date(request.time) < 12 * 3_600_000 ? clock(request.time) : dateTime(request.time)),
+      badge(severity, String(request.status)),
+      [
+        h("div", null, h("code", null, `${request.method} ${request.route}`), request.key_hash && h("span", { class: "muted" }, " key ", h("code", null, request.key_hash))),
+        request.error && h("div", { class: "muted reason" }, request.error),
+      ],
+      [latency(request.seconds), request.slow && h("span", { class: "tag" }, "slow")],
+      request.coordinator || none,
+      request.trace_id ? h("div", { class: "trace" }, h("code", null, request.trace_id), iconButton("Copy the trace id", "copy", (event) => copy(event.currentTarget.previousSibling))) : none,
+    ],
+  };
+}
