@@ -111,13 +111,14 @@ func TestFiveNodes(t *testing.T) {
 
 	// The replacement is slow at first, so that the page can be seen while it gets its copies.
 	check(t, os.RemoveAll(last.DataPath))
-	last.Flags = append(last.Flags, "-add")
-	slow := *last
-	_ = slow
+	settings := writeFile(t, filepath.Join(t.TempDir(), "settings.yaml"), "repair-rate: 64KiB\n")
+	last.Flags = append(last.Flags, "-add", "-config="+settings)
 	start(t, last)
 	p.sees(".jobs", "have arrived")
 	p.sees(".transfers", "to node_5")
 	p.look("five-replacing")
+	writeFile(t, settings, "repair-rate: 1GiB\n")
+	check(t, last.Signal(syscall.SIGHUP))
 	p.seesVerdictOfStatus(first, "5 of 5 nodes serve")
 	p.sees("#bar", "Healthy")
 	p.until(`!document.querySelector(".ring :is(.missing, .moving)") && !document.querySelector(".advice")`)
