@@ -1,6 +1,6 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster test test-rules test-system test-observability test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster test test-rules test-system test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
@@ -15,6 +15,7 @@ SECONDS   ?= 60
 FUZZTIME  ?= 30s
 FUZZ      ?= cmd internal
 VULNDB    ?=
+SHOTS     ?=
 DATA      ?= data-cluster
 TREE      ?= bin/.debian
 # Released versions, by commit. make test-upgrade checks that each works in a cluster with the current code.
@@ -218,6 +219,13 @@ test-clients: caddy prometheus $(OPENTOFU) ## the manual's recipes for ccache, T
 
 client-packages: ## print the Debian packages that make test-clients needs; PART and TOOLS as above
 	@out=$$($(clients) -packages) || { echo "$$out" >&2; exit 1; }; echo "$$out" | sed -n 's/^packages://p' | xargs -n 1 | sort -u | xargs
+
+test-page: build ## the page in a real browser (needs chromium-headless-shell and curl); SHOTS=folder keeps pictures of each view and state
+	go test -tags system -count=1 -timeout 20m ./internal/testing/browser $(if $(SHOTS),-args -shots='$(abspath $(SHOTS))')
+
+screenshot: build ## packaging/page.png, the README's picture, from five real nodes (needs the same, and fonts-inter)
+	go test -tags system -count=1 -run '^TestFiveNodes$$' ./internal/testing/browser -args -shots='$(CURDIR)/bin/shots' -graph-seconds=60
+	cp bin/shots/five-one-down-light.png packaging/page.png
 
 test-install: ## 'go install' of HEAD from a repository, and basic use of the installed binary (needs curl)
 	go test -tags system -count=1 -timeout 15m ./internal/testing/install

@@ -19,7 +19,7 @@ const (
 	internalReadme = root + "internal/README.md"
 )
 
-const maxRootReadmeSize = 12_000 // in bytes; the top-level README only says what the project is and how to use it
+const maxRootReadmeSize = 10_000 // in bytes; the top-level README only says what the project is and how to use it
 
 func readPage(t *testing.T, path string) string {
 	t.Helper()

@@ -86,6 +86,7 @@ func layers() map[string][]string {
 		// end-to-end test suites
 		"testing/observability": {anyPackage},
 		"testing/clients":       {anyPackage},
+		"testing/browser":       {},
 		"testing/compose":       {anyPackage},
 		"testing/install":       {anyPackage},
 		"testing/packaging":     {anyPackage},
@@ -94,7 +95,7 @@ func layers() map[string][]string {
 
 // testPackages lists the packages for tests and tools, which the daemon must not import.
 func testPackages() []string {
-	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/clients", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
+	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/clients", "testing/browser", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
 }
 
 // allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may

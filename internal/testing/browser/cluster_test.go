@@ -16,16 +16,17 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
 var graphSeconds = flag.Int("graph-seconds", 6, "how long TestFiveNodes lets the graphs grow before the first fault")
 
 // startFiveNodes starts a cluster with three zones and with certificates. Clients may still use plain HTTP.
-func startFiveNodes(t *testing.T) *harness.Cluster {
+func startFiveNodes(t *testing.T, flags ...string) *harness.Cluster {
 	t.Helper()
 	dir := t.TempDir()
-	c, err := harness.NewCluster(binary, dir, 5, "-tls=optional")
+	c, err := harness.NewCluster(binary, dir, 5, append(flags, "-tls=optional")...)
 	check(t, err)
 	t.Cleanup(c.Kill)
 	for i, d := range c.Nodes {
@@ -65,6 +66,13 @@ func startLoad(t *testing.T, c *harness.Cluster) {
 	}
 }
 
+// limitRepairs changes a running node's -repair-rate.
+func limitRepairs(t *testing.T, d *harness.Daemon, settings, rate string) {
+	t.Helper()
+	writeFile(t, settings, "repair-rate: "+rate+"\n")
+	check(t, d.Signal(syscall.SIGHUP))
+}
+
 func rowOf(name string) string { return `.nodes tr[data-id="` + name + `"]` }
 
 // seesVerdictOfStatus waits until the page has the first line of 'estorajed status', and that line has the text.
@@ -82,7 +90,10 @@ func (p *tab) seesVerdictOfStatus(d *harness.Daemon, text string) {
 }
 
 func TestFiveNodes(t *testing.T) {
-	c := startFiveNodes(t)
+	ports, err := freeport.Free(1, harness.Hosts(5)...)
+	check(t, err)
+	adminPort := fmt.Sprint("-admin-port=", ports[0])
+	c := startFiveNodes(t, adminPort)
 	first, last := c.Nodes[0], c.Nodes[4]
 	startLoad(t, c)
 	p := openPage(t, first.URL("_ui/"))
@@ -117,11 +128,21 @@ func TestFiveNodes(t *testing.T) {
 	p.sees(".jobs", "have arrived")
 	p.sees(".transfers", "to node_5")
 	p.look("five-replacing")
-	writeFile(t, settings, "repair-rate: 1GiB\n")
-	check(t, last.Signal(syscall.SIGHUP))
-	p.seesVerdictOfStatus(first, "5 of 5 nodes serve")
-	p.sees("#bar", "Healthy")
-	p.until(`!document.querySelector(".ring :is(.missing, .moving)") && !document.querySelector(".advice")`)
+	heal := func() {
+		t.Helper()
+		limitRepairs(t, last, settings, "1GiB")
+		p.sees("#bar", "Healthy")
+		p.until(`!document.querySelector(".ring :is(.missing, .moving), .advice, .transfers")`)
+		p.seesVerdictOfStatus(first, "5 of 5 nodes serve. All keys can be served.")
+	}
+	heal()
+
+	limitRepairs(t, last, settings, "16KiB")
+	shell(t, ".", binary+" weight node_5 2 "+adminPort)
+	p.sees(".ring .moving", "moving to other nodes")
+	p.sees(".transfers", "to node_5")
+	p.look("five-moving")
+	heal()
 
 	// node_3 is the only node of its zone, so it has a copy of every key.
 	c.Nodes[2].Kill()

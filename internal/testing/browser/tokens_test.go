@@ -57,7 +57,7 @@ func TestPageShowsOnlyWhatTheTokenMaySee(t *testing.T) {
 	p.sees(".login .notice", "it may have been revoked")
 
 	p.signIn(secrets["all"])
-	p.sees(".requests tr", "may only read")
+	p.sees(".requests tr", "403")
 	p.lacks("main", "salaries")
 	p.look("requests-refused")
 	p.click("button", "Sign out")

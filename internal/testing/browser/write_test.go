@@ -7,10 +7,10 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/chromedp/cdproto/browser"
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -140,11 +140,14 @@ func TestDroppedFilesAreUploaded(t *testing.T) {
 	n.wantValue("in/<b>#1?.png", picture(t))
 	n.wantValue("in/taken.bin", "old")
 
-	// A frozen node holds the upload up, so that its progress can be seen.
-	check(t, n.Freeze(t.Context()))
-	p.until(find+`.click(), true`, ".uploads button", "Replace")
-	p.until(`document.querySelector(".uploads progress")?.max === %s || document.querySelector(".silence")`, len(large))
-	check(t, n.Signal(syscall.SIGCONT))
+	limitUpload := func(bytesPerSecond float64) {
+		rule := &network.Conditions{URLPattern: n.URL("in/*"), UploadThroughput: bytesPerSecond, DownloadThroughput: -1}
+		call(p, network.EmulateNetworkConditionsByRule, network.EmulateNetworkConditionsByRuleParams{MatchedNetworkConditions: []*network.Conditions{rule}})
+	}
+	limitUpload(256 << 10)
+	p.click(".uploads button", "Replace")
+	p.until(`((bar) => bar.position > 0 && bar.position < 1)(document.querySelector(".uploads progress"))`)
+	limitUpload(-1)
 	p.sees("header", "3 of 4 files stored")
 	n.wantValue("in/taken.bin", large)
 

@@ -29,10 +29,10 @@ function verdict({ severity, summary, advice }) {
   return h("section", { class: `verdict ${severity}`, "data-id": "verdict" },
     icon(severity),
     h("div", null,
-      h("h1", null, summary[0]),
+      h("h1", { class: summary[0].length > 150 && "long" }, summary[0]),
       summary.length > 1 && h("p", null, summary.slice(1).join(" ")),
       advice?.length > 0 && h("div", { class: "advice" },
-        h("h2", null, "What to do"),
+        h("h2", null, severity === "ok" ? "What you could do" : "What to do"),
         h("ul", null, advice.map((step) => h("li", null, h("p", null, step.text), step.command && command(step.command)))))));
 }
 
@@ -93,24 +93,36 @@ function moves({ partitions_done: done, partitions_left: left, expected_seconds:
     h("ul", { class: "transfers" }, transfers.map(transfer)));
 }
 
-const mostMissed = new Map(); // node -> the longest backlog of its current repair, which the progress is measured by
+const peaks = new Map(); // node -> {missed, time} of its longest backlog, from which progress and pace are counted
 
-function repairs({ name, state, missed_keys: missed, catching_up: catchingUp, storage }) {
-  const most = missed > 0 ? Math.max(missed, mostMissed.get(name) ?? 0) : 0;
-  mostMissed.set(name, most);
+function backlog(name, missed, isDown) {
+  if (missed === 0) {
+    peaks.delete(name);
+    return null;
+  }
+  if (isDown || missed >= (peaks.get(name)?.missed ?? 0)) peaks.set(name, { missed, time: Date.now() });
+  const title = `${name} has missed writes of ${countOf(missed, "key")}`;
+  if (isDown) return job(`repair ${name}`, title, "it gets them when it is back");
+  const peak = peaks.get(name);
+  const sent = peak.missed - missed;
+  const end = sent > 0 ? `about ${duration(((Date.now() - peak.time) / 1000) * (missed / sent))} to go` : "they are being sent";
+  return job(`repair ${name}`, title, end, sent / peak.missed);
+}
+
+// Copies that are being filled count among the moves.
+function repairs({ name, state, missed_keys: missed, catching_up: catchingUp, incomplete_partitions: incomplete, storage }) {
   const index = storage?.index;
   return [
-    missed > 0 && job(`repair ${name}`, `${name} has missed writes of ${countOf(missed, "key")}`,
-      state === "down" ? "it gets them when it is back" : "they are being sent", 1 - missed / most),
-    !missed && catchingUp && job(`repair ${name}`, `${name} is catching up`, "it compares its copies with the others", null),
+    backlog(name, missed, state === "down"),
+    catchingUp && !missed && !incomplete && job(`repair ${name}`, `${name} is catching up`, "it compares its copies with the others"),
     index && !index.ready && job(`index ${name}`, `${name} builds its index of keys`, `${percent(index.progress)} done`, index.progress),
   ];
 }
 
-// A job's progress is a fraction, or null if it is not known.
+// A job's progress is a fraction, if it is known.
 function job(id, title, remark, progress, ...details) {
   return h("li", { "data-id": id },
     h("div", { class: "spread" }, h("strong", null, title), h("span", { class: "muted" }, remark)),
-    h("progress", { value: progress?.toFixed(3), "aria-label": title }),
+    progress !== undefined && h("progress", { value: progress.toFixed(3), "aria-label": title }),
     details);
 }

@@ -17,7 +17,7 @@ export function startDraft(path) {
 // The panel calls changed after a write or delete, and leave to be closed.
 export function keyPanel(path, { draw, changed, leave }) {
   const url = urlOf(path);
-  const fileName = nameOf(path.slice(folderOf(path).length)) || "value";
+  const fileName = fileNameOf(path);
   let value; // undefined until it is read; null if the key has none
   let placement = null;
   let readError = null;
@@ -97,7 +97,7 @@ export function keyPanel(path, { draw, changed, leave }) {
       act(() => save(draft));
     };
     return [
-      h("textarea", { id: "editor", "data-id": draft.id, "aria-label": "Value", spellcheck: "false", rows: 14, readonly: isBusy, oninput: ({ target }) => (draft.text = target.value) }, draft.text),
+      h("textarea", { id: "editor", "data-id": draft.id, "aria-label": "Value", spellcheck: "false", rows: 10, readonly: isBusy, oninput: ({ target }) => (draft.text = target.value) }, draft.text),
       isOutdated && notice("warning", value ? "The key has changed since you began. Your text is not saved. The key now holds:" : "The key was deleted since you began. Your text is not saved."),
       isOutdated && value && preview(value),
       h("div", { class: "actions", "data-id": "editing" },
@@ -141,6 +141,11 @@ export function keyPanel(path, { draw, changed, leave }) {
   }
 
   return { render, close: () => poller.stop() };
+}
+
+function fileNameOf(path) {
+  const name = nameOf(path.slice(folderOf(path).length));
+  return name === "" || isDotSegment(name) || new Blob([name]).size > 255 ? "value" : name;
 }
 
 function facts({ type, size, etag, written, deadline }, placement) {

@@ -41,6 +41,7 @@ export function keysView(draw) {
 
   const go = (target) => (location.hash = linkTo(target));
   const changed = () => poller.refresh();
+  const filterText = () => textOf(place.prefix.slice(folderOf(place.prefix).length)) ?? "";
 
   function navigate(query) {
     const before = place;
@@ -65,7 +66,7 @@ export function keysView(draw) {
   function afterNavigation(before) {
     const filter = document.getElementById("filter");
     if (!filter || (document.activeElement === filter && folderOf(place.prefix) === folderOf(before.prefix ?? ""))) return;
-    filter.value = textOf(place.prefix.slice(folderOf(place.prefix).length)) ?? "";
+    filter.value = filterText();
     if (place.key && place.key !== before.key) document.getElementById("key").focus();
     else if (before.key && !place.key) document.querySelector(`tr[data-id="${before.key}"] a`)?.focus();
     else if (before.prefix !== undefined && document.activeElement !== filter) document.getElementById("folder").focus();
@@ -100,7 +101,7 @@ export function keysView(draw) {
     return h("div", { class: "toolbar", "data-id": "toolbar" },
       breadcrumbs(folder),
       h("label", { class: "search" }, icon("search"),
-        h("input", { id: "filter", type: "search", placeholder: "Begins with…", "aria-label": "Show names that begin with", autocomplete: "off", spellcheck: "false", oninput: onFilter })),
+        h("input", { id: "filter", type: "search", value: filterText(), placeholder: "Prefix", "aria-label": "Show names that begin with", autocomplete: "off", spellcheck: "false", oninput: onFilter })),
       isWritable && [
         button("New key", "plus", newKey),
         button("Upload", "upload", () => document.getElementById("files").click(), { class: "primary" }),

@@ -17,6 +17,6 @@ export function loginView(problem, signIn) {
     h("label", null, "Token",
       h("input", { id: "token", type: "password", required: true, pattern: "\\s*[!-~]+\\s*", placeholder: "esto_…", autocomplete: "current-password" })),
     h("button", { class: "primary" }, "Sign in"),
-    h("p", { class: "muted" }, "An administrator makes one that may read everything with:"),
+    h("p", { class: "muted" }, "This makes a token that may read all keys:"),
     command("sudo estorajed token viewer -read="));
 }

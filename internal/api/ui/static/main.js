@@ -3,9 +3,11 @@
 import { getJSON, hasToken, session, setToken } from "./api.js";
 import { clusterView } from "./cluster.js";
 import { h, patch } from "./dom.js";
+import { drafts } from "./draft.js";
 import { clock } from "./format.js";
 import { keysView } from "./keys.js";
 import { loginView } from "./login.js";
+import { nameOf } from "./path.js";
 import { Poller } from "./poll.js";
 import { requestsView } from "./requests.js";
 import { recordTraffic } from "./traffic.js";
@@ -115,7 +117,9 @@ function silenceView() {
     placeholder("outage", `${overview?.node ?? "This node"} does not answer`,
       silence.status > 0 && h("p", null, silence.message),
       h("p", null, answeredAt && `Its last answer came at ${clock(answeredAt)}. `, "The page knows nothing newer, and keeps trying."),
-      others.length > 0 && [h("p", null, "The cluster may still serve. Ask another node:"), h("div", { class: "actions" }, others.map(link))]));
+      others.length > 0 && [h("p", null, "The cluster may still serve. Ask another node:"), h("div", { class: "actions" }, others.map(link))]),
+    [...drafts].map(([path, draft]) => draft.isChanged() &&
+      h("label", null, "Your unsaved text of ", h("bdi", null, nameOf(path)), h("textarea", { readonly: true, rows: 6 }, draft.text))));
 }
 
 function switchTheme() {

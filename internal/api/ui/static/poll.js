@@ -1,10 +1,11 @@
 // Repeats a request for as long as a view is open.
 
 const interval = 2000;
-const maxInterval = 15_000;
+const maxInterval = 10_000;
+const pauseFactor = 50;
 
 // A Poller calls load again and again, and passes each result or error to show. One request runs at a time. After a
-// costly request it pauses longer, so that an open page keeps a node busy for at most a hundredth of the time.
+// costly request it pauses longer, so that an open page adds little to a busy node.
 export class Poller {
   #load;
   #show;
@@ -28,7 +29,7 @@ export class Poller {
     const began = performance.now();
     const [result, error] = await this.#load().then((result) => [result, null], (error) => [null, error]);
     if (round !== this.#round) return;
-    const pause = this.#steady || error ? 0 : Math.min(100 * (performance.now() - began), maxInterval);
+    const pause = this.#steady || error ? 0 : Math.min(pauseFactor * (performance.now() - began), maxInterval);
     this.#timer = setTimeout(this.refresh, Math.max(pause, interval));
     this.#show(result, error);
   };

@@ -41,11 +41,11 @@ export function ringCard({ ring, members, partitions, replicas }, palette) {
       svg("g", null, arcsOf(slices, (slice) => (slice.next ? "moving" : null)).map((arc) => band(arc, outer + 3, outer + 10, "moving", "moving to other nodes"))),
       svg("g", null, arcsOf(slices, (slice) => (isStopped(slice) ? slice.state : null)).map((arc) => band(arc, inner - 10, inner - 3, "stopped", arc.value.replace("_", " ")))),
       svg("g", null, arcsOf(slices, (slice) => slice.owners[0]).map((arc, i) => label(arc, outer + 19, "owner", i))),
-      svg("g", null, arcsOf(slices, zoneOf).map((arc, i) => [band(arc, outer + 28, outer + 30, "zone", `zone ${arc.value}`), label(arc, outer + 38, "zone", i)])),
+      svg("g", null, arcsOf(slices, zoneOf).map((arc, i) => [zoneBand(arc), label(arc, outer + 39, "zone", i)])),
       svg("text", { class: `total ${severity}`, y: -6 }, count(number)),
       svg("text", { y: 18 }, words)),
     h("ul", { class: "legend" },
-      legendEntry("node0", "A track for each copy; the first owner is outermost"),
+      legendEntry("node0", "One track for each copy, in its node's colour"),
       legendEntry("missing", "Missing a copy", degraded),
       legendEntry("moving", "Moving", moving),
       legendEntry("stopped", "Failing requests", stopped)));
@@ -72,11 +72,12 @@ function arcsOf(slices, valueOf) {
 }
 
 function tracks(slices, palette) {
-  const depth = Math.max(...slices.map((slice) => slice.owners.length));
-  const width = (outer - inner) / depth;
+  // If a partition is impaired although no owner is missing, it lacks an owner. That takes a track too.
+  const lacksOwner = (slice) => slice.state === "degraded" && !slice.missing && !slice.next;
+  const depth = Math.max(...slices.map((slice) => slice.owners.length + Number(lacksOwner(slice))));
+  const width = Math.min((outer - inner) / depth, 40);
   return Array.from({ length: depth }, (_, track) => {
-    // A degraded partition with fewer owners than the others has lost that copy for good.
-    const isMissing = (slice) => (track < slice.owners.length ? slice.missing?.includes(slice.owners[track]) : slice.state);
+    const isMissing = (slice) => (track < slice.owners.length ? slice.missing?.includes(slice.owners[track]) : lacksOwner(slice));
     const valueOf = (slice) => (isMissing(slice) || track < slice.owners.length) && `${Boolean(isMissing(slice))} ${slice.owners[track]}`;
     return arcsOf(slices, valueOf).map((arc) => {
       const owner = arc.slice.owners[track] ?? "no node";
@@ -100,6 +101,11 @@ function band({ from, to, count: partitions }, near, far, kind, title) {
   const d = `M${point(from, far)}${curve(from, to, far)}L${point(to, near)}${curve(to, from, near)}z`;
   const isWide = to - from > 0.008 && to - from < 1; // a gap around a thin band would hide it
   return svg("path", { class: `${kind}${isWide ? " wide" : ""}`, d }, svg("title", null, `${title}: ${countOf(partitions, "partition")}`));
+}
+
+function zoneBand(arc) {
+  const gap = Math.min(0.006, (arc.to - arc.from) / 4);
+  return band({ ...arc, from: arc.from + gap, to: arc.to - gap }, outer + 28, outer + 31, "zone", `zone ${arc.value}`);
 }
 
 // label writes an arc's value along it, if there is room. In the lower half it runs backwards, to stay upright.

@@ -6,8 +6,9 @@ import { nodeLabel } from "./ring.js";
 import { card, table } from "./widgets.js";
 
 const maxSamples = 180;
-const minSpan = 60_000; // the graphs begin as a minute, and fill from the left
-const [width, height] = [200, 30];
+const minSpan = 60_000; // the graphs begin as a minute, and fill from the right
+const [width, height] = [200, 100]; // of a graph's coordinates
+const sharedHeight = 170; // in pixels; the fewer nodes, the taller their graphs
 
 let samples = []; // of {time, nodes}; nodes maps a name to its counters
 
@@ -56,27 +57,28 @@ export function trafficCard(members, palette) {
   const span = samples.at(-1).time - samples[0].time;
   // All nodes share a scale, so that their graphs can be compared.
   const tops = measures.map(({ field }) => Math.max(0, ...series.flat().map((point) => point[field] ?? 0)));
+  const scale = { span: Math.max(span, minSpan), pixels: Math.max(Math.round(sharedHeight / members.length) - 4, 30) };
   const rows = members.map((member, i) => ({
     id: member.name,
     class: palette(member.name),
-    cells: [nodeLabel(member.name, palette), ...measures.map((measure, j) => graph(series[i], measure, tops[j], Math.max(span, minSpan)))],
+    cells: [nodeLabel(member.name, palette), ...measures.map((measure, j) => graph(series[i], measure, tops[j], scale))],
   }));
-  const columns = measures.map(({ name, format }, j) => ({ name: tops[j] ? `${name}, up to ${format(tops[j])}` : name }));
-  return card("Traffic", `requests for keys, over the last ${duration(span / 1000)}`, table("traffic", [{ name: "Node" }, ...columns], rows));
+  const columns = measures.map(({ name, format }, j) => ({ name, remark: tops[j] > 0 && `, up to ${format(tops[j])}` }));
+  return card("Traffic", `requests for keys${span > 1000 ? `, over the last ${duration(span / 1000)}` : ""}`, table("traffic", [{ name: "Node" }, ...columns], rows));
 }
 
-function graph(points, { field, format }, top, span) {
+function graph(points, { field, format }, top, { span, pixels }) {
   const runs = [[]];
   for (const point of points) {
-    const x = (width * (point.time - samples[0].time)) / span;
+    const x = width * (1 - (samples.at(-1).time - point.time) / span);
     if (point[field] === undefined) runs.push([]);
-    else runs.at(-1).push([x.toFixed(1), (height - (top && ((height - 2) * point[field]) / top)).toFixed(1)]);
+    else runs.at(-1).push([x.toFixed(1), (height - (top && ((height - 6) * point[field]) / top)).toFixed(1)]);
   }
   const drawn = runs.filter((run) => run.length > 0);
   const latest = points.at(-1)?.[field];
   const isAlarming = field === "errors" && points.some((point) => point.errors > 0);
   return h("div", { class: isAlarming ? "graph outage" : "graph" },
-    svg("svg", { viewBox: `0 0 ${width} ${height}`, preserveAspectRatio: "none", "aria-hidden": "true" },
+    svg("svg", { viewBox: `0 0 ${width} ${height}`, height: pixels, preserveAspectRatio: "none", "aria-hidden": "true" },
       svg("path", { class: "area", d: drawn.map((run) => `M${run[0][0]},${height}L${run.join("L")}V${height}z`).join("") }),
       svg("path", { class: "line", d: drawn.map((run) => `M${run.join("L")}h0`).join("") })),
     h("span", null, latest === undefined ? none : format(latest)));
