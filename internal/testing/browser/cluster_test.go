@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -41,14 +42,14 @@ func startFiveNodes(t *testing.T, flags ...string) *harness.Cluster {
 	return c
 }
 
-// startLoad sends gentle traffic to each node, until the test ends.
-func startLoad(t *testing.T, c *harness.Cluster) {
-	t.Helper()
+// startLoad sends gentle traffic to each node, until stop is called or the test ends.
+func startLoad(t *testing.T, c *harness.Cluster) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
 	for _, d := range c.Nodes {
-		ctx, stop := context.WithCancel(t.Context())
-		client, ticker, done := harness.NewClient(d, 1), time.NewTicker(20*time.Millisecond), make(chan struct{})
-		go func() {
-			defer close(done)
+		client, ticker := harness.NewClient(d, 1), time.NewTicker(20*time.Millisecond)
+		clients.Go(func() {
+			defer ticker.Stop()
 			for i := 0; ctx.Err() == nil; i++ {
 				k := fmt.Sprintf("load/%s/%d", d.Host, i/4)
 				if <-ticker.C; i%4 == 0 {
@@ -57,12 +58,12 @@ func startLoad(t *testing.T, c *harness.Cluster) {
 					_, _ = client.Get(ctx, k)
 				}
 			}
-		}()
-		t.Cleanup(func() {
-			stop()
-			<-done
-			ticker.Stop()
 		})
+	}
+	t.Cleanup(clients.Wait)
+	return func() {
+		cancel()
+		clients.Wait()
 	}
 }
 
@@ -90,12 +91,13 @@ func (p *tab) seesVerdictOfStatus(d *harness.Daemon, text string) {
 }
 
 func TestFiveNodes(t *testing.T) {
+	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(5)...)
 	check(t, err)
 	adminPort := fmt.Sprint("-admin-port=", ports[0])
 	c := startFiveNodes(t, adminPort)
 	first, last := c.Nodes[0], c.Nodes[4]
-	startLoad(t, c)
+	stopLoad := startLoad(t, c)
 	p := openPage(t, first.URL("_ui/"))
 	p.seesVerdictOfStatus(first, "5 of 5 nodes serve")
 	p.sees("#bar", "Healthy")
@@ -139,7 +141,7 @@ func TestFiveNodes(t *testing.T) {
 
 	limitRepairs(t, last, settings, "16KiB")
 	shell(t, ".", binary+" weight node_5 2 "+adminPort)
-	p.sees(".ring .moving", "moving to other nodes")
+	p.sees(".ring .moving", "node_4, copy moving away")
 	p.sees(".transfers", "to node_5")
 	p.look("five-moving")
 	heal()
@@ -151,6 +153,7 @@ func TestFiveNodes(t *testing.T) {
 	p.sees(".ring .stopped", "unavailable")
 	p.until(`document.querySelector('.traffic tr[data-id="node_1"] .graph.outage')`)
 	p.look("five-outage")
+	stopLoad() // its failures would push the next one out of the buffer
 	showsFailedRequest(p, nodeOf(t, first))
 
 	p.click("nav a", "Cluster")

@@ -46,6 +46,7 @@ func picture(t *testing.T) string {
 }
 
 func TestFoldersAreBrowsedPageByPageAndFollowChanges(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	p := openPage(t, n.URL(""))
 	p.sees(".verdict h1", "1 of 1 nodes serve")
@@ -93,6 +94,7 @@ func TestFoldersAreBrowsedPageByPageAndFollowChanges(t *testing.T) {
 }
 
 func TestValuesAreShownByTheirKind(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	var zipped bytes.Buffer
 	w := gzip.NewWriter(&zipped)
@@ -137,6 +139,7 @@ func TestValuesAreShownByTheirKind(t *testing.T) {
 }
 
 func TestKeysAndValuesStayText(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	const markup = `<img src=x onerror="document.title='hacked'"><script>document.title='hacked'</script>`
 	names := map[string]string{
@@ -185,6 +188,7 @@ func TestKeysAndValuesStayText(t *testing.T) {
 
 // Whatever stands in the address, the page must name the key that the node would decode from it.
 func TestPathsOfRandomKeys(t *testing.T) {
+	t.Parallel()
 	p := openPage(t, startNode(t).URL("_ui/"))
 	rng := rand.New(rand.NewPCG(1, 2))
 	pieces := []string{"/", ".", "..", "a", "%", "%2F", " ", "'", "é", "😀", "\xff", "\xe2\x80", "\u202e", "\n", "ſ", "K"}
@@ -221,6 +225,7 @@ func (p *tab) tabTo(text string) {
 }
 
 func TestKeyboardAlone(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.put("docs/note", "old")
 	p := openPage(t, n.URL("_ui/"))

@@ -26,7 +26,7 @@ import (
 var shotsDir = flag.String("shots", "", "a folder for screenshots of each view and state: light, dark and on a phone")
 
 const (
-	patience                    = 30 * time.Second
+	patience                    = 2 * time.Minute
 	desktopWidth, desktopHeight = 1360, 860
 	phoneWidth, phoneHeight     = 375, 740
 )

@@ -23,6 +23,7 @@ func (p *tab) signIn(token string) {
 }
 
 func TestPageShowsOnlyWhatTheTokenMaySee(t *testing.T) {
+	t.Parallel()
 	n, secrets, file := startGuardedNode(t, []security.Token{{Name: "shop", Read: []string{"orders/"}}})
 	n.put("orders/1", "a book")
 	n.put("salaries/boss", "secret")
@@ -46,7 +47,9 @@ func TestPageShowsOnlyWhatTheTokenMaySee(t *testing.T) {
 	awaitOnlyFile(t, dir, "a book")
 	p.until(`!(document.documentElement.outerHTML + location.href + document.cookie + JSON.stringify(localStorage)).includes(%s)`, secrets["shop"])
 	p.openKey("salaries/boss")
-	p.sees(".key .notice", "may only read keys that begin with")
+	p.sees(".key", "This token may not read this key")
+	p.goTo("keys?prefix=salaries/")
+	p.sees("#folder .notice", "may only read keys that begin with")
 	p.click("nav a", "Requests")
 	p.sees(".placeholder", "This token may not see requests")
 
@@ -71,6 +74,7 @@ func writer(url, options string) string {
 }
 
 func TestStoredPageCannotActWithTheViewersLogin(t *testing.T) {
+	t.Parallel()
 	n, secrets, _ := startGuardedNode(t, nil)
 	n.put("page.html", writer("/target", `{method: "PUT"}`))
 	p := newTab(t)
@@ -85,6 +89,7 @@ func TestStoredPageCannotActWithTheViewersLogin(t *testing.T) {
 }
 
 func TestOnlyAllowedOriginsWrite(t *testing.T) {
+	t.Parallel()
 	pages := http.NewServeMux()
 	allowed, foreign := httptest.NewServer(pages), httptest.NewServer(pages)
 	t.Cleanup(allowed.Close)

@@ -17,6 +17,7 @@ import (
 )
 
 func TestEditLosesNobodysChange(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.put("app.conf", "port = 1\n")
 	p := openPage(t, n.URL("_ui/#keys?key=app.conf"))
@@ -46,6 +47,7 @@ func TestEditLosesNobodysChange(t *testing.T) {
 }
 
 func TestEditKeepsTypeDeadlineAndLineEnds(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, "-expire=kept=1h")
 	shell(t, t.TempDir(), `printf '\357\273\277a\r\nb\r\n' | curl -f -T - -H 'Content-Type: text/x-ini' `+n.URL("windows?ttl=10h"))
 	shell(t, t.TempDir(), "curl -f -d x "+n.URL("kept?ttl=never"))
@@ -77,6 +79,7 @@ func TestEditKeepsTypeDeadlineAndLineEnds(t *testing.T) {
 }
 
 func TestNewKeyDownloadAndDelete(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	n.put("docs/taken", "theirs")
 	p := openPage(t, n.URL("_ui/#keys?prefix=docs/"))
@@ -122,6 +125,7 @@ func TestNewKeyDownloadAndDelete(t *testing.T) {
 }
 
 func TestDroppedFilesAreUploaded(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, "-max-value-size=16MiB")
 	n.put("in/taken.bin", "old")
 	dir, large := t.TempDir(), strings.Repeat("0123456789abcdef", 1<<19)

@@ -15,6 +15,10 @@ export function hasToken() {
   return sessionStorage.getItem("token") !== null;
 }
 
+export function mayRead(path) {
+  return session.grants.read.some((prefix) => path.startsWith(prefix));
+}
+
 export function mayWrite(path) {
   return session.grants.write.some((prefix) => path.startsWith(prefix));
 }

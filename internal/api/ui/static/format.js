@@ -26,6 +26,7 @@ export function percent(fraction) {
 }
 
 export function latency(seconds) {
+  if (seconds < 0.0001) return "< 0.1 ms";
   return seconds < 1 ? `${round(1000 * seconds)} ms` : `${round(seconds)} s`;
 }
 

@@ -1,6 +1,6 @@
 // The panel of one key: its value, its copies, and what can be done with it.
 
-import { curl, fileOptions, headerOptions, mayWrite, orNoAnswer, send } from "./api.js";
+import { curl, fileOptions, headerOptions, mayRead, mayWrite, orNoAnswer, send } from "./api.js";
 import { h } from "./dom.js";
 import { drafts, Draft, isEditable } from "./draft.js";
 import { bytes, count, dateTime, duration, none } from "./format.js";
@@ -25,7 +25,7 @@ export function keyPanel(path, { draw, changed, leave }) {
   let isBusy = false;
 
   // The copies are worth most when the value cannot be read, so each is shown without the other.
-  const load = async () => (isDotSegment(path) ? [{}, {}] : Promise.allSettled([readValue(path, value), readCopies(path)]));
+  const load = async () => (isDotSegment(path) || !mayRead(path) ? [{}, {}] : Promise.allSettled([readValue(path, value), readCopies(path)]));
   const poller = new Poller(load, ([read, located]) => {
     [value, readError, placement] = [read.value, read.reason, located.value];
     draw();
@@ -122,6 +122,7 @@ export function keyPanel(path, { draw, changed, leave }) {
   function body() {
     if (isDotSegment(path)) return [notice("info", "A browser cannot name this key in a URL, but curl can."), command(curl(url))];
     if (drafts.has(path)) return editor(drafts.get(path));
+    if (!mayRead(path)) return placeholder("lock", "This token may not read this key");
     if (readError) return failure(readError);
     if (value === undefined) return h("p", { class: "muted loading" }, "Reading…");
     return value ? viewer() : placeholder("file", "This key has no value", mayWrite(path) && button("Write one", "edit", edit));

@@ -111,7 +111,7 @@ function bar() {
 
 // silenceView takes the place of every view, so that no old figure passes for a current one.
 function silenceView() {
-  const others = overview?.members.filter((member) => member.name !== overview.node && /^[\w.:[\]-]+$/.test(member.address)) ?? [];
+  const others = overview?.members.filter((member) => member.name !== overview.node && member.state !== "down" && /^[\w.:[\]-]+$/.test(member.address)) ?? [];
   const link = (member) => h("a", { class: "button", href: `${member.scheme === "https" ? "https" : "http"}://${member.address}/_ui/` }, member.name);
   return h("section", { class: "card silence", "data-id": "silence", role: "alert" },
     placeholder("outage", `${overview?.node ?? "This node"} does not answer`,

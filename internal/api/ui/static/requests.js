@@ -21,9 +21,11 @@ export function requestsView(draw) {
   let log = null;
   let problem = null;
   let filter = "All";
+  let isPaused = false; // in an outage, the rows would run away from the reader
   // Without the scope nothing is asked: each refusal would become an entry.
   const load = async () => (session.grants.metrics ? getJSON("/_requests") : null);
   const poller = new Poller(load, (result, error) => {
+    if (isPaused) return;
     [log, problem] = [result, error];
     draw();
   });
@@ -35,6 +37,12 @@ export function requestsView(draw) {
     };
     const label = `${name} ${count(log.requests.filter(filters[name]).length)}`;
     return button(label, null, choose, { "data-id": name, "aria-pressed": String(name === filter) });
+  }
+
+  function togglePause() {
+    isPaused = !isPaused;
+    poller.refresh();
+    draw();
   }
 
   function render() {
@@ -50,7 +58,9 @@ export function requestsView(draw) {
         h("div", null,
           h("h1", null, `Slow and failed requests at ${log.node}`),
           h("p", { class: "muted" }, `The latest since the node started; slow is over ${latency(log.slow_seconds)}. As in the log, a key appears only as its hash.`)),
-        h("div", { class: "switch", role: "group", "aria-label": "Filter" }, Object.keys(filters).map(filterButton))),
+        h("div", { class: "actions" },
+          h("div", { class: "switch", role: "group", "aria-label": "Filter" }, Object.keys(filters).map(filterButton)),
+          button(isPaused ? "Paused: resume" : "Pause", null, togglePause, { "data-id": "pause", class: isPaused && "primary" }))),
       h("section", { class: "card" }, shown.length > 0 ? table("requests", columns, shown.map(row)) :
         placeholder("ok", filter === "All" ? "No request was slow, and none has failed" : `No ${filter.toLowerCase()} requests`, h("p", null, "New ones appear here by themselves."))),
       h("footer", null, command(curl("/_requests"))),

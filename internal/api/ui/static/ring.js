@@ -32,13 +32,14 @@ export function ringCard({ ring, members, partitions, replicas }, palette) {
   const [number, words, severity] =
     stopped ? [stopped, "fail requests", "outage"] :
     degraded ? [degraded, "miss a copy", "warning"] :
+    moving ? [moving, "are moving", ""] :
     [partitions, `partitions, ${replicas === 1 ? "1 copy" : `${replicas} copies`}`, ""];
   const description = `${count(partitions)} partitions: ${count(degraded)} miss a copy, ${count(stopped)} fail requests, ${count(moving)} move.`;
   return card("Ring", "by owner and zone",
     svg("svg", { class: "ring", viewBox: "-184 -184 368 368", role: "img", "aria-label": description },
       hatching(),
       svg("g", null, tracks(slices, palette)),
-      svg("g", null, arcsOf(slices, (slice) => (slice.next ? "moving" : null)).map((arc) => band(arc, outer + 3, outer + 10, "moving", "moving to other nodes"))),
+      svg("g", null, arcsOf(slices, (slice) => (slice.next ? "moving" : null)).map((arc) => band(arc, outer + 3, outer + 8, "move", "moving to other nodes"))),
       svg("g", null, arcsOf(slices, (slice) => (isStopped(slice) ? slice.state : null)).map((arc) => band(arc, inner - 10, inner - 3, "stopped", arc.value.replace("_", " ")))),
       svg("g", null, arcsOf(slices, (slice) => slice.owners[0]).map((arc, i) => label(arc, outer + 19, "owner", i))),
       svg("g", null, arcsOf(slices, zoneOf).map((arc, i) => [zoneBand(arc), label(arc, outer + 39, "zone", i)])),
@@ -72,19 +73,26 @@ function arcsOf(slices, valueOf) {
 }
 
 function tracks(slices, palette) {
-  // If a partition is impaired although no owner is missing, it lacks an owner. That takes a track too.
-  const lacksOwner = (slice) => slice.state === "degraded" && !slice.missing && !slice.next;
   const depth = Math.max(...slices.map((slice) => slice.owners.length + Number(lacksOwner(slice))));
   const width = Math.min((outer - inner) / depth, 40);
   return Array.from({ length: depth }, (_, track) => {
-    const isMissing = (slice) => (track < slice.owners.length ? slice.missing?.includes(slice.owners[track]) : lacksOwner(slice));
-    const valueOf = (slice) => (isMissing(slice) || track < slice.owners.length) && `${Boolean(isMissing(slice))} ${slice.owners[track]}`;
-    return arcsOf(slices, valueOf).map((arc) => {
-      const owner = arc.slice.owners[track] ?? "no node";
-      const [kind, title] = isMissing(arc.slice) ? ["missing", `${owner}, copy missing`] : [palette(owner), owner];
-      return band(arc, outer - (track + 1) * width + 1.5, outer - track * width, `copy ${kind}`, title);
-    });
+    return arcsOf(slices, (slice) => copyOf(slice, track, palette)?.title).map((arc) =>
+      band(arc, outer - (track + 1) * width + 1.5, outer - track * width, `copy ${copyOf(arc.slice, track, palette).kind}`, arc.value));
   });
+}
+
+// If a partition misses a copy although all its owners have theirs, it lacks an owner. That takes a track too.
+function lacksOwner(slice) {
+  return slice.state === "degraded" && !slice.missing && !slice.next;
+}
+
+// copyOf returns the class and the title of a slice's copy in a track, or null if it has none there.
+function copyOf(slice, track, palette) {
+  const owner = slice.owners[track];
+  if (!owner) return lacksOwner(slice) ? { kind: "missing", title: "no node holds this copy" } : null;
+  if (slice.missing?.includes(owner)) return { kind: "missing", title: `${owner}, copy missing` };
+  if (slice.next && !slice.next.includes(owner)) return { kind: "moving", title: `${owner}, copy moving away` };
+  return { kind: palette(owner), title: owner };
 }
 
 function point(fraction, radius) {
