@@ -75,6 +75,9 @@ func TestValuesAreConfinedWhereBrowsersLogIn(t *testing.T) {
 		{"/a", "nonsense", "sandbox", "same-origin"},
 		{"/a.pdf", "text/html", "sandbox", "same-origin"},
 		{"/a", "application/pdf; a=b, text/html", "sandbox", "same-origin"},
+		{"/a", "video", "sandbox", "same-origin"},
+		{"/a", "audio/", "sandbox", "same-origin"},
+		{"/a", "video/ x", "sandbox", "same-origin"},
 		{"/a", "video/x+xml", "sandbox", ""},
 		{"/a.svg", "", "sandbox", ""},
 		{"/a.css", "", "sandbox", ""},
@@ -149,6 +152,28 @@ func TestForeignPageCannotWrite(t *testing.T) {
 					}
 				}
 			}
+		}
+	}
+}
+
+func TestStoredFormCannotUseTheViewersLogin(t *testing.T) {
+	c, bearer := configWithTokens(t, nil, rootToken)
+	c.AllowOrigins = []string{"https://app.test"}
+	s := newTestServer(t, c)
+	const own, navigation = "http://example.com", "text/html,*/*;q=0.8"
+	for _, tc := range []struct {
+		header  http.Header
+		refused bool
+	}{
+		{asPassword(bearer["root"], "Origin", own, "Accept", navigation), true},
+		{asPassword(bearer["root"], "Sec-Fetch-Site", "none", "Accept", navigation), true},
+		{asPassword(bearer["root"], "Origin", "https://app.test", "Accept", navigation), false},
+		{asPassword(bearer["root"], "Origin", own, "Accept", "*/*"), false},
+		{asPassword(bearer["root"], "Accept", navigation), false},
+		{headers("Authorization", bearer["root"].Get("Authorization"), "Origin", own, "Accept", navigation), false},
+	} {
+		if r := callHandler(s, "POST", "/k", tc.header, strings.NewReader("v")); (r.Code == 403) != tc.refused || r.Code > 403 {
+			t.Errorf("%v: %d %s", tc.header, r.Code, r.Body)
 		}
 	}
 }

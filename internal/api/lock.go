@@ -15,7 +15,7 @@ import (
 
 // LOCK and UNLOCK are those of Terraform's http backend, not those of WebDAV. A lock is a key whose value is the
 // holder's JSON. LOCK is a create-only write, and UNLOCK a delete of the version that it has read. So both are
-// linearizable, and a client may repeat either after an unknown outcome.
+// linearizable, and a client may repeat either after an unknown outcome, if it names its ID.
 const (
 	methodLock   = "LOCK"
 	methodUnlock = "UNLOCK"

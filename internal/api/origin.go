@@ -37,7 +37,7 @@ func (x *exchange) checkOrigin() error {
 		}
 	}
 	if crossOrigin.Check(r) == nil || isFromProxyOrigin(r) {
-		return nil
+		return x.checkOwnForm()
 	}
 	return refuse(http.StatusForbidden, ReasonForbidden,
 		"a page of another origin (%.128q) may not send %.32s here, unless -allow-origin names that origin; nothing was done", r.Header.Get("Origin"), r.Method)

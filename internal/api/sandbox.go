@@ -20,7 +20,22 @@ var (
 // scriptDestinations are the values of Sec-Fetch-Dest with which a browser runs the response.
 var scriptDestinations = []string{"script", "worker", "sharedworker", "serviceworker", "audioworklet", "paintworklet", "xslt"}
 
+const subtypeCharacters = "abcdefghijklmnopqrstuvwxyz0123456789.+-_"
+
 func (s *Server) needsLogin() bool { return s.config.Tokens != nil || s.config.ClientCertificates }
+
+// checkOwnForm refuses a form of this origin that is sent with the viewer's login. Only a stored document can hold such a
+// form, and a PDF has no sandbox that would stop it.
+func (x *exchange) checkOwnForm() error {
+	h := x.request.Header
+	if x.request.Method != http.MethodPost || !x.server.needsLogin() || h["Origin"] == nil && h["Sec-Fetch-Site"] == nil {
+		return nil
+	}
+	if scheme, _, _ := strings.Cut(h.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") || !strings.Contains(h.Get("Accept"), "text/html") {
+		return nil // a script has sent it
+	}
+	return refuse(http.StatusForbidden, ReasonForbidden, "this node needs a login, so it takes a browser's form only from an origin that -allow-origin names; nothing was done")
+}
 
 // confineValue refuses to serve a value as a script of this origin, and confines it otherwise. The sandbox applies only
 // to documents. It would not stop a service worker, which sees all requests of its origin with their tokens.
@@ -48,7 +63,8 @@ func (x *exchange) confine(mediaType string) {
 	h := x.Header()
 	h["X-Content-Type-Options"] = nosniff // the exceptions below rely on the declared type
 	kind, subtype, _ := strings.Cut(baseMediaType(mediaType), "/")
-	if strings.Count(mediaType, "/") > 1 { // it may be a list of types, of which browsers take the last
+	// Browsers guess if a type is malformed. Of a list of types, they take the last.
+	if strings.Count(mediaType, "/") > 1 || subtype == "" || strings.Trim(subtype, subtypeCharacters) != "" {
 		kind, subtype = "", ""
 	}
 	// Browsers show PDFs and media in viewers of their own, which a sandbox breaks. Any type with +xml may be a document.

@@ -2,7 +2,10 @@ package api
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/key"
@@ -13,23 +16,21 @@ import (
 // Clients of S3, WebDAV and the like get far with plain reads and writes. This file refuses their requests that look
 // like those but mean something else. Carried out, they would destroy a value, or claim what was not done.
 
-// unsupportedHeaders says what a header asks of a write. A name that ends in a hyphen stands for all that begin with it.
+// unsupportedHeaders says what a header asks of a write. A star in a name stands for any text.
 var unsupportedHeaders = []struct{ name, asks string }{
-	{"X-Amz-Copy-Source", "a copy"},
-	{"X-Goog-Copy-Source", "a copy"},
-	{"X-Ms-Copy-Source", "a copy"},
+	{"X-*-Copy-Source", "a copy"},
 	{"X-Copy-From", "a copy"},
-	{"X-Amz-Rename-Source", "a move"},
+	{"X-*-Rename-Source", "a move"},
+	{"X-Symlink-Target", "a link"},
 	{"X-Amz-Write-Offset-Bytes", "a write of a part"},
 	{"X-Update-Range", "a write of a part"},
 	{"X-Object-Manifest", "an upload in parts"},
 	{"Oc-Chunked", "an upload in parts"},
 	{"X-Amz-Decoded-Content-Length", "a body in S3's chunks"},
-	{"X-Amz-Server-Side-Encryption", "encryption"},
-	{"X-Amz-Server-Side-Encryption-", "encryption"},
-	{"X-Amz-Object-Lock-", "retention"},
+	{"X-Amz-Server-Side-Encryption*", "encryption"},
+	{"X-Amz-Object-Lock-*", "retention"},
 	{"X-Amz-Tagging", "tags"},
-	{"X-Amz-If-Match-", "a condition of S3"},
+	{"X-Amz-If-Match-*", "a condition of S3"},
 	{"If", "a condition of WebDAV"},
 }
 
@@ -37,13 +38,16 @@ var unsupportedHeaders = []struct{ name, asks string }{
 func (x *exchange) checkPlainWrite() error {
 	h := x.request.Header
 	for name := range h {
-		if !strings.HasPrefix(name, "X-") && name != "If" && name != "Oc-Chunked" { // the usual headers skip the table
+		if (!strings.HasPrefix(name, "X-") || strings.HasPrefix(name, "X-Forwarded-")) && name != "If" && name != "Oc-Chunked" { // the usual headers skip the table
 			continue
 		}
 		for _, u := range unsupportedHeaders {
-			if name == u.name || strings.HasSuffix(u.name, "-") && strings.HasPrefix(name, u.name) {
-				return unsupported("the header " + u.name + " asks for " + u.asks)
+			if matches, _ := path.Match(u.name, name); matches { // the patterns are valid
+				return unsupported(fmt.Sprintf("the header %.64s asks for %s", name, u.asks))
 			}
+		}
+		if strings.HasPrefix(name, "X-Object-Meta-") && x.request.Method == http.MethodPost && x.request.ContentLength == 0 {
+			return unsupported("this request of Swift asks for a change of metadata")
 		}
 	}
 	for _, coding := range h["Content-Encoding"] {
@@ -90,26 +94,40 @@ func unsupported(what string) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest, "%s, which is not supported: this is no S3 or WebDAV server; nothing was done", what)
 }
 
-// checkNotAFolder refuses a DELETE that can only mean a folder with keys. Its 204 would claim that they are gone. A key
-// that has a value is deleted as ever, even if its name ends in a slash.
+// webDAVAgents are parts of the User-Agent of WebDAV clients.
+var webDAVAgents = []string{"rclone", "dav", "gvfs"}
+
+// isWebDAV reports whether a client is known to see prefixes as folders.
+func isWebDAV(r *http.Request) bool {
+	agent := strings.ToLower(r.UserAgent())
+	return len(r.Header["Depth"]) > 0 || slices.ContainsFunc(webDAVAgents, func(part string) bool { return strings.Contains(agent, part) })
+}
+
+// checkNotAFolder refuses a WebDAV client's DELETE of a folder with keys, because it would take a 204 to mean that they
+// are gone. For all other clients, the path is one key, and they may repeat its delete.
 func (x *exchange) checkNotAFolder() error {
 	c := &x.server.config
-	mayMeanFolder := strings.HasSuffix(string(x.key), "/") || len(x.request.Header["Depth"]) > 0
-	if !mayMeanFolder || c.List == nil || len(x.key) == key.Max { // the longest key has no room for members
+	if !isWebDAV(x.request) || c.List == nil || len(x.key) == key.Max { // the longest key has no room for members
 		return nil
 	}
-	record, value, err := c.Keys.Read(x.ctx, x.key, false)
-	if value != nil {
-		value.Close()
+	members := listing.Query{Prefix: folderOf(x.key), Limit: 2} // the first may be the path's own key
+	if token, err := x.token(); err != nil || confineQuery(&members, token) != nil {
+		return err // a token that sees no members must not learn of them
 	}
-	if _, damaged := errors.AsType[*register.DamageError](err); damaged || err == nil && record.Present() {
-		return nil // a delete is what makes a damaged key usable again
+	if members.Prefix != string(x.key) {
+		record, value, err := c.Keys.Read(x.ctx, x.key, false)
+		if value != nil {
+			value.Close()
+		}
+		if _, damaged := errors.AsType[*register.DamageError](err); damaged || err == nil && record.Present() {
+			return nil // it is a file; a delete is what makes a damaged one usable again
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return err
-	}
-	err = c.List(x.ctx, listing.Query{Prefix: folderOf(x.key), Limit: 1}, func(page listing.Page) error {
-		if len(page.Items) == 0 || page.Items[0].Key == x.key {
+	err := c.List(x.ctx, members, func(page listing.Page) error {
+		if !slices.ContainsFunc(page.Items, func(item listing.Item) bool { return item.Key != x.key }) {
 			return nil
 		}
 		return refuse(http.StatusConflict, ReasonBadRequest,

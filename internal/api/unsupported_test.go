@@ -9,6 +9,7 @@ import (
 
 func TestOtherProtocolsDestroyNoValue(t *testing.T) {
 	s, keys := serverWithKeys(t, testConfig(nil, nil), "/b", "/b/k", "/d/k")
+	rclone := []string{"User-Agent", "rclone/v1.60.1"}
 	signed := []string{"X-Amz-Content-Sha256", "UNSIGNED-PAYLOAD"}
 	for _, tc := range []struct {
 		request string
@@ -45,11 +46,19 @@ func TestOtherProtocolsDestroyNoValue(t *testing.T) {
 		{"COPY /b/k", []string{"Destination", "/d/k"}, 405},
 		{"PROPPATCH /b/k", nil, 405},
 		{"MKCOL /b", nil, 405},
-		{"DELETE /d/", nil, 409},
+		{"PUT /b/k", []string{"x-oss-copy-source", "/d/k"}, 400},
+		{"PUT /b/k", []string{"x-ms-rename-source", "/d/k"}, 400},
+		{"PUT /b/k", []string{"X-Symlink-Target", "d/k"}, 400},
+		{"POST /b/k", []string{"X-Object-Meta-Colour", "red"}, 400},
+		{"DELETE /d/", rclone, 409},
+		{"DELETE /d", rclone, 409},
 		{"DELETE /d", []string{"Depth", "infinity"}, 409},
-		{"DELETE /none/", nil, 204},
+		{"DELETE /none/", rclone, 204},
 		{"PUT /d/", nil, 201},
-		{"DELETE /d/", nil, 204}, // now it is a key
+		{"DELETE /d/", rclone, 409},
+		{"DELETE /d/", nil, 204}, // other clients mean the key
+		{"DELETE /d/", nil, 204}, // and may repeat its delete
+		{"DELETE /b/new", rclone, 204},
 	} {
 		method, path, _ := strings.Cut(tc.request, " ")
 		if r := callHandler(s, method, path, headers(tc.header...), nil); r.Code != tc.status {
@@ -65,7 +74,7 @@ func TestOtherProtocolsDestroyNoValue(t *testing.T) {
 
 func TestDeleteOfAKeyWithASlashWorksBesideNodesThatCannotList(t *testing.T) {
 	s := newTestServer(t, listConfig(nil, listPages(errNoListQuorum)))
-	if r := callHandler(s, "DELETE", "/d/", nil, nil); r.Code != 204 {
+	if r := callHandler(s, "DELETE", "/d/", headers("Depth", "infinity"), nil); r.Code != 204 {
 		t.Errorf("got %d %s", r.Code, r.Body)
 	}
 }

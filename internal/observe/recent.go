@@ -116,7 +116,8 @@ var rejectionTexts = map[string]string{
 
 // describeFailure says why a request failed. It never uses an error's own text, which may name a key or a key's file.
 func describeFailure(state *requestContext, status int) string {
-	if text := rejectionTexts[state.rejection]; text != "" {
+	isOtherRefusal := state.rejection == api.ReasonBadRequest && status != http.StatusBadRequest // such as a conflict
+	if text := rejectionTexts[state.rejection]; text != "" && !isOtherRefusal {
 		return text
 	}
 	if _, ok := errors.AsType[*register.UnknownError](state.cause); ok {

@@ -90,8 +90,8 @@ func (p *tab) seesVerdictOfStatus(d *harness.Daemon, text string) {
 	})
 }
 
+// TestFiveNodes runs alone. Beside it, the other tests' nodes could be slow enough for the page to give up on them.
 func TestFiveNodes(t *testing.T) {
-	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(5)...)
 	check(t, err)
 	adminPort := fmt.Sprint("-admin-port=", ports[0])
@@ -109,7 +109,7 @@ func TestFiveNodes(t *testing.T) {
 		}
 		p.until(`parseFloat(document.querySelector(%s).textContent) > 0`, `.traffic tr[data-id="`+name+`"] .graph span`)
 	}
-	p.until(`document.querySelector('[data-id="Traffic"] header').textContent.match(/last (\d+) s/)[1] >= %s`, *graphSeconds)
+	p.until(`(([, n, unit]) => unit === "min" || n >= %s)(document.querySelector('[data-id="Traffic"] header').textContent.match(/last (\d+) (\w+)/))`, *graphSeconds)
 	p.look("five-healthy")
 
 	last.Kill()

@@ -159,11 +159,10 @@ func (p *tab) click(selector, text string) {
 	})(`+find+`)`, selector, text)
 }
 
-// fill replaces the text of a field.
+// fill replaces the text of a field. It is one step, so that a refresh cannot take the focus away in between.
 func (p *tab) fill(selector, text string) {
 	p.t.Helper()
-	p.until(`((e) => (e.focus(), e.select(), document.activeElement === e))(document.querySelector(%s))`, selector)
-	call(p, input.InsertText, input.InsertTextParams{Text: text})
+	p.until(`((e) => (e.focus(), e.select(), document.activeElement === e && document.execCommand("insertText", false, %s)))(document.querySelector(%s))`, text, selector)
 }
 
 // goTo changes the part of the address after the #.

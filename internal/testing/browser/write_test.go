@@ -42,7 +42,7 @@ func TestEditLosesNobodysChange(t *testing.T) {
 	p.until(`delete document.hidden, document.dispatchEvent(new Event("visibilitychange"))`)
 	p.sees(".preview", "port = 4")
 	p.click(".key button", "Replace that with my text")
-	p.sees("#toast", "Saved")
+	p.sees(".key button", "Download")
 	n.wantValue("app.conf", "port = 2\n")
 }
 
@@ -57,7 +57,7 @@ func TestEditKeepsTypeDeadlineAndLineEnds(t *testing.T) {
 	p.fill("#editor", awaitValue[string](p, `document.getElementById("editor").value`)+"c\n")
 	p.look("edit")
 	p.click(".key button", "Save")
-	p.sees(".preview", "c")
+	p.sees(".key button", "Download")
 	n.wantValue("windows", "\ufeffa\r\nb\r\nc\r\n")
 	header := n.request(http.MethodHead, "windows", "").Header
 	if ttl, _ := strconv.Atoi(header.Get(apitypes.TTLHeader)); header.Get("Content-Type") != "text/x-ini" || ttl < 9*3600 || ttl > 10*3600+60 {
@@ -78,6 +78,35 @@ func TestEditKeepsTypeDeadlineAndLineEnds(t *testing.T) {
 	p.lacks(".key button", "Edit")
 }
 
+func TestEditOutlastsRenewalAndDeletion(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	shell(t, t.TempDir(), "curl -f -d old -H 'Content-Type: text/x-lease' "+n.URL("lease?ttl=1h"))
+	p := openPage(t, n.URL("_ui/#keys?key=lease"))
+	p.click(".key button", "Edit")
+	p.fill("#editor", "new")
+	shell(t, t.TempDir(), "curl -f -X PATCH "+n.URL("lease?ttl=5h"))
+	p.sees(".key .command code", "If-Match: "+n.request(http.MethodHead, "lease", "").ETag())
+	p.sees(".key button", "Save")
+
+	n.request(http.MethodDelete, "lease", "")
+	p.click(".key button", "Create it again")
+	p.sees(".key dl", "Expiresin 5 h")
+	p.sees(".key dl", "text/x-lease")
+	n.wantValue("lease", "new")
+}
+
+func TestEndpointsAreNoKeys(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	p := openPage(t, n.URL("_ui/"))
+	for _, path := range []string{"_nodes/delete/node_2", "metrics"} {
+		p.openKey(path)
+		p.sees(".key .notice", "This is no key")
+		p.until(`!document.querySelector(".key .command, .key .actions") && !performance.getEntriesByName(%s).length`, n.URL(path))
+	}
+}
+
 func TestNewKeyDownloadAndDelete(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
@@ -96,6 +125,7 @@ func TestNewKeyDownloadAndDelete(t *testing.T) {
 	p.click(".key button", "Discard my text")
 	create("new note", "héllo")
 	p.click(".key button", "Save")
+	p.sees(".key button", "Download")
 	p.sees(".entries a", "new note")
 	n.wantValue("docs/new note", "héllo")
 	n.wantValue("docs/taken", "theirs")

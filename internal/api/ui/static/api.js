@@ -11,8 +11,8 @@ export function setToken(token) {
   else sessionStorage.removeItem("token");
 }
 
-export function hasToken() {
-  return sessionStorage.getItem("token") !== null;
+export function currentToken() {
+  return sessionStorage.getItem("token");
 }
 
 export function mayRead(path) {
@@ -24,8 +24,7 @@ export function mayWrite(path) {
 }
 
 // X-Requested-With keeps the node from offering Basic, for which the browser would open a dialog of its own.
-function withToken(headers) {
-  const token = sessionStorage.getItem("token");
+function withToken(token, headers) {
   return { "X-Requested-With": "estorajed", ...(token && { Authorization: `Bearer ${token}` }), ...headers };
 }
 
@@ -53,17 +52,19 @@ function parseObject(text) {
   }
 }
 
-function refusal(status, body) {
+// A wrong token is refused only after a second. By then the viewer may have given another one, which must stay.
+function refusal(token, status, body) {
   const error = new APIError(status, body);
-  if (status === 401) session.onRefused(error);
+  if (status === 401 && token === currentToken()) session.onRefused(error);
   return error;
 }
 
 // send returns the response, or throws an APIError for a status of 400 or more. The timeout covers the body too.
-export async function send(url, { method = "GET", headers, body, timeout = 60_000 } = {}) {
-  const signal = timeout ? AbortSignal.timeout(timeout) : null;
-  const response = await orNoAnswer(fetch(location.origin + url, { method, headers: withToken(headers), body, signal, cache: "no-store" }));
-  if (response.status >= 400) throw refusal(response.status, await orNoAnswer(response.text()));
+export async function send(url, { method = "GET", headers, body, signal: canceled, timeout = 60_000 } = {}) {
+  const token = currentToken();
+  const signal = AbortSignal.any([canceled, timeout && AbortSignal.timeout(timeout)].filter(Boolean));
+  const response = await orNoAnswer(fetch(location.origin + url, { method, headers: withToken(token, headers), body, signal, cache: "no-store" }));
+  if (response.status >= 400) throw refusal(token, response.status, await orNoAnswer(response.text()));
   return response;
 }
 
@@ -71,19 +72,20 @@ export function orNoAnswer(promise) {
   return promise.catch(() => Promise.reject(new APIError(0, "")));
 }
 
-export async function getJSON(url, timeout) {
-  const response = await send(url, { headers: { Accept: "application/json" }, timeout });
+export async function getJSON(url, options) {
+  const response = await send(url, { headers: { Accept: "application/json" }, ...options });
   return orNoAnswer(response.json());
 }
 
 // putFile stores a file. It does not use fetch, which cannot report the progress of a body.
 export function putFile(url, file, headers, onProgress, signal) {
   return new Promise((resolve, reject) => {
+    const token = currentToken();
     const request = new XMLHttpRequest();
     request.open("PUT", location.origin + url);
-    for (const [name, value] of Object.entries(withToken(headers))) request.setRequestHeader(name, value);
+    for (const [name, value] of Object.entries(withToken(token, headers))) request.setRequestHeader(name, value);
     request.upload.onprogress = (event) => onProgress(event.loaded);
-    request.onloadend = () => (request.status >= 200 && request.status < 300 ? resolve() : reject(refusal(request.status, request.responseText)));
+    request.onloadend = () => (request.status >= 200 && request.status < 300 ? resolve() : reject(refusal(token, request.status, request.responseText)));
     signal.onabort = () => request.abort();
     request.send(file);
   });

@@ -19,29 +19,50 @@ let lastID = 0;
 
 export class Draft {
   id = ++lastID;
+  isSaving = false;
   #path;
+  #kept = null; // the type and the lifetime of the latest base that was a value
   #original;
   #lineEnd;
 
   // base is the value that the draft replaces, or null for a new key.
   constructor(path, base) {
     this.#path = path;
-    this.base = base;
+    this.rebase(base);
     this.#lineEnd = base?.text.includes("\r\n") ? "\r\n" : "\n";
     this.text = this.#original = base?.text.replaceAll("\r\n", "\n") ?? "";
+  }
+
+  rebase(base) {
+    this.base = base;
+    if (base) this.#kept = { type: base.type, lifetime: base.deadline && base.deadline - Date.now() };
+  }
+
+  // follow takes the key's current value for the base if replacing it would lose nothing. A renewal gives the same text
+  // a new version, and so does a save whose answer was lost.
+  follow(current) {
+    const isKnown = current?.isWhole && !current.encoding && [this.base?.text, this.#content()].includes(current.text);
+    if (isKnown && !this.isSaving && current.etag !== this.base?.etag) this.rebase(current);
+  }
+
+  #content() {
+    return this.text.replaceAll("\n", this.#lineEnd);
   }
 
   isChanged() {
     return this.text !== this.#original;
   }
 
-  // A write replaces the type and the deadline too, so the old ones are sent along.
+  // A write replaces the type and the deadline too, so the old ones are sent along. A key that is gone gets the
+  // time that it had left when the edit began.
   #request() {
     const url = urlOf(this.#path);
-    if (!this.base) return [url, { "If-None-Match": "*" }];
-    const { etag, type, deadline } = this.base;
-    const ttl = deadline ? `${Math.max(Math.round((deadline - Date.now()) / 1000), 1)}s` : "never";
-    return [`${url}?ttl=${ttl}`, { "If-Match": etag, ...(type && { "Content-Type": type }) }];
+    const condition = this.base ? { "If-Match": this.base.etag } : { "If-None-Match": "*" };
+    if (!this.#kept) return [url, condition];
+    const { type, lifetime } = this.#kept;
+    const left = this.base ? this.base.deadline - Date.now() : lifetime;
+    const ttl = lifetime === null ? "never" : `${Math.max(Math.round(left / 1000), 1)}s`;
+    return [`${url}?ttl=${ttl}`, { ...condition, ...(type && { "Content-Type": type }) }];
   }
 
   command() {
@@ -51,12 +72,15 @@ export class Draft {
 
   async save() {
     const [url, headers] = this.#request();
+    this.isSaving = true;
     try {
-      await send(url, { method: "PUT", headers, body: new Blob([this.text.replaceAll("\n", this.#lineEnd)]) });
+      await send(url, { method: "PUT", headers, body: new Blob([this.#content()]) });
     } catch (error) {
       if (error.status === 412) error.message = "Nothing was written, because the key has changed.";
       else if (error.outcomeUnknown) error.message += " The text may have been saved. Saving again is safe.";
       throw error;
+    } finally {
+      this.isSaving = false;
     }
   }
 }

@@ -2,9 +2,9 @@
 
 import { curl, fileOptions, headerOptions, mayRead, mayWrite, orNoAnswer, send } from "./api.js";
 import { h } from "./dom.js";
-import { drafts, Draft, isEditable } from "./draft.js";
+import { Draft, drafts, isEditable } from "./draft.js";
 import { bytes, count, dateTime, duration, none } from "./format.js";
-import { folderOf, isDotSegment, nameOf, urlOf } from "./path.js";
+import { folderOf, isDotSegment, isReserved, nameOf, urlOf } from "./path.js";
 import { Poller } from "./poll.js";
 import { preview, readCopies, readValue } from "./value.js";
 import { ask, badge, button, command, failure, iconButton, notice, placeholder, toast } from "./widgets.js";
@@ -23,18 +23,22 @@ export function keyPanel(path, { draw, changed, leave }) {
   let readError = null;
   let actionError = null;
   let isBusy = false;
+  let isOpen = true;
 
   // The copies are worth most when the value cannot be read, so each is shown without the other.
-  const load = async () => (isDotSegment(path) || !mayRead(path) ? [{}, {}] : Promise.allSettled([readValue(path, value), readCopies(path)]));
+  const isReadable = () => !isDotSegment(path) && !isReserved(path) && mayRead(path);
+  const load = async (signal) => (isReadable() ? Promise.allSettled([readValue(path, value, signal), readCopies(path, signal)]) : [{}, {}]);
   const poller = new Poller(load, ([read, located]) => {
     [value, readError, placement] = [read.value, read.reason, located.value];
+    drafts.get(path)?.follow(value);
     draw();
   });
 
   async function act(action) {
     [isBusy, actionError] = [true, null];
+    const running = action().catch((error) => (actionError = error));
     draw();
-    await action().catch((error) => (actionError = error));
+    await running;
     isBusy = false;
     poller.refresh();
     draw();
@@ -64,7 +68,7 @@ export function keyPanel(path, { draw, changed, leave }) {
       });
       toast("Deleted ", h("bdi", null, nameOf(path)));
       changed();
-      leave();
+      if (isOpen) leave();
     });
   }
 
@@ -79,7 +83,7 @@ export function keyPanel(path, { draw, changed, leave }) {
     drafts.delete(path);
     actionError = null;
     draw();
-    document.getElementById("key")?.focus();
+    if (isOpen) document.getElementById("key")?.focus();
   }
 
   async function save(draft) {
@@ -91,19 +95,19 @@ export function keyPanel(path, { draw, changed, leave }) {
   }
 
   function editor(draft) {
-    const isOutdated = value !== undefined && value?.etag !== draft.base?.etag;
+    const isOutdated = !draft.isSaving && value !== undefined && value?.etag !== draft.base?.etag;
     const overwrite = () => {
-      draft.base = value;
+      draft.rebase(value);
       act(() => save(draft));
     };
     return [
-      h("textarea", { id: "editor", "data-id": draft.id, "aria-label": "Value", spellcheck: "false", rows: 10, readonly: isBusy, oninput: ({ target }) => (draft.text = target.value) }, draft.text),
-      isOutdated && notice("warning", value ? "The key has changed since you began. Your text is not saved. The key now holds:" : "The key was deleted since you began. Your text is not saved."),
+      h("textarea", { id: "editor", "data-id": draft.id, "aria-label": "Value", spellcheck: "false", rows: 10, readonly: draft.isSaving, oninput: ({ target }) => (draft.text = target.value) }, draft.text),
+      isOutdated && notice("warning", value ? "The key has changed since you began. Your text is not saved. The key now holds:" : "The key was deleted, or has expired, since you began. Your text is not saved."),
       isOutdated && value && preview(value),
       h("div", { class: "actions", "data-id": "editing" },
-        isOutdated ? button(value ? "Replace that with my text" : "Create it again", null, overwrite, { class: "danger", disabled: isBusy }) :
-          button("Save", null, () => act(() => save(draft)), { class: "primary", disabled: isBusy }),
-        button("Discard my text", null, endEdit, { disabled: isBusy })),
+        isOutdated ? button(value ? "Replace that with my text" : "Create it again", null, overwrite, { class: "danger" }) :
+          button("Save", null, () => act(() => save(draft)), { class: "primary", disabled: draft.isSaving }),
+        button("Discard my text", null, endEdit, { disabled: draft.isSaving })),
       command(draft.command()),
     ];
   }
@@ -121,7 +125,8 @@ export function keyPanel(path, { draw, changed, leave }) {
 
   function body() {
     if (isDotSegment(path)) return [notice("info", "A browser cannot name this key in a URL, but curl can."), command(curl(url))];
-    if (drafts.has(path)) return editor(drafts.get(path));
+    if (isReserved(path)) return notice("info", "This is no key: the daemon reserves the name metrics, and all names that begin with _.");
+    if (drafts.has(path) && mayWrite(path)) return editor(drafts.get(path));
     if (!mayRead(path)) return placeholder("lock", "This token may not read this key");
     if (readError) return failure(readError);
     if (value === undefined) return h("p", { class: "muted loading" }, "Reading…");
@@ -141,7 +146,12 @@ export function keyPanel(path, { draw, changed, leave }) {
         placement?.copies && [copies(placement, value), command(curl(`/_nodes${url}?copies=true`))]));
   }
 
-  return { render, close: () => poller.stop() };
+  function close() {
+    isOpen = false;
+    poller.stop();
+  }
+
+  return { render, close };
 }
 
 function fileNameOf(path) {

@@ -7,7 +7,7 @@ import { curl, getJSON, mayWrite, session } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, dateTime, none } from "./format.js";
 import { keyPanel, startDraft } from "./key.js";
-import { canonical, folderOf, nameOf, pathOf, textOf } from "./path.js";
+import { canonical, folderOf, isReserved, nameOf, pathOf, textOf, urlOf } from "./path.js";
 import { Poller } from "./poll.js";
 import { uploadDropped, uploadFiles, uploadsCard } from "./upload.js";
 import { ask, badge, button, command, failure, icon, notice, placeholder, table } from "./widgets.js";
@@ -50,7 +50,7 @@ export function keysView(draw) {
       poller?.stop();
       entries = problem = null;
       const url = listURL(place, pageSize + 1);
-      poller = new Poller(async () => (session.grants.read.length > 0 ? getJSON(url) : { keys: [] }), (result, error) => {
+      poller = new Poller(async (signal) => (session.grants.read.length > 0 ? getJSON(url, { signal }) : { keys: [] }), (result, error) => {
         [entries, problem] = [result?.keys, error];
         draw();
       });
@@ -149,7 +149,7 @@ export function keysView(draw) {
     if (session.grants.read.length === 0) return placeholder("lock", "This token may read no keys");
     if (place.prefix !== folder) return placeholder("search", "No key begins with that");
     return placeholder("folder", "No keys here yet",
-      isWritable && [h("p", null, "Drop files here, or write one from a terminal:"), command(curl(`/${folder}greeting`, "-d", "hello"))]);
+      isWritable && [h("p", null, "Drop files here, or write one from a terminal:"), command(curl(urlOf(`${folder}greeting`), "-d", "hello"))]);
   }
 
   function dropHandlers(folder) {
@@ -169,7 +169,7 @@ export function keysView(draw) {
   function render() {
     const folder = folderOf(place.prefix);
     const { read, write } = session.grants;
-    const isWritable = mayWrite(folder) || write.some((prefix) => folderOf(prefix) === folder);
+    const isWritable = !isReserved(folder) && (mayWrite(folder) || write.some((prefix) => folderOf(prefix) === folder));
     return [
       toolbar(folder, isWritable),
       !folder && read.length > 0 && !read.includes("") && notice("info", `This token sees only the keys that begin with ${read.map(nameOf).join(" or ")}.`),

@@ -1,6 +1,6 @@
 // The frame of the page: it picks the view by the address, and follows the cluster for all views.
 
-import { getJSON, hasToken, session, setToken } from "./api.js";
+import { currentToken, getJSON, mayWrite, session, setToken } from "./api.js";
 import { clusterView } from "./cluster.js";
 import { h, patch } from "./dom.js";
 import { drafts } from "./draft.js";
@@ -26,9 +26,9 @@ let silence = null; // the error of the latest poll, if it failed
 let refusal = null; // why a token is needed
 let poller = null;
 
-async function load() {
+async function load(signal) {
   // Grants may change while the page is open, and a balancer may lead to another node.
-  const [grants, latest] = await Promise.all([getJSON("/_token", overviewTimeout), getJSON("/_overview", overviewTimeout)]);
+  const [grants, latest] = await Promise.all(["/_token", "/_overview"].map((url) => getJSON(url, { signal, timeout: overviewTimeout })));
   return { grants, latest };
 }
 
@@ -54,7 +54,7 @@ function start(token) {
 // askForToken drops all that the previous token could see, and stops polling: a wrong token is not sent again.
 function askForToken(error) {
   if (refusal) return;
-  refusal = { message: hasToken() ? error.message : "" };
+  refusal = { message: currentToken() ? error.message : "" };
   setToken(null);
   poller.stop();
   view?.close?.();
@@ -105,7 +105,7 @@ function bar() {
       h("span", { role: "status", "data-id": "severity" },
         silence ? badge("outage", "No answer") : overview && badge(overview.severity, severities[overview.severity])),
       session.grants?.required && h("span", { class: "muted viewer", "data-id": "viewer" }, icon("lock"), session.grants.name),
-      session.grants?.required && hasToken() && button("Sign out", null, signOut, { class: "quiet" }),
+      session.grants?.required && currentToken() && button("Sign out", null, signOut, { class: "quiet" }),
       iconButton("Switch between light and dark", "theme", switchTheme)));
 }
 
@@ -118,7 +118,7 @@ function silenceView() {
       silence.status > 0 && h("p", null, silence.message),
       h("p", null, answeredAt && `Its last answer came at ${clock(answeredAt)}. `, "The page knows nothing newer, and keeps trying."),
       others.length > 0 && [h("p", null, "The cluster may still serve. Ask another node:"), h("div", { class: "actions" }, others.map(link))]),
-    [...drafts].map(([path, draft]) => draft.isChanged() &&
+    [...drafts].map(([path, draft]) => draft.isChanged() && session.grants && mayWrite(path) &&
       h("label", null, "Your unsaved text of ", h("bdi", null, nameOf(path)), h("textarea", { readonly: true, rows: 6 }, draft.text))));
 }
 
@@ -133,4 +133,4 @@ addEventListener("hashchange", navigate);
 // A file that is dropped beside the folder must not replace the page.
 for (const type of ["dragover", "drop"]) addEventListener(type, (event) => event.dataTransfer.types.includes("Files") && event.preventDefault());
 draw();
-start(sessionStorage.getItem("token"));
+start(currentToken());

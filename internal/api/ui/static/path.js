@@ -49,6 +49,12 @@ export function urlOf(path) {
   return `/${/(^|\/)\.{0,2}(\/|$)/.test(path) ? path.replaceAll("/", "%2F") : path}`;
 }
 
+// isReserved reports whether a path belongs to the daemon. The page must not take an endpoint for a key: one of them
+// removes nodes.
+export function isReserved(path) {
+  return path === "metrics" || path.startsWith("_");
+}
+
 // isDotSegment reports whether the whole key is "." or "..". No URL in a browser can name these two.
 export function isDotSegment(path) {
   return path === "." || path === "..";

@@ -6,7 +6,7 @@ import { clock, count, dateTime, latency, none } from "./format.js";
 import { Poller } from "./poll.js";
 import { badge, button, command, copy, failure, iconButton, placeholder, table } from "./widgets.js";
 
-const hasFailed = ({ status }) => status >= 500 || status === 429 || status === 408;
+const hasFailed = ({ status }) => status >= 499 || status === 429 || status === 408;
 
 const filters = {
   All: () => true,
@@ -23,7 +23,7 @@ export function requestsView(draw) {
   let filter = "All";
   let isPaused = false; // in an outage, the rows would run away from the reader
   // Without the scope nothing is asked: each refusal would become an entry.
-  const load = async () => (session.grants.metrics ? getJSON("/_requests") : null);
+  const load = async (signal) => (session.grants.metrics ? getJSON("/_requests", { signal }) : null);
   const poller = new Poller(load, (result, error) => {
     if (isPaused) return;
     [log, problem] = [result, error];

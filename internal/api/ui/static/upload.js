@@ -1,9 +1,9 @@
 // Uploads files. An upload replaces a key only after the viewer has agreed. It goes on while other views are open.
 
-import { curl, fileOptions, headerOptions, putFile, session } from "./api.js";
+import { curl, fileOptions, headerOptions, mayWrite, putFile, session } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, countOf } from "./format.js";
-import { nameOf, pathOf, urlOf } from "./path.js";
+import { isReserved, nameOf, pathOf, urlOf } from "./path.js";
 import { badge, button, card, command, iconButton } from "./widgets.js";
 
 const parallel = 3;
@@ -14,6 +14,7 @@ const states = ["sending", "exists", "failed", "waiting", "stored"];
 
 let uploads = [];
 let queue = []; // the waiting ones, the next one last
+let owner; // the name of the token that has seen the list
 let sending = 0;
 let isDrawDue = false;
 
@@ -79,8 +80,9 @@ async function drain() {
 
 async function transmit(upload) {
   const limit = session.grants?.max_value_size;
-  if (upload.file.size > limit) {
-    Object.assign(upload, { state: "failed", reason: `A value has at most ${bytes(limit)}.` });
+  const obstacle = isReserved(upload.path) ? "The daemon reserves this name." : upload.file.size > limit && `A value has at most ${bytes(limit)}.`;
+  if (obstacle) {
+    Object.assign(upload, { state: "failed", reason: obstacle });
     return;
   }
   Object.assign(upload, { state: "sending", sent: 0, canceller: new AbortController() });
@@ -108,6 +110,8 @@ function drawSoon({ callbacks }) {
 }
 
 export function uploadsCard(draw) {
+  if (owner !== session.grants.name) uploads = uploads.filter((upload) => mayWrite(upload.path));
+  owner = session.grants.name;
   if (uploads.length === 0) return null;
   const [active, existing, failed, waiting, stored] = states.map((state) => uploads.filter((upload) => upload.state === state));
   const shown = [active, existing, failed, waiting, stored].flat().slice(0, maxShown);

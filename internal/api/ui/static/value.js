@@ -12,20 +12,20 @@ const dumpedBytes = 256;
 const pictureType = /^image\/(png|jpeg|gif|webp|avif|bmp|x-icon|vnd\.microsoft\.icon|svg\+xml)(?=$|[ ;])/i;
 
 // readValue returns a key's value, or null if there is none. If known has the current version, its content is kept.
-export async function readValue(path, known) {
+export async function readValue(path, known, signal) {
   try {
-    const { headers } = await send(urlOf(path), { method: "HEAD" });
+    const { headers } = await send(urlOf(path), { method: "HEAD", signal });
     if (headers.get("ETag") === known?.etag) return { ...known, ...expiryOf(headers) };
-    return await readContent(path, headers);
+    return await readContent(path, headers, signal);
   } catch (error) {
     if (error.status === 404) return null;
-    if (error.status >= 400 && error.status !== 401) await send(urlOf(path), { headers: { Range: "bytes=0-0" } }); // only a GET says why
+    if (error.status >= 400 && error.status !== 401) await send(urlOf(path), { headers: { Range: "bytes=0-0" }, signal }); // only a GET says why
     throw error;
   }
 }
 
-export function readCopies(path) {
-  return getJSON(`/_nodes${urlOf(path)}?copies=true`);
+export function readCopies(path, signal) {
+  return getJSON(`/_nodes${urlOf(path)}?copies=true`, { signal });
 }
 
 // The deadline is counted from the seconds that are left, so a wrong clock in the viewer's machine does not move it.
@@ -35,10 +35,10 @@ function expiryOf(headers) {
 }
 
 // The key may change after the HEAD, so all that is returned comes from the one GET.
-async function readContent(path, head) {
+async function readContent(path, head, signal) {
   const limit = pictureType.test(head.get("Content-Type")) && head.get("Content-Length") <= maxPicture ? maxPicture : maxText;
   // A browser decodes a compressed value, which works only from its first byte to its last.
-  const response = await send(urlOf(path), { headers: head.has("Content-Encoding") ? {} : { Range: `bytes=0-${limit - 1}` } });
+  const response = await send(urlOf(path), { headers: head.has("Content-Encoding") ? {} : { Range: `bytes=0-${limit - 1}` }, signal });
   const { headers } = response;
   const encoding = headers.get("Content-Encoding");
   const size = Number(headers.get("Content-Range")?.split("/")[1] ?? headers.get("Content-Length"));
