@@ -95,7 +95,7 @@ func unsupported(what string) error {
 }
 
 // webDAVAgents are parts of the User-Agent of WebDAV clients.
-var webDAVAgents = []string{"rclone", "dav", "gvfs"}
+var webDAVAgents = []string{"rclone", "webdav", "davfs", "cadaver", "gvfs"}
 
 // isWebDAV reports whether a client is known to see prefixes as folders.
 func isWebDAV(r *http.Request) bool {

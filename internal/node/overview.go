@@ -42,7 +42,7 @@ func (n *Node) overview() *apitypes.Overview {
 func (n *Node) makeOverview() *apitypes.Overview {
 	reports := n.askForReports() // first, so that the verdict is fresh even if this takes long
 	own, v := n.statusAndVerdict()
-	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, EtcdScheme: "http", EtcdPorts: map[string]int{}, Now: time.Now()}
+	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, EtcdScheme: "http", EtcdPorts: map[string]int{}, AdminPort: n.config.AdminPort, Now: time.Now()}
 	if self := slices.IndexFunc(own.Members, func(m apitypes.Member) bool { return m.Name == own.Node }); self >= 0 {
 		reports[own.Members[self].ID] = n.selfReport(own)
 	}

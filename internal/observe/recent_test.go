@@ -79,6 +79,7 @@ func TestKeptRequestsNeverShowTheirKey(t *testing.T) {
 		{ending{status: 503, cause: &listing.UnavailableError{Partition: 2, Detail: file.Error()}}, "the keys cannot be listed: no quorum for partition 2"},
 		{ending{status: 504, cause: &register.UnknownError{Cause: errors.Join(file, context.DeadlineExceeded)}}, "the write's outcome is unknown: no answer came in time"},
 		{ending{status: 499}, "the client left before the answer was complete"},
+		{ending{status: 409, reason: api.ReasonBadRequest}, "conflict"},
 		{ending{status: 403, reason: api.ReasonForbidden}, "the client is not allowed to do this"},
 	} {
 		report(tc.ending)

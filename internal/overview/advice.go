@@ -25,8 +25,11 @@ const (
 // certificateNotice is how long before a certificate's end the advice to renew it appears. The alert uses the same time.
 const certificateNotice = 30 * 24 * time.Hour
 
-// defaultEtcdPort is the default of -etcd-peer-port.
-const defaultEtcdPort = 2380
+// The defaults of -etcd-peer-port and -admin-port.
+const (
+	defaultEtcdPort  = 2380
+	defaultAdminPort = 8999
+)
 
 // An adviser collects advice, the most urgent first. It never proposes a command that loses keys without asking again.
 type adviser struct {
@@ -66,6 +69,14 @@ func (a *adviser) add(command, format string, args ...any) {
 	a.list = append(a.list, apitypes.Advice{Text: fmt.Sprintf(format, args...), Command: command})
 }
 
+// addChange adds a command that goes to the admin port. On another machine, it would change that machine's cluster.
+func (a *adviser) addChange(words []string, format string, args ...any) {
+	if port := a.sources.AdminPort; port != 0 && port != defaultAdminPort {
+		words = append(words, "-admin-port", strconv.Itoa(port))
+	}
+	a.add(command(words...), "%s On the machine of %s:", fmt.Sprintf(format, args...), a.Node)
+}
+
 // onDownNodes follows packaging/docs/lost-disks.md.
 func (a *adviser) onDownNodes() {
 	hasMajority := a.etcdHasMajority()
@@ -91,11 +102,11 @@ func (a *adviser) onDownNodes() {
 			"%s may be the one that is cut off, so ask the other nodes first. Only if their disks are lost for good: stop all nodes, "+
 				"and follow \"When too many disks are lost\" in the manual. This command only says what would be lost.", a.Node)
 	case a.Unavailable > 0:
-		a.add(command(append([]string{"forget"}, names...)...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost.")
+		a.addChange(append([]string{"forget"}, names...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost.")
 	default:
 		for _, m := range down {
 			if staying >= a.Replicas {
-				a.add(command("remove", m.Name), "If %s is gone for good, remove it. The other nodes then make its copies.", m.Name)
+				a.addChange([]string{"remove", m.Name}, "If %s is gone for good, remove it. The other nodes then make its copies.", m.Name)
 			} else {
 				a.add(a.joinCommand(m.Name, hostOf(m)), "If %s has lost its disk, start it with an empty data directory, its other settings, and -add.", m.Name)
 			}
@@ -143,13 +154,13 @@ func (a *adviser) onMissingCopies() {
 	}
 	if names := a.sources.Forgotten; len(names) > 0 {
 		a.add(a.joinCommand("NAME", "HOST"), "Too few nodes are left for all copies. Start a new node with its own NAME and HOST, and the settings of the others.")
-		a.add(command("remove", names[0]), "Or go on with fewer copies.")
+		a.addChange([]string{"remove", names[0]}, "Or go on with fewer copies.")
 	}
 	if r := a.Rebalance; r != nil && r.Hold != "" {
-		a.add(command("resume"), "Moves are %s, so no partition gets a new owner. Let them go on.", r.Hold)
+		a.addChange([]string{"resume"}, "Moves are %s, so no partition gets a new owner. Let them go on.", r.Hold)
 	}
 	if len(a.list) == 0 && a.Degraded > 0 && a.Unavailable+a.ReadOnly == 0 {
-		a.add(command("status", "-watch"), "There is nothing to do but wait: the nodes restore the missing copies by themselves.")
+		a.add("", "There is nothing to do but wait: the nodes restore the missing copies by themselves.")
 	}
 }
 

@@ -70,7 +70,8 @@ func TestAdviceFitsTheSituation(t *testing.T) {
 			"a removal would cost a copy", 3, func(s *Sources) { s.stop(3) }, "warning",
 			[]string{"Start n3|", "If n3 has lost its disk|estorajed -name n3 -host h3 -add -initialCluster n1=http://h1:2380,n3=http://h3:2390"},
 		},
-		{"it is being removed", 5, func(s *Sources) { s.stop(4); s.Own.Members[3].Leaving = true }, "warning", []string{"There is nothing to do|estorajed status -watch"}},
+		{"it is being removed", 5, func(s *Sources) { s.stop(4); s.Own.Members[3].Leaving = true }, "warning", []string{"There is nothing to do|"}},
+		{"the admin port is another", 5, func(s *Sources) { s.stop(4); s.AdminPort = 9 }, "warning", []string{"Start n4|", "If n4|estorajed remove n4 -admin-port 9"}},
 		{"keys are out of reach", 5, func(s *Sources) { s.stop(4, 5); s.Own.Unavailable = 1 }, "outage", []string{"Start n4, n5|", "If the disks are lost|estorajed forget n4 n5"}},
 		{
 			"etcd has no majority", 3, func(s *Sources) { s.stop(2, 3); s.Own.Unavailable = 8 }, "outage",

@@ -21,6 +21,7 @@ type Sources struct {
 	Ring       []apitypes.RingSpan
 	EtcdScheme string         // of the URLs in -initialCluster
 	EtcdPorts  map[string]int // in those URLs, by name; 0 if unknown
+	AdminPort  int            // of this node; 0 if it has none
 	Forgotten  []string       // the forgotten nodes, if the members are too few to hold their copies
 	Now        time.Time
 }

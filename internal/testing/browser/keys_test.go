@@ -194,11 +194,11 @@ func TestPathsOfRandomKeys(t *testing.T) {
 	pieces := []string{"/", ".", "..", "a", "%", "%2F", " ", "'", "é", "😀", "\xff", "\xe2\x80", "\u202e", "\n", "ſ", "K"}
 	var keys, escaped []string
 	for range 2000 {
-		k := ""
+		var b strings.Builder
 		for range 2 + rng.IntN(5) {
-			k += pieces[rng.IntN(len(pieces))]
+			b.WriteString(pieces[rng.IntN(len(pieces))])
 		}
-		if k != ".." {
+		if k := b.String(); k != ".." {
 			keys, escaped = append(keys, k), append(escaped, strings.ReplaceAll(url.PathEscape(k), "%C5%BF", "ſ"))
 		}
 	}

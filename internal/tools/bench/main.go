@@ -77,7 +77,7 @@ type bench struct {
 	catchUpKeys       int           // number of keys for the 'repair' benchmark
 	duration          time.Duration // duration of one measurement
 	conns             []int         // numbers of client connections to measure with
-	manyKeysCount     int           // number of keys for the 'keys' and 'lists' benchmarks
+	manyKeysCount     int           // number of keys for the 'keys', 'lists' and 'page' benchmarks
 	valueSize         int           // value size in bytes
 	manyKeysValueSize int           // value size in bytes for the 'keys' benchmark
 	waiters           int           // number of long polls for the 'waiters' benchmark
@@ -102,6 +102,7 @@ func parts() []part {
 		{"lists", "Lists and exports", (*bench).measureLists},
 		{"expiry", "Keys that expire", (*bench).measureExpiry},
 		{"waiters", "Clients that wait for changes", (*bench).measureWaiters},
+		{"page", "An open page", (*bench).measurePage},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
@@ -119,7 +120,7 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, waiters, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, waiters, page, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
 	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")
@@ -130,7 +131,7 @@ func parseFlags(args []string) (*bench, error) {
 	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
 	flags.IntVar(&b.waiters, "waiters", 10_000, "number of long polls for the 'waiters' benchmark")
 	flags.IntVar(&b.valueSize, "value", 1<<10, "value size in bytes")
-	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys' and 'lists' benchmarks")
+	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys', 'lists' and 'page' benchmarks")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
 	flags.StringVar(&b.profilePath, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
