@@ -207,14 +207,13 @@ test-observability: build caddy prometheus jaeger ## dashboards, alerts and trac
 	go test -tags system -count=1 -timeout 15m ./internal/testing/observability
 
 # Debian has neither Terraform nor OpenTofu. Terraform runs if it is installed. OpenTofu takes minutes to build, so it
-# runs only without PART.
+# counts as the fifth heavy tool, after the four that Debian has.
 TERRAFORM = $(if $(shell command -v terraform),terraform)
-OPENTOFU  = $(if $(or $(PART),$(TOOLS)),$(filter tofu,$(TOOLS)),tofu)
+OPENTOFU  = $(if $(TOOLS),$(filter tofu,$(TOOLS)),$(if $(filter-out 5/5,$(PART)),,tofu))
 clients   = go test -C internal/testing/clients -tags system -count=1 -timeout 30m -v -args -part='$(PART)' -tools='$(TOOLS)' -also='$(TERRAFORM) $(OPENTOFU)'
 
 test-clients: caddy prometheus $(OPENTOFU) ## the manual's recipes for ccache, Terraform, rclone and others, with the real programs (needs those of make client-packages); PART=2/5 for the cheap ones and every fifth heavy one, TOOLS='nix git' for only these
 	@test -n '$(TOOLS)$(TERRAFORM)' || echo 'skipped: Terraform is not installed'
-	@test -n '$(TOOLS)$(OPENTOFU)' || echo 'skipped: OpenTofu runs only without PART'
 	$(clients)
 
 client-packages: ## print the Debian packages that make test-clients needs; PART and TOOLS as above
