@@ -145,17 +145,24 @@ func (s *server) onStart(etcd *embed.Etcd) {
 		case <-etcd.Server.StopNotify():
 			s.fail(errNotMember)
 		case err, open := <-etcd.Err():
-			select {
-			case <-etcd.Server.StoppingNotify(): // a voter that is removed before it has served also reports an error
-				<-etcd.Server.StopNotify()
-				s.fail(errNotMember)
-			default:
-				if open {
-					s.fail(fmt.Errorf("etcd ended: %w", err))
-				}
+			if open {
+				s.fail(fmt.Errorf("etcd ended: %w", err))
 			}
 		}
 	}()
+}
+
+// isStopping reports whether etcd has begun to stop. etcd may be nil.
+func isStopping(etcd *embed.Etcd) bool {
+	if etcd == nil {
+		return false
+	}
+	select {
+	case <-etcd.Server.StoppingNotify():
+		return true
+	default:
+		return false
+	}
 }
 
 // closeLeakedListeners closes the listeners of an etcd that failed during its start. They cannot be closed directly,
@@ -179,7 +186,13 @@ func (s *server) onFatal(err error) {
 }
 
 // fail records the cause of a failure, and closes what is left of etcd. Only the first call has an effect.
+//
+// A voter that was removed stops by itself. Its listeners then report errors, and requests panic on its closed database.
+// These only follow from the stop, so they must not count as a permanent failure.
 func (s *server) fail(err error) {
+	if isStopping(s.currentState().etcd) {
+		err = errNotMember
+	}
 	s.mu.Lock()
 	first := !s.state.closing()
 	if first {

@@ -33,7 +33,7 @@ var mutants = []mutant{
 	{"a damaged copy votes for no record", "listing/merge.go", "case shown != &noRecord && shown.Ballot.IsZero():", "case false:", "TestCopiesWithoutABallotDoNotAgree"},
 	{"a folder shows that hidden keys exist", "listing/merge.go", "d := Decision{end: inventory.PrefixEnd(c.ranges[0])}", "d := Decision{}", "TestListWithinPrefixesShowsNothingElse"},
 	{"an error ends the stream cleanly", "api/list.go", "	})\n	if err != nil {", "	})\n	if err != nil && x.status == 0 {", "TestListThatFailsLaterIsCutOff"},
-	{"a token lists beyond its prefix", "api/authorize.go", "q := &x.listing.query", "q := x.listing.query", "TestListIsConfinedToWhatTheTokenMayRead"},
+	{"a token lists beyond its prefix", "api/authorize.go", "confineQuery(&x.listing.query,", "confineQuery(new(x.listing.query),", "TestListIsConfinedToWhatTheTokenMayRead"},
 }
 
 func (m mutant) changes() []mutation.Change {

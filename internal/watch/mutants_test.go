@@ -50,7 +50,7 @@ var (
 		{"nobody reads when a member leaves", "TestMemberThatLeavesBeforeItsNoticeIsMadeUpFor", change("watch/follow.go", "				h.gap(GapConnection)\n", "")},
 		{"a forgotten key counts as absent", "TestStreamDeletesAKeyThatItHasForgotten", change("watch/stream.go", "(remembered || !s.forgotten)", "(remembered || true)")},
 		{"a stream shows keys beyond its token", "TestStreamShowsWhatIsThereAndThenEachChangeOnce", change("watch/stream.go", "q.Ranges()", "[]string{q.Prefix}")},
-		{"a revoked token keeps waiting", "TestRevokedTokenLearnsNothingMore", change("api/authorize.go", `return unauthorized("this token has been revoked")`, "return nil")},
+		{"a revoked token keeps waiting", "TestRevokedTokenLearnsNothingMore", change("api/authorize.go", `return x.unauthorized(invalidTokenChallenge, "this token has been revoked")`, "return nil")},
 	}
 )
 

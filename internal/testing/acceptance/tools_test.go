@@ -134,7 +134,7 @@ func TestToolsAndBrowsersPassTheBalancer(t *testing.T) {
 	expect(http.StatusForbidden, "POST", page, "foreign", "Origin", "http://other.test")
 	expect(http.StatusBadRequest, "PUT", page, "", "X-Amz-Copy-Source", "/team/files/sub/a")
 	expect(http.StatusConflict, "UNLOCK", page, "")
-	expect(http.StatusConflict, "DELETE", "/team/files/", "")
+	expect(http.StatusConflict, "DELETE", "/team/files/", "", "User-Agent", "rclone/v1.60.1")
 	h, value := expect(http.StatusOK, "GET", page, "", "Origin", origin)
 	if string(value) != "mine" || h.Get("Content-Security-Policy") != "sandbox" || h.Get("Access-Control-Allow-Origin") != origin {
 		t.Errorf("the page is %q with %v", value, h)
