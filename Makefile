@@ -19,7 +19,7 @@ SHOTS     ?=
 DATA      ?= data-cluster
 TREE      ?= bin/.debian
 # Released versions, by commit. make test-upgrade checks that each works in a cluster with the current code.
-RELEASED  := acff133 7532159
+RELEASED  := acff133 7532159 79037c4
 # Go module versions of the third-party programs that are built below. They can differ from the release numbers: module
 # v0.316 is Prometheus 3.16, and module v1.75 contains Jaeger 2.12.
 CADDY     := v2.11.9

@@ -22,7 +22,7 @@
 //
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys, list.go lists them, and wait.go and watch.go wait for them to change.
-// lock.go and propfind.go serve Terraform and rclone. origin.go and sandbox.go keep browsers safe.
+// lock.go, fence.go and propfind.go serve Terraform and rclone. origin.go and sandbox.go keep browsers safe.
 // Package httpconn handles the connections.
 package api
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -23,8 +24,10 @@ func anyToken(x *exchange) error {
 }
 
 // readKey allows the tokens that may read the request's key.
-func readKey(x *exchange) error {
-	return x.checkToken(func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
+func readKey(x *exchange) error { return readKeyNamed(x, x.key) }
+
+func readKeyNamed(x *exchange, k key.Key) error {
+	return x.checkToken(func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(k)) })
 }
 
 // writeKey allows the tokens that may write the request's key.
@@ -142,6 +145,7 @@ func (x *exchange) token() (*security.Token, error) {
 		return nil, x.refuseWrongToken(secret)
 	}
 	x.conn.Authenticated()
+	x.tokenName = t.Name
 	return t, nil
 }
 

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -71,7 +72,10 @@ func (b *body) Read(p []byte) (int, error) {
 		b.err = &bodyError{err}
 		return 0, b.err // io.ReadFull would drop an error that comes together with the last bytes
 	}
-	if b.err = b.verify(); b.err != io.EOF {
+	if b.err = b.verify(); b.err == io.EOF && b.conn.HungUp() {
+		b.err = context.Canceled // see exchange.write
+	}
+	if b.err != io.EOF {
 		return 0, b.err
 	}
 	return n, err

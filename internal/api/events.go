@@ -21,6 +21,9 @@ type Events struct {
 	// Failed is called when the server aborts a request, or sends a 5xx whose body may omit part of the cause. Failed
 	// also reports net/http's own log messages; for those, ctx is a background context.
 	Failed func(ctx context.Context, err error)
+	// ForcedUnlock is called when a client has freed a lock that another has taken. id and who describe the holder.
+	// token names the client's token, or is "".
+	ForcedUnlock func(ctx context.Context, id, who, token string)
 	// TLSHandshakeFailed is called when a TLS handshake fails, for example because the client has no trusted
 	// certificate.
 	TLSHandshakeFailed func(client net.Addr, err error)
@@ -105,6 +108,12 @@ func (e *Events) rejected(ctx context.Context, reason string) {
 func (e *Events) failed(ctx context.Context, err error) {
 	if e.Failed != nil {
 		e.Failed(ctx, err)
+	}
+}
+
+func (e *Events) forcedUnlock(ctx context.Context, id, who, token string) {
+	if e.ForcedUnlock != nil {
+		e.ForcedUnlock(ctx, id, who, token)
 	}
 }
 

@@ -37,6 +37,7 @@ type exchange struct {
 	slot         atomic.Pointer[semaphore] // the concurrency limit that the request now counts against, or nil
 	listing      *listRequest              // set by the grants of /_keys and PROPFIND
 	watched      *listing.Query            // set by the grant of /_watch
+	tokenName    string                    // set once the client's token is found
 	began        time.Time
 	body         body  // the request's body
 	status       int   // 0 until the response has started

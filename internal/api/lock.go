@@ -7,9 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -22,19 +25,25 @@ const (
 
 	// lockType tells a lock from every other value, however similar. Unlike a field of its own, a type survives a backup.
 	lockType = "application/vnd.estorajed.lock+json"
-	// lockParameter names the lock in a write of the state. It is not checked: the lock is another key.
+	// lockParameter names the lock's holder in a write of the state; see fence.go.
 	lockParameter = "ID"
 
 	maxLockBytes = 16 << 10
 	lockAttempts = 8 // each further attempt means that another client has changed the key meanwhile
 )
 
-// A heldLock is the state of a lock's key. Its zero value is a free lock.
+// A heldLock is the state of a lock's key. Without an ID, the lock is free.
 type heldLock struct {
-	id      string
-	holder  []byte // the JSON that LOCK has stored
-	version register.Stamp
+	lockInfo
+	holder  []byte         // the JSON that LOCK has stored
+	version register.Stamp // of a free lock: that of its tombstone, or zero
 }
+
+// A lockInfo is what the holder's JSON says. Only the ID is required.
+type lockInfo struct{ ID, Who, Operation string }
+
+// hasReadState reports whether the holder is a plan, apply or refresh. Those read the state once they have the lock.
+func (l lockInfo) hasReadState() bool { return strings.HasPrefix(l.Operation, "OperationType") }
 
 // lock answers LOCK. The lock never expires, whatever its prefix: Terraform would not notice, and would go on writing.
 func (x *exchange) lock() error {
@@ -42,19 +51,19 @@ func (x *exchange) lock() error {
 	if err != nil {
 		return err
 	}
-	id := lockID(holder)
+	id := lockInfoOf(holder).ID
 	if id == "" {
 		return badLockRequest(`LOCK needs JSON that names the holder, such as {"ID":"job-17"}`)
 	}
 	return x.changeLock(func(held heldLock) error {
-		if held.id != "" {
+		if held.ID != "" {
 			return held.requireID(id)
 		}
 		create := register.Change{
 			Kind: register.Data, Metadata: []register.Field{{Name: register.ContentType, Value: lockType}},
 			Condition: register.Condition{IfNoneMatch: register.Tags{Sent: true, Any: true}},
 		}
-		_, err := x.server.config.Keys.Write(x.ctx, x.key, create, bytes.NewReader(holder), int64(len(holder)))
+		_, err := x.write(create, bytes.NewReader(holder), int64(len(holder)))
 		return err
 	})
 }
@@ -69,16 +78,19 @@ func (x *exchange) unlock() error {
 	if err != nil {
 		return err
 	}
+	named := id != ""
 	return x.changeLock(func(held heldLock) error {
-		if held.id == "" {
+		if held.ID == "" {
 			return nil
 		}
-		if err := held.requireID(cmp.Or(id, held.id)); err != nil {
+		if err := held.requireID(cmp.Or(id, held.ID)); err != nil {
 			return err
 		}
-		id = held.id // a further attempt must not free the next holder's lock
-		same := register.Condition{IfMatch: register.Tags{Sent: true, Versions: []register.Stamp{held.version}}}
-		_, err := x.server.config.Keys.Write(x.ctx, x.key, register.Change{Kind: register.Tombstone, Condition: same}, nil, 0)
+		id = held.ID // a further attempt must not free the next holder's lock
+		_, err := x.write(register.Change{Kind: register.Tombstone, Condition: register.IfVersion(held.version)}, nil, 0)
+		if err == nil && (!named || lockInfoOf(body).Who != held.Who) { // Terraform itself repeats all that its LOCK said
+			x.server.config.Events.forcedUnlock(x.ctx, held.ID, held.Who, x.tokenName)
+		}
 		return err
 	})
 }
@@ -86,11 +98,14 @@ func (x *exchange) unlock() error {
 // changeLock reads the lock and calls change, until change has not lost a race. It then sends the response.
 func (x *exchange) changeLock(change func(heldLock) error) error {
 	for range lockAttempts {
-		held, err := x.readLock()
+		held, err := x.readLock(x.key)
+		if errors.Is(err, errNotALock) {
+			return x.refuseLock(err.Error())
+		}
 		if err == nil {
 			err = change(held)
 		}
-		if _, unknown := errors.AsType[*register.UnknownError](err); !unknown && errors.Is(err, register.ErrPrecondition) {
+		if isOvertaken(err) {
 			continue
 		}
 		if err == nil {
@@ -101,40 +116,60 @@ func (x *exchange) changeLock(change func(heldLock) error) error {
 	return register.ErrOverload
 }
 
-// readLock returns the lock's state, or an error if the key holds any other value.
-func (x *exchange) readLock() (heldLock, error) {
-	record, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
+var errNotALock = errors.New("this key holds a value that is not a lock: give lock_address and unlock_address a key of their own, such as STATE.lock")
+
+// readLock returns the lock's state, or errNotALock if the key holds any other value.
+func (x *exchange) readLock(k key.Key) (heldLock, error) {
+	record, value, err := x.server.config.Keys.Read(x.ctx, k, false)
 	if value != nil {
 		defer value.Close()
 	}
 	if err != nil || !record.Present() {
-		return heldLock{}, err
+		return heldLock{version: record.Version}, err
 	}
 	if record.MediaType() != lockType || record.Value.Length > maxLockBytes {
-		return heldLock{}, x.notALock()
+		return heldLock{}, errNotALock
 	}
 	holder, err := io.ReadAll(value)
 	if err != nil {
 		return heldLock{}, fmt.Errorf("read the lock: %w", err)
 	}
-	id := lockID(holder)
-	if id == "" {
-		return heldLock{}, x.notALock()
+	info := lockInfoOf(holder)
+	if info.ID == "" {
+		return heldLock{}, errNotALock
 	}
-	return heldLock{id: id, holder: holder, version: record.Version}, nil
+	return heldLock{info, holder, record.Version}, nil
 }
 
 // requireID returns a refusal with the holder's JSON, unless the holder has this ID.
 func (l heldLock) requireID(id string) error {
-	if l.id == id {
+	if l.ID == id {
 		return nil
 	}
 	return &refusal{status: http.StatusLocked, text: "the lock has another holder", body: l.holder}
 }
 
-// notALock repeats its text in the field ID, because Terraform shows nothing else of a refusal.
-func (x *exchange) notALock() error {
-	const text = "this key holds a value that is not a lock: give lock_address and unlock_address a key of their own, such as STATE.lock; nothing was changed"
+// mayBeLockRequest reports whether a write or delete has the headers that Terraform sends with a lock.
+func (x *exchange) mayBeLockRequest() bool {
+	r := x.request
+	return 0 < r.ContentLength && r.ContentLength <= maxLockBytes && len(r.Header["Content-Md5"]) > 0 && r.Header.Get("Content-Type") == "application/json"
+}
+
+// readUnlessLockRequest returns the body. It refuses the JSON with which Terraform locks and unlocks: as a plain write,
+// that would give the lock to every run.
+func (x *exchange) readUnlessLockRequest() ([]byte, error) {
+	body, err := x.readShortBody(maxLockBytes)
+	var fields map[string]string
+	if err == nil && json.Unmarshal(body, &fields) == nil &&
+		slices.Equal(slices.Sorted(maps.Keys(fields)), []string{"Created", "ID", "Info", "Operation", "Path", "Version", "Who"}) {
+		err = x.refuseLock(x.request.Method + " does not lock or unlock here: remove lock_method and unlock_method, so that Terraform sends LOCK and UNLOCK")
+	}
+	return body, err
+}
+
+// refuseLock repeats its text in the field ID, because Terraform shows nothing else of a refusal.
+func (x *exchange) refuseLock(text string) error {
+	text += "; nothing was changed"
 	body, _ := json.Marshal(struct { // strings can always be encoded
 		errorBody
 		ID string
@@ -161,13 +196,10 @@ func (x *exchange) readLockRequest(parameters ...string) (body []byte, err error
 	return x.readShortBody(min(maxLockBytes, x.server.config.MaxValueSize))
 }
 
-// lockID returns the field ID of a JSON object, or "" if there is none.
-func lockID(holder []byte) string {
-	var info struct{ ID string }
-	if json.Unmarshal(holder, &info) != nil {
-		return ""
-	}
-	return info.ID
+// lockInfoOf reads a holder's JSON. A field that is missing, or is no string, stays empty.
+func lockInfoOf(holder []byte) (info lockInfo) {
+	_ = json.Unmarshal(holder, &info)
+	return info
 }
 
 // unlockID returns the ID that an UNLOCK names: in the holder's JSON, alone in the body, or in the query. The result is
@@ -177,7 +209,7 @@ func unlockID(body []byte, inQuery []string) (string, error) {
 	switch text := strings.TrimSpace(string(body)); {
 	case len(body) == 0:
 	case strings.HasPrefix(text, "{") || strings.HasPrefix(text, "<"):
-		ids = append(ids, lockID(body))
+		ids = append(ids, lockInfoOf(body).ID)
 	default:
 		ids = append(ids, strings.Trim(text, `"`))
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"strconv"
@@ -60,7 +61,11 @@ func (x *exchange) patch() error {
 		if _, err := condition.checkWrite(current); err != nil {
 			return err
 		}
-		return x.acquireTransfer(current.Value.Length)
+		err := x.acquireTransfer(current.Value.Length)
+		if err == nil && x.conn.HungUp() {
+			return context.Canceled // see exchange.write
+		}
+		return err
 	})
 	if errors.Is(err, expiry.ErrAbsent) {
 		return refuse(http.StatusNotFound, "", "the key has no value: it has expired, was deleted or never existed; nothing was changed")

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -43,17 +45,39 @@ func (x *exchange) put() error {
 
 // store writes the body or, if the body is a form, the file in it.
 func (x *exchange) store(change register.Change) (register.Outcome, error) {
-	if !x.isForm() {
-		return x.server.config.Keys.Write(x.ctx, x.key, change, &x.body, x.request.ContentLength)
+	value, size := io.Reader(&x.body), x.request.ContentLength
+	switch {
+	case x.isForm():
+		f, err := x.openForm()
+		if err != nil {
+			return register.Outcome{}, err
+		}
+		if change.Metadata, err = metadataOf(http.Header(f.file.Header)); err != nil {
+			return register.Outcome{}, err
+		}
+		value, size = f, -1
+	case x.mayBeLockRequest():
+		body, err := x.readUnlessLockRequest()
+		if err != nil {
+			return register.Outcome{}, err
+		}
+		value = bytes.NewReader(body)
 	}
-	f, err := x.openForm()
-	if err != nil {
-		return register.Outcome{}, err
+	if x.request.URL.RawQuery != "" {
+		if id := x.request.URL.Query().Get(lockParameter); id != "" {
+			return x.writeFenced(id, change, value, size)
+		}
 	}
-	if change.Metadata, err = metadataOf(http.Header(f.file.Header)); err != nil {
-		return register.Outcome{}, err
+	return x.write(change, value, size)
+}
+
+// write changes the request's key, unless the client has hung up. That client may have repeated the request elsewhere,
+// and this copy would undo what has followed. A body that is still to be read makes the same check at its end.
+func (x *exchange) write(change register.Change, value io.Reader, size int64) (register.Outcome, error) {
+	if (value != &x.body || size == 0) && x.conn.HungUp() {
+		return register.Outcome{}, context.Canceled
 	}
-	return x.server.config.Keys.Write(x.ctx, x.key, change, f, -1)
+	return x.server.config.Keys.Write(x.ctx, x.key, change, value, size)
 }
 
 // precheck runs all checks that do not need the body. It also fills in the change's metadata and condition.
@@ -158,6 +182,11 @@ func (x *exchange) delete() error {
 	if err != nil {
 		return err
 	}
+	if x.mayBeLockRequest() {
+		if _, err := x.readUnlessLockRequest(); err != nil {
+			return err
+		}
+	}
 	if !condition.appliesToWrites() { // a condition is about one key
 		if err := x.checkNotAFolder(); err != nil {
 			return err
@@ -167,7 +196,7 @@ func (x *exchange) delete() error {
 	if change.Condition, err = x.precheckCondition(&condition); err != nil {
 		return err
 	}
-	if _, err := x.server.config.Keys.Write(x.ctx, x.key, change, nil, 0); err != nil {
+	if _, err := x.write(change, nil, 0); err != nil {
 		return err
 	}
 	x.WriteHeader(http.StatusNoContent)

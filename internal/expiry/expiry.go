@@ -147,7 +147,7 @@ func (e *Expirer) TimeLeft(rec *register.Record) (left time.Duration, ok bool) {
 // expire deletes one version of a key. Concurrent callers share the delete.
 func (e *Expirer) expire(ctx context.Context, k key.Key, version register.Stamp, expired *counter) error {
 	_, err, _ := e.deletes.Do(version.String()+"/"+string(k), func() (any, error) {
-		_, err := e.config.Keys.Write(ctx, k, register.Change{Kind: register.Tombstone, Condition: ifVersion(version)}, nil, 0)
+		_, err := e.config.Keys.Write(ctx, k, register.Change{Kind: register.Tombstone, Condition: register.IfVersion(version)}, nil, 0)
 		switch {
 		case err == nil:
 			expired.Add(1)
@@ -158,10 +158,6 @@ func (e *Expirer) expire(ctx context.Context, k key.Key, version register.Stamp,
 		return nil, err
 	})
 	return err
-}
-
-func ifVersion(version register.Stamp) register.Condition {
-	return register.Condition{IfMatch: register.Tags{Sent: true, Versions: []register.Stamp{version}}}
 }
 
 // sleep waits for d. It returns false if ctx ends first.

@@ -3,6 +3,7 @@ package observe
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/netip"
@@ -52,7 +53,7 @@ func (o *Observer) Requests() api.Events {
 		}
 		ro.spanNames = append(ro.spanNames, spanNames)
 	}
-	return api.Events{Started: ro.started, Finished: ro.finished, Rejected: ro.rejected, Failed: ro.failed, TLSHandshakeFailed: ro.tlsHandshakeFailed, Panicked: ro.panicked}
+	return api.Events{Started: ro.started, Finished: ro.finished, Rejected: ro.rejected, Failed: ro.failed, ForcedUnlock: ro.forcedUnlock, TLSHandshakeFailed: ro.tlsHandshakeFailed, Panicked: ro.panicked}
 }
 
 type requestObserver struct {
@@ -301,6 +302,12 @@ func (ro *requestObserver) failed(ctx context.Context, err error) {
 		return
 	}
 	ro.logger.Warn("http", "error", err)
+}
+
+func (ro *requestObserver) forcedUnlock(ctx context.Context, id, who, token string) {
+	r := requestOf(ctx).req
+	hash, _ := ro.keyHashOf(r, api.RouteKey)
+	ro.logger.Warn("a lock was forced open", logFields(ctx, "key_hash", hash, "lock_id", fmt.Sprintf("%.100q", id), "holder", fmt.Sprintf("%.100q", who), "token", token, "client", clientAddr(r))...)
 }
 
 func (ro *requestObserver) tlsHandshakeFailed(client net.Addr, err error) {

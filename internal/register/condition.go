@@ -28,6 +28,19 @@ func (c Condition) Holds(current *Record) bool {
 	return !c.IfNoneMatch.Sent || !c.IfNoneMatch.match(current)
 }
 
+// IfVersion returns the condition that the key has the value with this version.
+func IfVersion(version Stamp) Condition {
+	return Condition{IfMatch: Tags{Sent: true, Versions: []Stamp{version}}}
+}
+
+// Unchanged returns the condition that the key still has the value that a read has found, or still has none.
+func Unchanged(read *Record) Condition {
+	if read.Present() {
+		return IfVersion(read.Version)
+	}
+	return Condition{IfNoneMatch: Tags{Sent: true, Any: true}}
+}
+
 // A Change is what a client wants to do to a key: store a new value or delete the old one. The change is applied only
 // if Condition holds.
 type Change struct {

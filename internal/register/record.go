@@ -77,9 +77,12 @@ type Record struct {
 func (r *Record) Present() bool { return r.Kind == Data }
 
 // MediaType is the content type that came with the value, or "".
-func (r *Record) MediaType() string {
+func (r *Record) MediaType() string { return r.Field(ContentType) }
+
+// Field returns the value of a field of the metadata, or "".
+func (r *Record) Field(name string) string {
 	for _, f := range r.Metadata {
-		if f.Name == ContentType {
+		if f.Name == name {
 			return f.Value
 		}
 	}

@@ -25,3 +25,16 @@ func Info(c net.Conn) (state *SendState) {
 	})
 	return state
 }
+
+// HungUp reports whether the other side has closed or reset the connection, even if unread data precedes that.
+func HungUp(c net.Conn) (closed bool) {
+	control(c, func(fd int) {
+		fds := [...]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+		n, err := unix.Poll(fds[:], 0)
+		for err == unix.EINTR {
+			n, err = unix.Poll(fds[:], 0)
+		}
+		closed = n > 0
+	})
+	return closed
+}

@@ -4,6 +4,8 @@ import (
 	"io"
 	"net/http"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/socket"
 )
 
 // A Request is the handler's side of a Stream.
@@ -59,6 +61,9 @@ func (st *Stream) ReadBody(body io.Reader, p []byte) (int, error) {
 	}
 	return body.Read(p)
 }
+
+// HungUp reports whether the client has closed its connection. net/http would notice that only a moment later.
+func (st *Stream) HungUp() bool { return st.conn != nil && socket.HungUp(st.conn.Conn) }
 
 // Write writes to the response's body.
 func (st *Stream) Write(p []byte) (int, error) {

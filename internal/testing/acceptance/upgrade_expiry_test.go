@@ -12,7 +12,7 @@ import (
 // TestUpgradeRefusesTTLUntilAllNodesHaveIt also checks that an old node carries a deadline, and accepts its expiry.
 func TestUpgradeRefusesTTLUntilAllNodesHaveIt(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, released string) {
+	forEachReleaseWithoutLists(t, func(t *testing.T, released string) {
 		c := newTestCluster(t, 3)
 		c.Nodes[2].Binary = released
 		c.start(nil)

@@ -3,10 +3,8 @@
 package acceptance
 
 import (
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 )
 
@@ -14,7 +12,7 @@ import (
 func TestUpgradeFindsTheGuardsOfReleasedNodes(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
-		if help, _ := exec.CommandContext(t.Context(), released, "-help").CombinedOutput(); !strings.Contains(string(help), "token-file") {
+		if !hasFlag(t, released, "-token-file") {
 			return // the first release has no guards, and takes no new nodes
 		}
 		file := filepath.Join(t.TempDir(), "tokens.yaml")

@@ -10,7 +10,7 @@ import (
 // TestUpgradeListsOrNamesTheOldNodes upgrades a cluster that already has keys, and lists them at each stage.
 func TestUpgradeListsOrNamesTheOldNodes(t *testing.T) {
 	t.Parallel()
-	forEachRelease(t, func(t *testing.T, released string) {
+	forEachReleaseWithoutLists(t, func(t *testing.T, released string) {
 		c := newTestCluster(t, 3)
 		for _, d := range c.Nodes {
 			d.Binary = released

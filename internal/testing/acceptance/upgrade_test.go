@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -37,6 +38,20 @@ func forEachRelease(t *testing.T, fn func(t *testing.T, released string)) {
 	for _, released := range binaries {
 		t.Run(filepath.Base(released), func(t *testing.T) { fn(t, released) })
 	}
+}
+
+// forEachReleaseWithoutLists is forEachRelease for the releases that lack lists, expiry and waiting.
+func forEachReleaseWithoutLists(t *testing.T, fn func(t *testing.T, released string)) {
+	forEachRelease(t, func(t *testing.T, released string) {
+		if !hasFlag(t, released, "-expire") {
+			fn(t, released)
+		}
+	})
+}
+
+func hasFlag(t *testing.T, binary, flag string) bool {
+	help, _ := exec.CommandContext(t.Context(), binary, "-help").CombinedOutput()
+	return strings.Contains(string(help), flag)
 }
 
 // TestUpgradeNodeByNode upgrades three nodes from a released version to the current build, under load through the

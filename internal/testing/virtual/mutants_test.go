@@ -4,6 +4,7 @@ package virtual
 
 import (
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -27,6 +28,7 @@ const (
 	writeFile    = "coordinator/write.go"
 	readFile     = "coordinator/read.go"
 	putFile      = "replica/put.go"
+	fenceFile    = "api/fence.go"
 	stageFile    = "store/stage.go"
 )
 
@@ -66,14 +68,25 @@ var mutants = []mutant{
 	{"a writer that gives up waiting never releases the key's lock", oneChange("coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "")},
 }
 
+// fenceMutants are for TestFencing.
+var fenceMutants = []mutant{
+	{"a fenced save has no condition", oneChange(fenceFile, "	change.Condition = register.Unchanged(&state)\n", "")},
+	{"a save passes while the lock is free", oneChange(fenceFile, `held.ID == "" && len(writers) == 0 && (!state.Present() || !state.Version.Less(held.version))`, `held.ID == ""`)},
+	{"a run's save may undo its later one", oneChange(fenceFile, "return w.serial < writers[0].serial", "return false")},
+}
+
 // TestMutants checks that every mutant is caught.
 func TestMutants(t *testing.T) {
 	caughtRE := regexp.MustCompile(`after (\d+) seeds seed \d+ fails`)
 	violationRE := regexp.MustCompile(`BROKEN: (.*)`)
-	for _, m := range mutation.Select(t, mutants, func(m mutant) []mutation.Change { return m.changes }) {
+	for _, m := range mutation.Select(t, slices.Concat(mutants, fenceMutants), func(m mutant) []mutation.Change { return m.changes }) {
 		t.Run(m.name, func(t *testing.T) {
+			test := "^TestVirtual$"
+			if m.changes[0].File == fenceFile {
+				test = "^TestFencing$"
+			}
 			binary := mutation.Build(t, "testing/virtual", m.changes...)
-			out, failed := mutation.Run(t, "testing/virtual", binary, "^TestVirtual$", 5*time.Minute, "-base=1", "-seconds=200")
+			out, failed := mutation.Run(t, "testing/virtual", binary, test, 5*time.Minute, "-base=1", "-seconds=200")
 			match := caughtRE.FindString(out)
 			if !failed || match == "" {
 				t.Fatalf("not caught (failed: %v):\n%s", failed, out[max(0, len(out)-2000):])

@@ -71,11 +71,15 @@ func runSeed(t *testing.T, seed uint64, counts *Counts) {
 }
 
 func runProfile(t *testing.T, seed uint64, p profile, counts *Counts) {
+	runWorld(t, seed, p, counts, (*world).run)
+}
+
+func runWorld(t *testing.T, seed uint64, p profile, counts *Counts, run func(*world)) {
 	var w *world
 	began := time.Now()
 	synctest.Test(t, func(*testing.T) {
 		w = newWorld(seed, p, counts)
-		w.run()
+		run(w)
 	})
 	took := time.Since(began)
 	if err := history.Check(w.history, checkTimeout); err != nil {

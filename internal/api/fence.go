@@ -1,0 +1,171 @@
+package api
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// A write with ?ID= saves a Terraform state, and the lock at KEY.lock fences it. The write reads the state, then the
+// lock, and is conditional on the version that it has read. The lock was held after that read. So any save of a later
+// holder changes the version first, however late this write is applied.
+//
+// The state's metadata names its latest writers. That tells a state whose lock is free from one whose lock lives
+// elsewhere. It also exposes a save that arrives behind a late copy of its own LOCK.
+const (
+	lockSuffix   = ".lock"
+	writersField = "lock-holders" // "ID-HASH SERIAL" for each writer, newest first, separated by commas
+	writersMax   = 32
+	noSerial     = -1
+)
+
+// A writer is a holder of the lock that has saved the state.
+type writer struct {
+	id     string // a hash, because an ID may be longer than a field of metadata
+	serial int64  // of its latest save
+}
+
+// writeFenced stores the value unless the run with this ID has lost its lock.
+func (x *exchange) writeFenced(id string, change register.Change, value io.Reader, size int64) (register.Outcome, error) {
+	head, err := io.ReadAll(io.LimitReader(value, register.InlineMax+1))
+	if err != nil {
+		return register.Outcome{}, err
+	}
+	for range lockAttempts {
+		fenced, err := x.fence(id, serialOf(head), change)
+		if err != nil {
+			return register.Outcome{}, err
+		}
+		outcome, err := x.write(fenced, io.MultiReader(bytes.NewReader(head), value), size)
+		if !isOvertaken(err) {
+			return outcome, err
+		}
+		if len(head) > register.InlineMax { // the rest of the body is used up
+			break
+		}
+	}
+	return register.Outcome{}, errOvertaken
+}
+
+// fence returns the change with the condition and the metadata that the lock demands, or a refusal.
+func (x *exchange) fence(id string, serial int64, change register.Change) (register.Change, error) {
+	state, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
+	if value != nil {
+		value.Close()
+	}
+	if err != nil {
+		return change, err
+	}
+	if !change.Condition.Holds(&state) {
+		return change, register.ErrPrecondition
+	}
+	change.Condition = register.Unchanged(&state)
+	lockKey := x.key + lockSuffix
+	if len(lockKey) > key.Max {
+		return change, nil
+	}
+	held, err := x.readLock(lockKey)
+	if err != nil && !errors.Is(err, errNotALock) {
+		return change, err
+	}
+	writers := writersOf(&state)
+	switch {
+	case held.ID == "" && len(writers) == 0 && (!state.Present() || !state.Version.Less(held.version)):
+		return change, nil // the lock lives elsewhere: nobody has used it here since the last save
+	case held.ID == "":
+		return change, x.refuseSave("its lock KEY.lock is free, so this run has ended or its lock was forced open. If the lock has moved to another address, write the state once without ?ID=")
+	case held.ID != id && readKeyNamed(x, lockKey) != nil:
+		return change, x.refuseSave("another run holds its lock")
+	case held.ID != id:
+		return change, x.refuseSave(fmt.Sprintf("another run holds its lock: ID %.100q of %.100q", held.ID, held.Who))
+	}
+	me := writer{fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), serial}
+	if me.isLate(writers, held.hasReadState()) {
+		return change, x.refuseSave(fmt.Sprintf("the serial %d is outdated, because a later save is stored", serial))
+	}
+	change.Metadata = append(slices.Clone(change.Metadata), me.before(writers))
+	return change, nil
+}
+
+// isLate reports whether a later save has followed this one. A new holder may lower the serial, as 'terraform state
+// push -force' does, unless it builds on the stored state.
+func (w writer) isLate(writers []writer, buildsOnState bool) bool {
+	if w.serial == noSerial || len(writers) == 0 {
+		return false
+	}
+	switch i := slices.IndexFunc(writers, func(other writer) bool { return other.id == w.id }); {
+	case i == 0:
+		return w.serial < writers[0].serial
+	case i > 0 && w.serial <= writers[i].serial:
+		return true
+	}
+	return buildsOnState && w.serial <= writers[0].serial
+}
+
+// before returns the field that names w as the latest writer.
+func (w writer) before(writers []writer) register.Field {
+	entries := []string{fmt.Sprint(w.id, " ", w.serial)}
+	for _, other := range writers {
+		if other.id != w.id && len(entries) < writersMax {
+			entries = append(entries, fmt.Sprint(other.id, " ", other.serial))
+		}
+	}
+	return register.Field{Name: writersField, Value: strings.Join(entries, ",")}
+}
+
+func writersOf(state *register.Record) (writers []writer) {
+	for entry := range strings.SplitSeq(state.Field(writersField), ",") {
+		var w writer
+		if _, err := fmt.Sscan(entry, &w.id, &w.serial); err == nil {
+			writers = append(writers, w)
+		}
+	}
+	return writers
+}
+
+// serialOf returns the field serial from the beginning of a JSON object, or noSerial.
+func serialOf(head []byte) int64 {
+	d := json.NewDecoder(bytes.NewReader(head))
+	if open, _ := d.Token(); open != json.Delim('{') {
+		return noSerial
+	}
+	for d.More() {
+		var value json.RawMessage
+		name, _ := d.Token() // an error shows again in Decode
+		if d.Decode(&value) != nil {
+			break
+		}
+		if serial := int64(noSerial); name == "serial" && d.InputOffset() < int64(len(head)) && json.Unmarshal(value, &serial) == nil {
+			return max(serial, noSerial)
+		}
+	}
+	return noSerial
+}
+
+// refuseSave also tells the log, because Terraform shows only the status. The log does not name the holder.
+func (x *exchange) refuseSave(why string) error {
+	cause, _, _ := strings.Cut(why, ": ")
+	x.server.config.Events.failed(x.ctx, errors.New("a state was not saved: "+cause))
+	return refuse(http.StatusConflict, ReasonBadRequest, "the state was not saved: %s; nothing was changed", why)
+}
+
+// errOvertaken has a status after which Terraform tries again.
+var errOvertaken = &refusal{
+	status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
+	text: "other writes changed the key while this one was under way; nothing was changed; try again in 1s",
+}
+
+// isOvertaken reports whether a conditional write has certainly failed because the key has changed.
+func isOvertaken(err error) bool {
+	_, unknown := errors.AsType[*register.UnknownError](err)
+	return !unknown && errors.Is(err, register.ErrPrecondition)
+}

@@ -1,0 +1,183 @@
+package virtual
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/anishathalye/porcupine"
+
+	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/history"
+)
+
+// TestFencing races Terraform's runs through the HTTP API. They force each other's locks open, and abandon saves that
+// arrive later. The state must stay linearizable, and never go back to an earlier holder or an earlier save.
+func TestFencing(t *testing.T) {
+	counts, began := NewCounts(), time.Now()
+	seed := cmp.Or(*seedFlag, *baseFlag, uint64(began.UnixNano())%1_000_000_000_000)
+	for seeds := 1; ; seeds, seed = seeds+1, seed+1 {
+		p := leaseProfile(seed)
+		p.maxTTL, p.maxSkew, p.initialSkew, p.clients = 0, time.Second, 0, 3
+		if runWorld(t, seed, p, counts, raceRuns); t.Failed() {
+			t.Fatalf("after %d seeds seed %d fails; you can probably reproduce it with -run TestFencing -seed %d", seeds, seed, seed)
+		}
+		raced := counts.Get("saves: 200") > 0 && counts.Get("saves: 409") > 0 && counts.Get("saves abandoned") > 0
+		if *seedFlag != 0 || raced && time.Since(began) > time.Duration(*secondsFlag)*time.Second/4 {
+			t.Logf("%d seeds: %v", seeds, counts)
+			return
+		}
+		if !raced && seeds == 100 {
+			t.Fatalf("saves do not both win and lose: %v", counts)
+		}
+	}
+}
+
+// A savedState says which save it is. Saves are ordered by the version of their run's lock, and then by serial.
+type savedState struct {
+	Serial  int `json:"serial"`
+	Lock    register.Stamp
+	Attempt uint64
+}
+
+func (s savedState) less(other savedState) bool {
+	return s.Lock.Less(other.Lock) || s.Lock == other.Lock && s.Serial < other.Serial
+}
+
+// A race is what the runs share.
+type race struct {
+	*world
+	attempts sync.WaitGroup
+	newestMu sync.Mutex
+	newest   map[string]savedState // by key: the latest state that a client knows to be stored
+}
+
+func raceRuns(w *world) {
+	w.runScenario(func() {
+		r := &race{world: w, newest: map[string]savedState{}}
+		r.attempts.Go(w.injectFaults)
+		for i := range w.profile.clients + 1 {
+			rng := newRNG(w.seed, 4, uint64(i))
+			r.attempts.Go(func() {
+				for time.Since(w.began) < w.profile.loadDuration {
+					w.sleep(rng.duration(w.profile.thinkTime))
+					if k := "state." + string(w.keyAt(0)); i == 0 {
+						r.read(rng, k)
+					} else {
+						r.run(rng, k)
+					}
+				}
+			})
+		}
+		r.attempts.Wait()
+	})
+}
+
+func (r *race) run(rng *rng, k string) {
+	id := fmt.Sprint(r.tick())
+	holder := `{"ID":"` + id + `"}`
+	if r.request(rng, "LOCK", k+".lock", holder).Code != http.StatusOK {
+		if rng.chance(150) {
+			r.request(rng, "UNLOCK", k+".lock", "")
+		}
+		return
+	}
+	lock := r.request(rng, http.MethodGet, k+".lock", "")
+	if lock.Body.String() != holder {
+		return
+	}
+	version, _ := register.ParseStamp(strings.Trim(lock.Header()["ETag"][0], `"`))
+	for serial := range 1 + rng.intN(4) {
+		done, delay := make(chan struct{}), rng.duration(pick(rng, 0, 0, 60*ms, time.Second))
+		r.attempts.Go(func() {
+			defer close(done)
+			r.sleep(delay)
+			r.save(rng, k, id, savedState{serial, version, uint64(r.tick())})
+		})
+		select {
+		case <-done:
+		case <-time.After(pick(rng, 30*ms, 300*ms)):
+			r.counts.inc("saves abandoned")
+		}
+	}
+	r.request(rng, "UNLOCK", k+".lock", holder)
+}
+
+func (r *race) save(rng *rng, k, id string, s savedState) {
+	body, _ := json.Marshal(s)
+	op := porcupine.Operation{Call: r.tick()}
+	known := r.observe(k, savedState{})
+	status := r.request(rng, http.MethodPost, k+"?ID="+id, string(body)+strings.Repeat(" ", pick(rng, 0, 0, 0, register.InlineMax))).Code
+	r.counts.inc(fmt.Sprint("saves: ", status))
+	put := history.Operation{Key: k, Kind: history.Put, Value: s.Attempt}
+	switch status {
+	case http.StatusOK, http.StatusCreated:
+		put.Result, op.Return = history.Done, r.tick()
+		r.requireNotBefore(k, s, known)
+	case http.StatusGatewayTimeout, http.StatusInternalServerError:
+		r.unknownOutcomes[0].Add(1)
+		op.Return = math.MaxInt64
+	default:
+		return // a read of this save now fails the check
+	}
+	op.Input = put
+	r.recordOp(op)
+}
+
+func (r *race) read(rng *rng, k string) {
+	began, known := r.tick(), r.observe(k, savedState{})
+	var s savedState
+	if got := r.request(rng, http.MethodGet, k, ""); got.Code == http.StatusOK && json.Unmarshal(got.Body.Bytes(), &s) == nil {
+		r.requireNotBefore(k, s, known)
+		r.recordOp(porcupine.Operation{Input: history.Operation{Key: k, Kind: history.Get, Result: history.Done, Got: s.Attempt}, Call: began, Return: r.tick()})
+	}
+}
+
+func (r *race) requireNotBefore(k string, s, known savedState) {
+	if r.observe(k, s); s.less(known) {
+		r.fail("%s went back from %+v to %+v", k, known, s)
+	}
+}
+
+// observe notes a stored state, and returns the newest one.
+func (r *race) observe(k string, s savedState) savedState {
+	r.newestMu.Lock()
+	defer r.newestMu.Unlock()
+	if r.newest[k].less(s) {
+		r.newest[k] = s
+	}
+	return r.newest[k]
+}
+
+// request sends a request to any node. If the node dies meanwhile, the status is 504.
+func (r *race) request(rng *rng, method, path, body string) *httptest.ResponseRecorder {
+	n, got := pick(rng, r.machines...).incarnation.Load(), httptest.NewRecorder()
+	if n == nil {
+		got.Code = http.StatusBadGateway
+		return got
+	}
+	_, answered, err := send(n, func() (_ register.Outcome, err error) {
+		defer func() {
+			if cause := recover(); cause != nil { // the server cuts a response off
+				err = fmt.Errorf("%v", cause)
+			}
+		}()
+		server, err := api.New(api.Config{Keys: n.expirer, MaxValueSize: 1 << 20})
+		if err == nil {
+			server.ServeHTTP(got, httptest.NewRequest(method, "/"+path, strings.NewReader(body)))
+		}
+		return register.Outcome{}, err
+	})
+	if !answered || err != nil {
+		return &httptest.ResponseRecorder{Code: http.StatusGatewayTimeout}
+	}
+	return got
+}
