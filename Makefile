@@ -246,7 +246,7 @@ chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root a
 	@exec bin/chaos -seconds=$(SECONDS) $(if $(SEED),-seed=$(SEED)) $(if $(PART),-part=$(PART)) $(ARGS)
 
 mutants: ## deliberate bugs, each of which a simulation, or a script, must catch; PART=3/7 runs every seventh, starting with the third
-	go test -tags mutants ./internal/testing/simulation ./internal/archive ./internal/expiry ./internal/listing ./internal/watch ./internal/store ./internal/testing/virtual -run '^TestMutants$$' -count=1 -timeout 40m -v $(if $(PART),-args -part=$(PART))
+	go test -tags mutants ./internal/testing/simulation ./internal/archive ./internal/expiry ./internal/listing ./internal/quota ./internal/watch ./internal/store ./internal/testing/virtual -run '^TestMutants$$' -count=1 -timeout 40m -v $(if $(PART),-args -part=$(PART))
 
 fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting with the second, FUZZ=internal/key those of a folder
 	@tests=$$(grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' $(FUZZ) | sort | awk -F '/[^/]*:func ' -v part='$(or $(PART),1/1)' ' \

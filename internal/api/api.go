@@ -40,9 +40,9 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
-	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -77,8 +77,8 @@ type Config struct {
 	TimeLeft func(*register.Record) (left time.Duration, ok bool)
 	// OnServed is called when a GET or HEAD has found a value, but not for a read that a write makes. It may be nil.
 	OnServed func(key.Key, *register.Record)
-	// Expire returns the lifetimes of writes without ?ttl. Its result may change at any time. It may be nil.
-	Expire func() expiry.Rules
+	// Ledger has the rules for prefixes, which may change at any time, and admits writes by their quotas. It may be nil.
+	Ledger *quota.Ledger
 	// Outdated returns the names of the members whose release lacks expiry and waiting. It may be nil.
 	Outdated func() []string
 
@@ -114,9 +114,9 @@ type Config struct {
 	Members func() []apitypes.Node                         // like Nodes, but with those that are down; required if Nodes is set
 	Locate  func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
 	Copies  func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
-	Status  func() any                                     // for /_cluster_status: encoded as JSON
-	// Overview implements /_overview. Its result may be shared, and is not modified.
-	Overview func() *apitypes.Overview
+	// Status and Overview implement /_cluster_status and /_overview. They name only prefixes that the client may read.
+	Status   func(mayRead func(prefix string) bool) any
+	Overview func(mayRead func(prefix string) bool) *apitypes.Overview
 	// RecentRequests implements /_requests.
 	RecentRequests func() apitypes.RecentRequests
 	// List implements /_keys; see listing.Lister.List.

@@ -43,10 +43,10 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 	c.Members = c.Nodes
 	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
 	c.List, c.Watcher = listPages(), stoppedWatcher{}
-	c.Overview = func() *apitypes.Overview { return &apitypes.Overview{} }
+	c.Overview = func(func(string) bool) *apitypes.Overview { return &apitypes.Overview{} }
 	c.RecentRequests = func() apitypes.RecentRequests { return apitypes.RecentRequests{} }
 	c.Commands = http.NotFoundHandler()
-	c.Status = func() any { return 1 }
+	c.Status = func(func(string) bool) any { return 1 }
 	c.Remove = func(context.Context, string) (string, error) { return "it begins", nil }
 	return c, bearer
 }

@@ -43,7 +43,7 @@ func (x *exchange) metrics() error {
 }
 
 func (x *exchange) clusterStatus() error {
-	x.sendJSON(http.StatusOK, x.server.config.Status())
+	x.sendJSON(http.StatusOK, x.server.config.Status(x.mayRead))
 	return nil
 }
 

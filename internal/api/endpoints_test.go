@@ -34,7 +34,7 @@ func TestEndpointsAnswer(t *testing.T) {
 		located = k
 		return apitypes.Placement{Partition: 311, Epoch: 4, Replicas: nodes[1:]}, nil
 	}
-	c.Status = func() any { return map[string]any{"members": nodes[:1]} }
+	c.Status = func(func(string) bool) any { return map[string]any{"members": nodes[:1]} }
 	s := newTestServer(t, c)
 	addr := startServer(t, c)
 
@@ -98,7 +98,7 @@ func TestEndpointsAnswer(t *testing.T) {
 func TestUnencodableStatusIsLogged(t *testing.T) {
 	events := newEventRecorder()
 	c := testConfig(&memKeys{}, events)
-	c.Status = func() any { return func() {} }
+	c.Status = func(func(string) bool) any { return func() {} }
 	callHandler(newTestServer(t, c), "GET", "/_cluster_status", nil, nil)
 	if _, ok := errors.AsType[*json.UnsupportedTypeError](events.failed[0]); !ok {
 		t.Errorf("reported failures: %v, want an UnsupportedTypeError", events.failed)

@@ -76,13 +76,14 @@ const (
 	ReasonNotReady     = "not_ready"
 	ReasonUnauthorized = "unauthorized" // the token is missing or unknown
 	ReasonForbidden    = "forbidden"    // the token does not allow the request
+	ReasonQuota        = "quota"        // the key's prefix has no room
 )
 
 // Reasons returns all reasons.
 func Reasons() []string {
 	return []string{
 		ReasonBadKey, ReasonBadRequest, ReasonMalformed, ReasonMethod, ReasonTooLarge, ReasonSlow,
-		ReasonOverload, ReasonFull, ReasonFailed, ReasonDraining, ReasonNotReady, ReasonUnauthorized, ReasonForbidden,
+		ReasonOverload, ReasonFull, ReasonFailed, ReasonDraining, ReasonNotReady, ReasonUnauthorized, ReasonQuota, ReasonForbidden,
 	}
 }
 

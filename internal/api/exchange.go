@@ -91,6 +91,7 @@ func (x *exchange) finish() {
 	if x.listing != nil && summary.Method == http.MethodGet {
 		summary.ListFormat, summary.Listed = x.listing.format, x.listing.listed
 	}
+	x.countForPrefix(summary.Status)
 	x.server.config.Events.finished(x.ctx, summary)
 	if cause != nil {
 		panic(cause)

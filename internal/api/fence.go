@@ -45,7 +45,11 @@ func (x *exchange) writeFenced(id string, change register.Change, value io.Reade
 		if err != nil {
 			return register.Outcome{}, err
 		}
-		outcome, err := x.write(fenced, io.MultiReader(bytes.NewReader(head), value), size)
+		write := x.writeWithinQuota
+		if len(fenced.Metadata) > len(change.Metadata) { // the lock's holder: a refusal would lose track of what it has built
+			write = x.write
+		}
+		outcome, err := write(fenced, io.MultiReader(bytes.NewReader(head), value), size)
 		if !isOvertaken(err) {
 			return outcome, err
 		}

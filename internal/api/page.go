@@ -63,7 +63,7 @@ func escapePrefixes(prefixes security.Prefixes) []string {
 }
 
 func (x *exchange) overview() error {
-	x.sendReport(x.server.config.Overview())
+	x.sendReport(x.server.config.Overview(x.mayRead))
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/watch"
 )
@@ -70,6 +71,9 @@ func responseFor(err error) errorResponse {
 	}
 	if b, ok := errors.AsType[*bodyError](err); ok {
 		return responseForBodyError(b.cause)
+	}
+	if exceeded, ok := errors.AsType[*quota.ExceededError](err); ok {
+		return errorResponse{status: http.StatusRequestEntityTooLarge, reason: ReasonQuota, text: exceeded.Error() + "; nothing was stored"}
 	}
 	if g, ok := errors.AsType[*clientGoneError](err); ok {
 		if stall, ok := errors.AsType[*httpconn.StallError](g); ok {

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 const ttlParameter = "ttl"
@@ -25,11 +26,12 @@ func (x *exchange) lifetime() (l register.Lifetime, found bool, err error) {
 	feature := "?ttl"
 	if found = values != nil; found {
 		text := strings.Join(values, ",")
-		if l.TTL, err = expiry.ParseTTL(text); err != nil {
+		if l.TTL, err = rules.ParseTTL(text); err != nil {
 			return l, found, refuse(http.StatusBadRequest, ReasonBadRequest, "ttl=%.64q is not valid: %v; nothing was changed", text, err)
 		}
-	} else if rules := x.server.config.Expire; rules != nil {
-		l, found = rules().For(x.key)
+	} else if ledger := x.server.config.Ledger; ledger != nil {
+		rule, covered := ledger.Rules().Expire.For(x.key)
+		l, found = rule.Value, covered
 		feature = "-expire, which covers this key,"
 	}
 	if l.TTL != 0 {

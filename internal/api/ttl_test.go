@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // ttlEpoch is the time at which memKeys begins each TTL.
@@ -16,12 +17,13 @@ var ttlEpoch = time.Unix(1_800_000_000, 0)
 
 // ttlConfig returns a server at which ten seconds of each TTL have passed.
 func ttlConfig(t *testing.T, keys *memKeys) Config {
-	rules, err := expiry.ParseRules("cache/=1h")
+	expire, err := rules.ParseExpire("cache/=1h")
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := testConfig(keys, newEventRecorder())
-	c.Expire = func() expiry.Rules { return rules }
+	c.Ledger = quota.New(quota.Config{})
+	c.Ledger.SetRules(&rules.Table{Expire: expire})
 	c.TimeLeft = func(r *register.Record) (time.Duration, bool) {
 		if r.Deadline() == 0 {
 			return 0, false

@@ -68,7 +68,7 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 			return x.writeFenced(id, change, value, size)
 		}
 	}
-	return x.write(change, value, size)
+	return x.writeWithinQuota(change, value, size)
 }
 
 // write changes the request's key, unless the client has hung up. That client may have repeated the request elsewhere,

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // deletePrefix deletes the keys that begin with a prefix, after it has said how many they are.
@@ -28,7 +30,7 @@ func deletePrefix(ctx context.Context, in *invocation) error {
 	err = j.run(ctx, in, func(ctx context.Context) error {
 		j.meter.mute(true)
 		return j.Delete(ctx, func(keys, bytes int64) error {
-			if err := confirmDelete(ctx, in, fmt.Sprintf("%s (%s) %s", countOf(keys, "key"), formatBytes(bytes), which)); err != nil {
+			if err := confirmDelete(ctx, in, fmt.Sprintf("%s (%s) %s", countOf(keys, "key"), rules.FormatBytes(bytes), which)); err != nil {
 				return err
 			}
 			confirmed = true

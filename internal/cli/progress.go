@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 const (
@@ -67,7 +68,7 @@ func (m *meter) draw(now time.Time) {
 func (m *meter) line(now time.Time) string {
 	p, seconds := m.progress, now.Sub(m.began).Seconds()
 	keys, bytes := p.Keys.Load()+p.Skipped.Load(), p.Bytes.Load()
-	text := fmt.Sprintf("%s, %s; %.0f keys/s, %s/s", countOf(keys, "key"), formatBytes(bytes), float64(keys)/seconds, formatBytes(int64(float64(bytes)/seconds)))
+	text := fmt.Sprintf("%s, %s; %.0f keys/s, %s/s", countOf(keys, "key"), rules.FormatBytes(bytes), float64(keys)/seconds, rules.FormatBytes(int64(float64(bytes)/seconds)))
 	total := p.Total.Load()
 	done := min(p.Done.Load(), total)
 	if total != m.total {
@@ -114,5 +115,5 @@ func (m *meter) erase() {
 
 // totals returns what the job has done, such as "3 keys (1.5 KiB) in 2.1s".
 func (m *meter) totals() string {
-	return fmt.Sprintf("%s (%s) in %v", countOf(m.progress.Keys.Load(), "key"), formatBytes(m.progress.Bytes.Load()), time.Since(m.began).Round(10*time.Millisecond))
+	return fmt.Sprintf("%s (%s) in %v", countOf(m.progress.Keys.Load(), "key"), rules.FormatBytes(m.progress.Bytes.Load()), time.Since(m.began).Round(10*time.Millisecond))
 }

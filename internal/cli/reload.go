@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // A reloader handles SIGHUP: it reads the configuration again, and the node applies the settings that can change while
@@ -24,7 +24,7 @@ type reloader struct {
 	logger         hclog.Logger
 	setTraceSample func(rate float64)
 	setRepairRate  func(bytesPerSecond int64)
-	setExpire      func(expiry.Rules)
+	setRules       func(rules.Table)
 	sighup         chan os.Signal
 	attached       bool // the node started with a terminal, and stops when that terminal is closed
 }
@@ -74,7 +74,7 @@ func hasTerminal() bool {
 }
 
 // reloadable lists the settings that can be changed without a restart.
-var reloadable = []string{"log-level", "debug", "trace-sample", "repair-rate", "expire"}
+var reloadable = append([]string{"log-level", "debug", "trace-sample", "repair-rate"}, config.RuleFlags...)
 
 func (r *reloader) reload() {
 	c, err := r.readConfig()
@@ -102,5 +102,5 @@ func (r *reloader) reload() {
 	r.logger.SetLevel(level)
 	r.setTraceSample(c.TraceSample)
 	r.setRepairRate(c.RepairRate)
-	r.setExpire(c.Expire)
+	r.setRules(c.Rules)
 }

@@ -99,7 +99,7 @@ func serve(ctx context.Context, in *invocation) (err error) {
 		}
 	}
 	logger.Info("starting", "name", c.Name, "address", n.Address(), "data", c.DataPath, "version", build.Version)
-	reloads.logger, reloads.setTraceSample, reloads.setRepairRate, reloads.setExpire = logger, n.SetTraceSample, n.SetRepairRate, n.SetExpire
+	reloads.logger, reloads.setTraceSample, reloads.setRepairRate, reloads.setRules = logger, n.SetTraceSample, n.SetRepairRate, n.SetRules
 	go reloads.run(ctx, stop)
 	if tokens != nil && tokens.Count() == 0 {
 		logger.Warn("the token file has no tokens, so no client can use this node: make one with 'estorajed token'", "file", c.TokenFile)
@@ -151,7 +151,7 @@ func nodeConfig(c config.Config, b Build) node.Config {
 		EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort, CheckDatabase: checkDatabase,
 		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, ReplaceAfter: c.ReplaceAfter,
 		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
-		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Expire: c.Expire,
+		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
 		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
 		Version: b.Version, Revision: b.Revision,
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/overview"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // writeOverview prints the overview for people: the verdict, a table of the nodes, etcd and the ring, and the moves.
@@ -24,7 +25,33 @@ func writeOverview(w io.Writer, o *overview.Cluster) error {
 		return err
 	}
 	fmt.Fprintf(w, "\n%s\n%s\n", printable(o.EtcdSummary()), o.RingSummary())
-	return writeMoves(w, o)
+	return cmp.Or(writePrefixes(w, o.Prefixes), writeMoves(w, o))
+}
+
+// writePrefixes prints the table of the rules, with what each prefix uses.
+func writePrefixes(w io.Writer, prefixes []apitypes.Prefix) error {
+	if len(prefixes) == 0 {
+		return nil
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "\nPREFIX\tKEYS\tSIZE\tQUOTA\tHITS")
+	for _, p := range prefixes {
+		size, quota, hits := "-\t-", "-", "-"
+		if p.Counted {
+			size = fmt.Sprintf("%d\t%s", p.Keys, rules.FormatBytes(p.Bytes))
+		}
+		if p.Quota != 0 {
+			quota = fmt.Sprintf("%.0f %% of %s", 100*float64(p.QuotaUsed)/float64(p.Quota), rules.FormatBytes(p.Quota))
+		}
+		if p.Evict {
+			quota += ", evicts"
+		}
+		if reads := p.Hits + p.Misses; reads > 0 {
+			hits = fmt.Sprintf("%.0f %%", 100*float64(p.Hits)/float64(reads))
+		}
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", printable(cmp.Or(p.Path, "(other keys)")), size, quota, hits)
+	}
+	return table.Flush()
 }
 
 // writeNodes prints the table of the nodes. It has columns for zones and weights only if some node sets them.
@@ -58,7 +85,7 @@ func selfReportCells(r overview.Member) string {
 	if r.Storage.SizeBytes > 0 {
 		free = 100 * float64(r.Storage.FreeBytes) / float64(r.Storage.SizeBytes)
 	}
-	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f", r.Expected, r.Storage.Keys, formatBytes(r.Storage.Bytes), free, r.Rate)
+	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f", r.Expected, r.Storage.Keys, rules.FormatBytes(r.Storage.Bytes), free, r.Rate)
 }
 
 func repairCell(r overview.Member) string {
@@ -130,15 +157,4 @@ func countOf[N int | int64](n N, noun string) string {
 
 func roundSeconds(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Second)
-}
-
-// formatBytes formats a size in human-readable form.
-func formatBytes(n int64) string {
-	size, unit := float64(n), 0
-	for units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}; ; unit++ {
-		if size < 1024 || unit == len(units)-1 {
-			return strings.TrimSuffix(fmt.Sprintf("%.1f", size), ".0") + " " + units[unit]
-		}
-		size /= 1024
-	}
 }

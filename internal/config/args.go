@@ -24,7 +24,7 @@ type Args struct {
 //
 // A flag is written -flag value or -flag=value, with one or two dashes, before or after the words. All that follows
 // "--" is a word. A boolean setting needs no value, but consumes the next argument if that is "true" or "false". If a
-// setting is given twice, the last value wins; those of -expire add up.
+// setting is given twice, the last value wins; those of a list, such as -expire, add up.
 //
 // SplitArgs reads on after a mistake, so that the result shows a -help behind it. The error names the first mistake.
 func SplitArgs(args []string, own []Flag) (a Args, firstErr error) {

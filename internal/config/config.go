@@ -11,7 +11,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // A Config holds the parsed and validated settings from the command line, the environment and the configuration file.
@@ -34,7 +34,7 @@ type Config struct {
 	OpenMetrics  bool
 	AllowOrigins []string
 	MaxValueSize int64 // bytes
-	Expire       expiry.Rules
+	Rules        rules.Table
 	Partitions   int // a power of two
 
 	LogLevel     string // an hclog level in lower case
@@ -176,6 +176,9 @@ func (c *Config) derive() {
 func (c Config) check() error {
 	if err := c.checkPorts(); err != nil {
 		return err
+	}
+	if err := c.Rules.Check(); err != nil {
+		return c.Setting("quota").WrapError(err)
 	}
 	return c.checkAdd()
 }

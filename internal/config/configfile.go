@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/textfile"
 )
 
@@ -148,7 +149,7 @@ func ReadFile(path string) ([]byte, error) {
 		return nil, errors.Unwrap(err)
 	}
 	if len(text) > limit {
-		return nil, fmt.Errorf("longer than %s", formatExactSize(limit))
+		return nil, fmt.Errorf("longer than %s", rules.FormatSize(limit))
 	}
 	return text, nil
 }

@@ -14,10 +14,10 @@ func TestExpireTakesSeveralRulesFromEachSource(t *testing.T) {
 		{environ: []string{"ESTORAJED_EXPIRE=a/=1h,renew,b/=2h"}},
 	} {
 		c, err := parse(tc.args, tc.environ, files.read)
-		a, _ := c.Expire.For("a/k")
-		b, _ := c.Expire.For("b/k")
-		if err != nil || a.TTL != time.Hour || !a.Renew || b.TTL != 2*time.Hour || b.Renew {
-			t.Errorf("%q: %+v, %v", tc, c.Expire, err)
+		a, _ := c.Rules.Expire.For("a/k")
+		b, _ := c.Rules.Expire.For("b/k")
+		if err != nil || a.Value.TTL != time.Hour || !a.Value.Renew || b.Value.TTL != 2*time.Hour || b.Value.Renew {
+			t.Errorf("%q: %+v, %v", tc, c.Rules.Expire, err)
 		}
 	}
 }

@@ -1,10 +1,12 @@
 package config
 
 import (
+	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/security"
 )
 
@@ -29,13 +31,13 @@ type FlagGroup struct {
 
 const FileFlag = "config"
 
-const (
-	expireFlag      = "expire"
-	allowOriginFlag = "allow-origin"
-)
+const allowOriginFlag = "allow-origin"
+
+// RuleFlags are the settings that make up Config.Rules.
+var RuleFlags = []string{"expire", "quota", "public"}
 
 // takesList reports whether a setting takes a list. Its items are joined with spaces.
-func takesList(name string) bool { return name == expireFlag || name == allowOriginFlag }
+func takesList(name string) bool { return slices.Contains(RuleFlags, name) || name == allowOriginFlag }
 
 // The values of -tls.
 const (
@@ -136,12 +138,7 @@ func FlagGroups() []FlagGroup {
 			{
 				"max-value-size", "SIZE", "64MiB", "",
 				"maximum size of a value, up to 1GiB; larger request bodies get 413",
-				fieldSetter(inRange(parseSize, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
-			},
-			{
-				expireFlag, "RULE", "", "none, so only keys written with ?ttl expire",
-				"lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces",
-				fieldSetter(expiry.ParseRules, func(c *Config) *expiry.Rules { return &c.Expire }),
+				fieldSetter(inRange(rules.ParseSize, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
 			},
 			{
 				"partitions", "N", "1024", "",
@@ -157,6 +154,23 @@ func FlagGroups() []FlagGroup {
 				"repair-rate", "SIZE", "", "no limit",
 				"bytes a second that repairs and moves may bring to this node; a key counts as at least 4KiB",
 				fieldSetter(optional(parseRepairRate), func(c *Config) *int64 { return &c.RepairRate }),
+			},
+		}},
+		{"Rules for prefixes", []Flag{
+			{
+				"expire", "RULE", "", "none, so only keys written with ?ttl expire",
+				"lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces",
+				fieldSetter(rules.ParseExpire, func(c *Config) *rules.List[register.Lifetime] { return &c.Rules.Expire }),
+			},
+			{
+				"quota", "RULE", "", "none",
+				"room for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which ends the least recently used; may be repeated",
+				fieldSetter(rules.ParseQuota, func(c *Config) *rules.List[rules.Quota] { return &c.Rules.Quota }),
+			},
+			{
+				"public", "PREFIX", "", "none",
+				"everybody may read and list the keys with this prefix, without a token; may be repeated",
+				fieldSetter(rules.ParsePrefixes, func(c *Config) *rules.List[struct{}] { return &c.Rules.Public }),
 			},
 		}},
 		{"Logs and traces", []Flag{

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // Each function below parses one kind of flag value. Its error says which values are allowed. The caller adds the
@@ -50,7 +51,7 @@ func inRange[T cmp.Ordered](parse parser[T], low, high T) parser[T] {
 func formatLimit[T cmp.Ordered](limit T) string {
 	switch v := any(limit).(type) {
 	case int64:
-		return formatExactSize(v)
+		return rules.FormatSize(v)
 	case time.Duration:
 		if v >= day {
 			return fmt.Sprintf("%dd", v/day)
@@ -152,52 +153,13 @@ func parseDuration(text string) (time.Duration, error) {
 	return days + v, nil
 }
 
-// sizeUnits are the units of sizes, each 1024 times the one before.
-func sizeUnits() []string { return []string{"B", "K", "M", "G", "T"} }
-
-// parseSize parses a size in bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6
-// or 2^20 bytes.
-func parseSize(text string) (int64, error) {
-	errInvalid := errors.New("write a size as 64MiB, 64M or 67108864")
-	digits := strings.IndexFunc(text+" ", func(r rune) bool { return r < '0' || '9' < r })
-	n, err := strconv.ParseInt(text[:digits], 10, 64)
-	if err != nil {
-		return 0, errInvalid
-	}
-	unit := strings.ToUpper(strings.TrimSpace(text[digits:]))
-	if unit == "" {
-		return n, nil
-	}
-	power := slices.Index(sizeUnits(), strings.TrimSuffix(unit, "IB"))
-	if power < 0 || unit == "BIB" {
-		return 0, errInvalid
-	}
-	if n > math.MaxInt64>>(10*power) {
-		return 0, errInvalid
-	}
-	return n << (10 * power), nil
-}
-
 // parseRepairRate parses bytes per second, such as 20MiB or 20MiB/s. 0 means no limit.
 func parseRepairRate(text string) (int64, error) {
-	n, err := parseSize(strings.TrimSuffix(text, "/s"))
+	n, err := rules.ParseSize(strings.TrimSuffix(text, "/s"))
 	if err == nil && n != 0 && n < minRepairRate {
-		err = fmt.Errorf("must be at least %s, or 0 for no limit", formatExactSize(minRepairRate))
+		err = fmt.Errorf("must be at least %s, or 0 for no limit", rules.FormatSize(minRepairRate))
 	}
 	return n, err
-}
-
-// formatExactSize formats n in the largest unit that gives a whole number.
-func formatExactSize(n int64) string {
-	power := 0
-	for n != 0 && n%1024 == 0 && power < len(sizeUnits())-1 {
-		n /= 1024
-		power++
-	}
-	if power == 0 {
-		return fmt.Sprintf("%d bytes", n)
-	}
-	return fmt.Sprintf("%d%siB", n, sizeUnits()[power])
 }
 
 func ParseNodeName(text string) (string, error) {

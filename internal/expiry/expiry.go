@@ -5,8 +5,8 @@
 // conditional write of the same value, so Paxos decides each race between a renewal and an expiry.
 //
 // A key is due once its deadline has passed by the Clock, which takes the median of the nodes' clocks (clock.go). A read
-// of a due key deletes it (this file). The sweep deletes the keys that nobody reads (sweep.go, queue.go). rules.go parses
-// TTLs and the defaults for prefixes, and renew.go starts a TTL anew.
+// of a due key deletes it (this file). The sweep deletes the keys that nobody reads (sweep.go, queue.go). renew.go
+// starts a TTL anew.
 package expiry
 
 import (
@@ -29,7 +29,7 @@ type Keys interface {
 	Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error)
 }
 
-// Config has the dependencies of an Expirer. All fields are required.
+// Config has the dependencies of an Expirer. All fields but the last are required.
 type Config struct {
 	Keys  Keys // knows nothing of deadlines that have passed
 	Clock *Clock
@@ -39,6 +39,8 @@ type Config struct {
 	Scan func(inventory.ScanRequest) (inventory.Scan, error)
 	// OnExpired is called for each key that this node has deleted. It must be quick.
 	OnExpired func()
+	// NearEviction reports whether a value that was read needs a renewal to stay.
+	NearEviction func(key.Key, *register.Record) bool
 }
 
 // An Expirer wraps Keys, so that due keys are absent. It is safe for concurrent use.
@@ -142,6 +144,11 @@ func (e *Expirer) TimeLeft(rec *register.Record) (left time.Duration, ok bool) {
 		return max(left, time.Second), true
 	}
 	return max(left, time.Millisecond), true
+}
+
+// Evict ends one version of a key before its time. It returns register.ErrPrecondition if the key has another version.
+func (e *Expirer) Evict(ctx context.Context, k key.Key, version register.Stamp) error {
+	return e.expire(ctx, k, version, new(counter))
 }
 
 // expire deletes one version of a key. Concurrent callers share the delete.

@@ -52,19 +52,22 @@ func tryRenew(ctx context.Context, keys Keys, k key.Key, l register.Lifetime, ch
 
 // A renewal is what a read leaves to the background.
 type renewal struct {
-	key     key.Key
-	version register.Stamp
-	ttl     time.Duration
+	key      key.Key
+	version  register.Stamp
+	lifetime register.Lifetime
+	deadline register.Deadline
 }
 
 // Served notes that a client has read a value. In the second half of its TTL, that renews a value that reads renew.
+// So does an eviction that comes near.
 // The read that precedes a write must not count: its renewal would defeat that write, or keep a dead holder's lock.
 func (e *Expirer) Served(k key.Key, rec *register.Record) {
-	r := renewal{k, rec.Version, rec.RenewedTTL()}
-	if r.ttl == 0 {
+	r := renewal{k, rec.Version, rec.RuleLifetime(), rec.Deadline()}
+	if !r.lifetime.ByRule {
 		return
 	}
-	if left, _ := e.config.Clock.Until(rec.Deadline()); left > r.ttl/2 {
+	left, _ := e.config.Clock.Until(r.deadline)
+	if (!r.lifetime.Renew || left > r.lifetime.TTL/2) && (e.config.NearEviction == nil || !e.config.NearEviction(k, rec)) {
 		return
 	}
 	if _, queued := e.renewing.LoadOrStore(r, nil); queued {
@@ -93,7 +96,13 @@ func (e *Expirer) renewLoop(ctx context.Context) {
 // if its renewal had to wait.
 func (e *Expirer) renew(ctx context.Context, r renewal) {
 	defer e.renewing.Delete(r)
-	_, err := Renew(ctx, e.config.Keys, r.key, register.Lifetime{TTL: r.ttl, Renew: true}, func(rec *register.Record) error {
+	lifetime := r.lifetime
+	if !lifetime.Renew { // the value only moves to the back of the order of eviction, and keeps its deadline
+		if lifetime.TTL, _ = e.config.Clock.Until(r.deadline); lifetime.TTL <= 0 {
+			return
+		}
+	}
+	_, err := Renew(ctx, e.config.Keys, r.key, lifetime, func(rec *register.Record) error {
 		if rec.Version != r.version {
 			return register.ErrPrecondition
 		}

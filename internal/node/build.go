@@ -75,11 +75,12 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		TimeLeft: n.timeLeft, OnServed: n.expirer.Served, Expire: n.expireRules, Outdated: n.outdatedMembers,
+		TimeLeft: n.timeLeft, OnServed: n.expirer.Served, Ledger: n.ledger, Outdated: n.outdatedMembers,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
-		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() }, Overview: n.overview,
+		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
+		Status: func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
 	})
@@ -91,8 +92,10 @@ func (n *Node) build(view *cluster.View) (err error) {
 	n.hashSeed.Store(view.Settings.HashSeed)
 	n.view.Store(view)
 	o, p := n.observer, &parts{feed: watch.NewFeed(), hub: n.newHub()}
+	storeEvents := o.StoreEvents()
+	storeEvents.Replaced = n.ledger.Replaced
 	p.store, err = store.Open(store.Config{
-		FS: n.disk.Watch(n.fs), Disk: n.disk, SyncEach: n.fs.SyncEach(), Existing: n.identity.Initialized, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
+		FS: n.disk.Watch(n.fs), Disk: n.disk, SyncEach: n.fs.SyncEach(), Existing: n.identity.Initialized, Partitions: len(view.Table.Sets), Locate: n.locate, Events: storeEvents,
 	})
 	if errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w: give the user running estorajed read and write access to everything in the directory (chown -R)", err)
@@ -122,9 +125,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		},
 	})
 	p.scanner = &replica.Scanner{Node: n.identity.Node, Table: n.table, Epoch: n.partitionEpoch, Index: n.scanIndex, OnNewerEpoch: n.onPeerEpoch}
-	p.lister = listing.New(o.Listing(n.identity.Node, listing.Config{
-		Table: n.table, Hash: n.hash, Scan: n.scan, Read: n.readRecord, Name: n.nameOf, OnNewerEpoch: n.onPeerEpoch,
-	}))
+	p.lister = listing.New(o.Listing(n.identity.Node, n.listingConfig()))
 	p.rebalancer = n.newRebalancer()
 	var peerProgress []peer.KnownProgress
 	if _, err := datadir.Load(n.config.Directory, datadir.PeerProgressFile, &peerProgress); err != nil {
@@ -154,7 +155,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Watch: func() (watch.Status, int, int) { return p.hub.Status(), n.limits.Polls, n.limits.Streams },
 	})
 	n.parts.Store(p)
-	o.RegisterStatus(observe.Status{Expiry: n.expirer.Status}) // it reads n.parts
+	o.RegisterStatus(observe.Status{Expiry: n.expirer.Status, Prefixes: n.ledger.Status}) // it reads n.parts
 	if joining := n.joiningPartitions(view.Table); len(joining) > 0 {
 		n.tables.joining.Store(&joining)
 	}

@@ -15,13 +15,13 @@ import (
 // initExpiry builds the expirer, which the API needs before the node knows its cluster. The functions below are called
 // only once n.parts is set.
 func (n *Node) initExpiry() {
-	n.SetExpire(n.config.Expire)
+	n.initLedger()
 	n.clock = &expiry.Clock{
 		Own:        func() time.Time { return n.parts.Load().replica.Wall() },
 		Standalone: func() bool { return len(n.view.Load().Members) == 1 },
 	}
 	n.expirer = expiry.New(expiry.Config{
-		Keys: readiness{n}, Clock: n.clock, Sweeps: n.sweeps,
+		Keys: readiness{n}, Clock: n.clock, Sweeps: n.sweeps, NearEviction: n.ledger.NearEviction,
 		Scan:      func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
 		OnExpired: func() { n.parts.Load().repair.Expired() },
 	})
@@ -33,11 +33,6 @@ func (n *Node) hearClock(from ring.NodeID, wall time.Time, rtt time.Duration) {
 		n.clock.Hear(from, wall, rtt)
 	}
 }
-
-// SetExpire changes the lifetimes of prefixes; see Config.Expire.
-func (n *Node) SetExpire(rules expiry.Rules) { n.expire.Store(&rules) }
-
-func (n *Node) expireRules() expiry.Rules { return *n.expire.Load() }
 
 // keys returns the operations on keys as clients see them.
 func (n *Node) keys() api.Keys { return n.observer.Keys(n.expirer) }

@@ -20,6 +20,10 @@ func (r readiness) List(ctx context.Context, q listing.Query, yield func(listing
 	return parts.lister.List(ctx, q, yield)
 }
 
+func (n *Node) listingConfig() listing.Config {
+	return listing.Config{Table: n.table, Hash: n.hash, Scan: n.scan, Read: n.readRecord, Name: n.nameOf, OnNewerEpoch: n.onPeerEpoch}
+}
+
 // scan asks a node for a range of its index, on behalf of a list that runs here.
 func (n *Node) scan(ctx context.Context, id ring.NodeID, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
 	parts := n.parts.Load()

@@ -39,7 +39,9 @@ import (
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store/disk"
 	"github.com/estorajed/estorajed/internal/store/hang"
@@ -81,7 +83,7 @@ type Config struct {
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long
 	ScrubPeriod  time.Duration // every file is checked for damage once per ScrubPeriod
 	RepairRate   int64         // bytes per second that repair may bring to this node; 0 means no limit
-	Expire       expiry.Rules  // lifetimes of the writes without ?ttl that this node receives; may be nil
+	Rules        rules.Table   // for the requests that this node receives
 	TraceSample  float64
 	OTLPEndpoint string // may be ""
 	Getenv       func(string) string
@@ -109,6 +111,7 @@ type Node struct {
 	limits        api.Limits // of server
 	clock         *expiry.Clock
 	expirer       *expiry.Expirer
+	ledger        *quota.Ledger
 	cluster       *cluster.Cluster
 	stopCluster   func()         // stops n.cluster; idempotent
 	initialMember cluster.Member // this node's member record, for use until the cluster has formed
@@ -117,7 +120,6 @@ type Node struct {
 	// StateReadOnly, are derived instead; see reportedState.
 	state           atomic.Int32
 	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
-	expire          atomic.Pointer[expiry.Rules] // Config.Expire, or what SetExpire has set
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster

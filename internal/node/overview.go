@@ -23,23 +23,24 @@ const (
 // An overviewCache lets all viewers share one overview, so that their number does not matter to the other nodes.
 type overviewCache struct {
 	mu     sync.Mutex // guards the fields below; held while an overview is made, so other viewers wait for that one
-	latest *apitypes.Overview
+	latest overview.Sources
 	madeAt time.Time
 }
 
 // overview answers /_overview.
-func (n *Node) overview() *apitypes.Overview {
+func (n *Node) overview(mayRead func(prefix string) bool) *apitypes.Overview {
 	c := &n.overviewCache
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.latest == nil || time.Since(c.madeAt) >= overviewMaxAge {
-		c.latest = n.makeOverview()
+	if time.Since(c.madeAt) >= overviewMaxAge {
+		c.latest = n.overviewSources()
 		c.madeAt = time.Now()
 	}
-	return c.latest
+	sources := c.latest
+	c.mu.Unlock()
+	return overview.ForPage(sources.Within(mayRead))
 }
 
-func (n *Node) makeOverview() *apitypes.Overview {
+func (n *Node) overviewSources() overview.Sources {
 	reports := n.askForReports() // first, so that the verdict is fresh even if this takes long
 	own, v := n.statusAndVerdict()
 	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, EtcdScheme: "http", EtcdPorts: map[string]int{}, AdminPort: n.config.AdminPort, Now: time.Now()}
@@ -47,7 +48,7 @@ func (n *Node) makeOverview() *apitypes.Overview {
 		reports[own.Members[self].ID] = n.selfReport(own)
 	}
 	if v.view == nil {
-		return overview.ForPage(s)
+		return s
 	}
 	for _, m := range v.view.Members {
 		s.EtcdPorts[m.Name] = m.EtcdPeerPort
@@ -63,7 +64,7 @@ func (n *Node) makeOverview() *apitypes.Overview {
 	default:
 		s.Ring = v.spans(false)
 	}
-	return overview.ForPage(s)
+	return s
 }
 
 // askForReports asks all other members at once. One that is down, slow or of an earlier release is left out.

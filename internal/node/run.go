@@ -105,10 +105,11 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	n.state.Store(observe.StateServing)
 	n.logger.Info("serving", "name", n.identity.Name, "address", n.Address(), "number", int(n.identity.Node), "epoch", n.table().Epoch)
+	n.warnOfLargeQuotas()
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, n.expirer.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchMissedWrites, n.watchClocks)
+	t.repair = t.launch(taskCtx, p.repair.Run, n.expirer.Run, n.ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchMissedWrites, n.watchClocks)
 	return nil
 }
 

@@ -128,6 +128,7 @@ func (n *Node) status() apitypes.Status {
 // statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster.
 func (n *Node) statusAndVerdict() (apitypes.Status, verdict) {
 	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}}
+	s.Rules, s.Prefixes = n.ledger.Rules().Digest(), n.prefixStatuses()
 	parts := n.parts.Load()
 	if parts == nil {
 		s.Etcd, s.Waiting = n.etcdStatus(nil, nil), n.waitReason()

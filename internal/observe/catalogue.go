@@ -115,6 +115,18 @@ type families struct {
 	ExpiryClocks   telemetry.ScrapedGauge
 	ExpiryOffset   telemetry.ScrapedGauge
 
+	PrefixRequests    telemetry.ScrapedCounter // prefix, result
+	PrefixWritten     telemetry.ScrapedCounter // prefix, like those below
+	PrefixRead        telemetry.ScrapedCounter
+	PrefixCounted     telemetry.ScrapedGauge
+	PrefixKeys        telemetry.ScrapedGauge
+	PrefixUsed        telemetry.ScrapedGauge
+	PrefixQuota       telemetry.ScrapedGauge
+	PrefixQuotaUsed   telemetry.ScrapedGauge
+	PrefixEvicts      telemetry.ScrapedGauge
+	PrefixEvictions   telemetry.ScrapedCounter
+	PrefixEvictionAge telemetry.ScrapedGauge
+
 	Waiters      telemetry.ScrapedGauge // kind
 	WaitersLimit telemetry.ScrapedGauge // kind
 	WatchNotices telemetry.ScrapedCounter
@@ -266,7 +278,7 @@ type families struct {
 // table returns one catalogue row per metric. Each row refers to that metric's field in f.
 func (f *families) table(build Build) []telemetry.Metric {
 	return slices.Concat(
-		f.http(), f.coordinator(), f.list(), f.expiry(), f.watch(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
+		f.http(), f.coordinator(), f.list(), f.expiry(), f.prefix(), f.watch(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),
 		f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build),
 	)
 }

@@ -52,7 +52,7 @@ func checkLabels(t *testing.T, row telemetry.Metric, f *dto.MetricFamily) {
 		}
 		for _, pair := range m.GetLabel() {
 			i := slices.IndexFunc(row.Labels, func(l telemetry.Label) bool { return l.Name == pair.GetName() })
-			if i < 0 || row.Name != "build_info" && !row.IsPerPeer() && !slices.Contains(row.Labels[i].Values, pair.GetValue()) {
+			if i < 0 || row.Name != "build_info" && row.Labels[i].Values != nil && !slices.Contains(row.Labels[i].Values, pair.GetValue()) {
 				t.Errorf("%s{%s=%q} is not in the table", row.FullName(), pair.GetName(), pair.GetValue())
 			}
 		}
@@ -114,7 +114,7 @@ func TestEveryMetricHasCatalogueRow(t *testing.T) {
 func TestSeriesStayWithinTheBudget(t *testing.T) {
 	sum := 0
 	for _, row := range observe.Catalogue() {
-		if !row.IsPerPeer() {
+		if !row.HasOpenLabel() {
 			sum += row.SeriesCount()
 		}
 	}
@@ -313,8 +313,14 @@ func newTestMetrics() *observe.Metrics {
 			}
 			switch h := v.FieldByIndex(f.Index).Interface().(type) {
 			case telemetry.ScrapedCounter:
-				if f.Name == "CoordinatorLate" {
-					s.PeerCounter(h, 0, "n2")
+				if f.Name == "PrefixRequests" {
+					for _, result := range observe.PrefixResults.Values {
+						s.NamedCounter(h, 0, "cache/", result)
+					}
+					continue
+				}
+				if f.Name == "CoordinatorLate" || strings.HasPrefix(f.Name, "Prefix") {
+					s.NamedCounter(h, 0, "n2")
 					continue
 				}
 				if f.Name == "RingMoves" || f.Name == "Expired" || f.Name == "ExpiryRenewals" { // one label with two values
@@ -330,6 +336,10 @@ func newTestMetrics() *observe.Metrics {
 				}
 				s.Counter(h, 0)
 			case telemetry.ScrapedGauge:
+				if strings.HasPrefix(f.Name, "Prefix") {
+					s.NamedGauge(h, 0, "cache/")
+					continue
+				}
 				switch f.Name {
 				case "State":
 					for i := range observe.States.Values {
@@ -352,7 +362,7 @@ func newTestMetrics() *observe.Metrics {
 						s.Gauge(h, 0, i)
 					}
 				case "PeerUp", "PeerRoundTrip", "PeerQueue", "PeerPending", "PeerStreams", "HintsPending", "RepairDiffering", "RepairAgreed":
-					s.PeerGauge(h, 0, "n2")
+					s.NamedGauge(h, 0, "n2")
 				default:
 					s.Gauge(h, 0)
 				}

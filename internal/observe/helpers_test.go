@@ -27,10 +27,12 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 	"github.com/estorajed/estorajed/internal/telemetry"
@@ -86,6 +88,7 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 			return repair.Status{Peers: []repair.PeerStatus{{Node: 2, AgreedAt: time.Now()}}}
 		},
 		Expiry:        func() expiry.Status { return expiry.Status{} },
+		Prefixes:      func() []quota.Status { return []quota.Status{{Quota: rules.Quota{Bytes: 1}}} },
 		Cluster:       func() cluster.Status { return cluster.Status{} },
 		Node:          func() (string, bool) { return "serving", true },
 		Verdict:       func() (ring.Assessment, bool) { return ring.Assessment{}, true },

@@ -102,16 +102,16 @@ func (o *Observer) scrapePeers(s *telemetry.Scrape, peers []peer.Status) {
 	m := o.metrics
 	for i := range peers {
 		name := o.nameOf(peers[i].Node)
-		s.PeerFlag(m.PeerUp, peers[i].Up, name)
-		s.PeerGauge(m.PeerRoundTrip, peers[i].RTT.Seconds(), name)
-		s.PeerGauge(m.PeerQueue, float64(peers[i].Queue), name)
-		s.PeerGauge(m.PeerPending, float64(peers[i].Pending), name)
-		s.PeerGauge(m.PeerStreams, float64(peers[i].Streams), name)
+		s.NamedFlag(m.PeerUp, peers[i].Up, name)
+		s.NamedGauge(m.PeerRoundTrip, peers[i].RTT.Seconds(), name)
+		s.NamedGauge(m.PeerQueue, float64(peers[i].Queue), name)
+		s.NamedGauge(m.PeerPending, float64(peers[i].Pending), name)
+		s.NamedGauge(m.PeerStreams, float64(peers[i].Streams), name)
 		late := uint64(0)
 		if count, ok := o.lateAnswers.Load(peers[i].Node); ok {
 			late = count.(*atomic.Uint64).Load()
 		}
-		s.PeerCounter(m.CoordinatorLate, float64(late), name)
+		s.NamedCounter(m.CoordinatorLate, float64(late), name)
 	}
 }
 

@@ -104,6 +104,7 @@ var rejectionTexts = map[string]string{
 	api.ReasonMalformed:    "the request is not valid HTTP",
 	api.ReasonMethod:       "the method is not allowed for the path",
 	api.ReasonTooLarge:     "the value is too long",
+	api.ReasonQuota:        "the quota of the key's prefix is used up",
 	api.ReasonSlow:         "the client stalled and was disconnected",
 	api.ReasonOverload:     "too many operations are under way",
 	api.ReasonFull:         "the disk is full on this node, or on too many of the key's replicas",

@@ -140,12 +140,12 @@ func (o *Observer) scrapeRepair(s *telemetry.Scrape, status repair.Status) {
 	}
 	for _, p := range status.Peers {
 		name := o.nameOf(p.Node)
-		s.PeerGauge(m.HintsPending, float64(p.Owed), name)
-		s.PeerGauge(m.RepairDiffering, float64(p.Differing), name)
+		s.NamedGauge(m.HintsPending, float64(p.Owed), name)
+		s.NamedGauge(m.RepairDiffering, float64(p.Differing), name)
 		lastAgreement := 0.0
 		if !p.AgreedAt.IsZero() {
 			lastAgreement = float64(p.AgreedAt.UnixMilli()) / 1000
 		}
-		s.PeerGauge(m.RepairAgreed, lastAgreement, name)
+		s.NamedGauge(m.RepairAgreed, lastAgreement, name)
 	}
 }

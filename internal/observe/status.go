@@ -9,6 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/peer"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/replica"
@@ -25,6 +26,7 @@ type Status struct {
 	Coordinator   func() coordinator.Status
 	Peers         func() []peer.Status
 	Expiry        func() expiry.Status
+	Prefixes      func() []quota.Status
 	Repair        func() repair.Status
 	Cluster       func() cluster.Status
 	Rebalancer    func() rebalance.Status
@@ -65,6 +67,9 @@ func (o *Observer) RegisterStatus(parts Status) {
 	}
 	if read := parts.Expiry; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeExpiry(s, read()) })
+	}
+	if read := parts.Prefixes; read != nil {
+		m.OnScrape(func(s *telemetry.Scrape) { o.scrapePrefixes(s, read()) })
 	}
 	if read := parts.Repair; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeRepair(s, read()) })

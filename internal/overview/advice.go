@@ -180,6 +180,14 @@ func (a *adviser) onSettings() {
 	if len(a.nodesByTokenDigest) > 1 {
 		a.add("", "Give all nodes the same -token-file.")
 	}
+	if len(a.otherRules) > 0 {
+		a.add("", "Give all nodes the same rules for prefixes, and reload them.")
+	}
+	for _, p := range a.Prefixes {
+		if isNearlyFull(p) {
+			a.add(command("du", p.Prefix), "Delete keys with the prefix %q, or raise its -quota.", p.Prefix)
+		}
+	}
 }
 
 // joinCommand returns the command that starts a node with an empty directory. Its list needs a voter that runs.

@@ -17,8 +17,9 @@ type Cluster struct {
 	apitypes.Status
 	Members []Member `json:"members"` // sorted by name
 
-	nodesByTokenDigest map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
-	fetchedAt          time.Time           // when the members' Requests were sampled
+	nodesByTokenDigest        map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
+	otherRules, withoutQuotas []string            // the nodes whose rules for prefixes differ; those whose release has no quotas
+	fetchedAt                 time.Time           // when the members' Requests were sampled
 }
 
 // A Member is one node of a Cluster.
@@ -42,6 +43,7 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 		o.Members[i].addSelfReport(statuses[i])
 	}
 	slices.SortFunc(o.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
+	o.mergePrefixes(statuses)
 	o.nodesByTokenDigest = map[string][]string{}
 	haveConnectedDecider := false
 	for _, status := range statuses {

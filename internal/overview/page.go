@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"maps"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -24,6 +25,16 @@ type Sources struct {
 	AdminPort  int            // of this node; 0 if it has none
 	Forgotten  []string       // the forgotten nodes, if the members are too few to hold their copies
 	Now        time.Time
+}
+
+// Within returns s without what it says of the prefixes that a client may not read.
+func (s Sources) Within(mayRead func(prefix string) bool) Sources {
+	s.Own, s.Reports = s.Own.Within(mayRead), maps.Clone(s.Reports)
+	for id, r := range s.Reports {
+		r.Status = r.Status.Within(mayRead)
+		s.Reports[id] = r
+	}
+	return s
 }
 
 // ForPage returns the body of /_overview.

@@ -49,7 +49,7 @@ func (o *Cluster) Summary() []string {
 	} else if len(o.nodesByTokenDigest) > 1 {
 		lines = append(lines, "The nodes have different token files: copy the latest file to all nodes.")
 	}
-	return lines
+	return append(lines, o.ruleProblems()...)
 }
 
 // olderVerdict stands in for the verdict of an older release. Such a node does not count lost or incomplete copies, so

@@ -3,6 +3,7 @@ package register
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -24,22 +25,34 @@ func (d Deadline) String() string {
 
 // A Lifetime says when a value expires. The zero Lifetime means never.
 type Lifetime struct {
-	TTL   time.Duration
-	Renew bool // a read in the second half of the TTL starts it anew
+	TTL    time.Duration
+	Renew  bool // a read in the second half of the TTL starts it anew
+	ByRule bool // a rule for its prefix gave it, not the client; only such a value may be evicted
 }
 
-// The metadata fields of a value that expires. Both hold milliseconds.
+// The metadata fields of a value that expires. Their numbers are milliseconds.
 const (
 	deadlineField = "expires"
 	renewField    = "renew"
+	// ruleField has the deadline that a rule gave, a space, and the rule's TTL. An earlier release keeps this field when
+	// a client sets another deadline, so it counts only while the deadlines are equal.
+	ruleField = "rule"
 )
 
 // Deadline returns when the record's value expires.
 func (r *Record) Deadline() Deadline { return Deadline(r.number(deadlineField)) }
 
-// RenewedTTL returns the TTL that a read starts anew. It returns 0 if reads do not renew the value.
-func (r *Record) RenewedTTL() time.Duration {
-	return time.Duration(r.number(renewField)) * time.Millisecond
+// RuleLifetime returns the lifetime that a rule gave the value. It is zero if the value has no deadline, or its own.
+func (r *Record) RuleLifetime() Lifetime {
+	if ttl := r.number(renewField); ttl != 0 { // only rules renew
+		return Lifetime{TTL: time.Duration(ttl) * time.Millisecond, Renew: true, ByRule: true}
+	}
+	deadline, text, found := strings.Cut(r.Field(ruleField), " ")
+	if !found || deadline != r.Field(deadlineField) {
+		return Lifetime{}
+	}
+	ttl, _ := strconv.ParseInt(text, 10, 64)
+	return Lifetime{TTL: time.Duration(ttl) * time.Millisecond, ByRule: true}
 }
 
 func (r *Record) number(name string) int64 {
@@ -56,14 +69,18 @@ func (r *Record) number(name string) int64 {
 // Begin returns a copy of a value's metadata in which the lifetime begins at now. The TTL must not be zero.
 func (l Lifetime) Begin(metadata []Field, now time.Time) []Field {
 	// Round up, so that no value ends early.
-	fields := append(WithoutDeadline(metadata), Field{deadlineField, strconv.FormatInt(now.Add(l.TTL+time.Millisecond-1).UnixMilli(), 10)})
-	if l.Renew {
+	deadline := strconv.FormatInt(now.Add(l.TTL+time.Millisecond-1).UnixMilli(), 10)
+	fields := append(WithoutDeadline(metadata), Field{deadlineField, deadline})
+	switch {
+	case l.Renew:
 		fields = append(fields, Field{renewField, strconv.FormatInt(l.TTL.Milliseconds(), 10)})
+	case l.ByRule:
+		fields = append(fields, Field{ruleField, deadline + " " + strconv.FormatInt(l.TTL.Milliseconds(), 10)})
 	}
 	return fields
 }
 
 // WithoutDeadline returns a copy of a value's metadata in which the value never expires.
 func WithoutDeadline(metadata []Field) []Field {
-	return slices.DeleteFunc(slices.Clone(metadata), func(f Field) bool { return f.Name == deadlineField || f.Name == renewField })
+	return slices.DeleteFunc(slices.Clone(metadata), func(f Field) bool { return f.Name == deadlineField || f.Name == renewField || f.Name == ruleField })
 }

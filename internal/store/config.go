@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/store/hang"
 	"github.com/estorajed/estorajed/internal/store/vfs"
@@ -109,6 +110,8 @@ type Events struct {
 	// Durable: a call such as Put wrote a journal entry, and that entry is now durable. The callback receives the
 	// number of the entry's batch, and how long the entry waited for that batch to start.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
+	// Replaced: Put has stored a record. Only Key, Kind and Length are set, and the Version of the new record.
+	Replaced func(old, stored inventory.Summary)
 	// WrittenBack: a background write of a key file has succeeded or failed.
 	WrittenBack func(bytes int64, took time.Duration, err error)
 	// Checkpointed: a checkpoint has completed, or one of its steps has failed. The duration is measured from the

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
@@ -29,7 +30,10 @@ func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.R
 	if err != nil {
 		return &register.NotWrittenError{Cause: err}
 	}
-	return s.write(ctx, it)
+	if err = s.write(ctx, it); err == nil && s.cfg.Events.Replaced != nil {
+		s.cfg.Events.Replaced(inventory.Summary{Key: k, Kind: it.Prior.Kind, Length: it.Prior.Length}, inventory.Summary{Key: k, Kind: rec.Kind, Length: rec.Value.Length, Version: rec.Version})
+	}
+	return err
 }
 
 // Discard durably removes all records of a partition, and raises its Generation to the given epoch. It does nothing if

@@ -115,19 +115,19 @@ func (s *Scrape) Counter(c ScrapedCounter, v float64, indexes ...int) { s.send(&
 // Gauge reports the gauge's value.
 func (s *Scrape) Gauge(g ScrapedGauge, v float64, indexes ...int) { s.send(&g.Scraped, v, indexes) }
 
-// PeerCounter is like Counter, for a metric with the "peer" label, whose values are known only at run time.
-func (s *Scrape) PeerCounter(c ScrapedCounter, v float64, peer string) {
-	s.ch <- prometheus.MustNewConstMetric(c.desc, c.kind, v, peer)
+// NamedCounter is like Counter, for a metric with a label whose values are known only at run time.
+func (s *Scrape) NamedCounter(c ScrapedCounter, v float64, labels ...string) {
+	s.ch <- prometheus.MustNewConstMetric(c.desc, c.kind, v, labels...)
 }
 
-// PeerGauge is like Gauge, for a metric with the "peer" label, whose values are known only at run time.
-func (s *Scrape) PeerGauge(g ScrapedGauge, v float64, peer string) {
-	s.ch <- prometheus.MustNewConstMetric(g.desc, g.kind, v, peer)
+// NamedGauge is like Gauge, for a metric with a label whose values are known only at run time.
+func (s *Scrape) NamedGauge(g ScrapedGauge, v float64, name string) {
+	s.ch <- prometheus.MustNewConstMetric(g.desc, g.kind, v, name)
 }
 
-// PeerFlag is like PeerGauge, but reports 1 for true and 0 for false.
-func (s *Scrape) PeerFlag(g ScrapedGauge, value bool, peer string) {
-	s.PeerGauge(g, boolToFloat(value), peer)
+// NamedFlag is like NamedGauge, but reports 1 for true and 0 for false.
+func (s *Scrape) NamedFlag(g ScrapedGauge, value bool, name string) {
+	s.NamedGauge(g, boolToFloat(value), name)
 }
 
 // Flag is like Gauge, but reports 1 for true and 0 for false.

@@ -83,14 +83,14 @@ func (m *Metric) folded(indexes []int) []int {
 	return target
 }
 
-// IsPerPeer reports whether the metric has one series for each peer.
-func (m *Metric) IsPerPeer() bool { return len(m.Labels) == 1 && m.Labels[0].Values == nil }
+// HasOpenLabel reports whether the metric has series for each peer, or for each prefix.
+func (m *Metric) HasOpenLabel() bool { return len(m.Labels) > 0 && m.Labels[0].Values == nil }
 
 // SeriesCount returns how many time series the metric exports at startup. In a histogram, each classic bucket, the sum
-// and the count are separate series. For a metric with the "peer" label, it returns the number per peer.
+// and the count are separate series. For a metric with an open label, it returns the number for each of its values.
 func (m *Metric) SeriesCount() int {
-	if m.IsPerPeer() {
-		return 1
+	if m.HasOpenLabel() {
+		return max(len(m.Labels[len(m.Labels)-1].Values), 1)
 	}
 	n := 0
 	forEachCombination(m.labelSizes(), func(indexes []int) {
@@ -108,8 +108,8 @@ func (m *Metric) SeriesCount() int {
 // (HTTP methods, status codes), the last value is a catch-all such as "other". Keys, addresses and raw paths are never
 // labels.
 //
-// The values of the "peer" label are few, but known only at run time. So its Values field is nil. Only ScrapedCounter
-// and ScrapedGauge metrics use this label.
+// The values of the labels "peer" and "prefix" are few, but known only at run time. So their Values field is nil. Only
+// ScrapedCounter and ScrapedGauge metrics use such an open label, and it comes first.
 type Label struct {
 	Name   string
 	Values []string

@@ -57,9 +57,6 @@ dataPath: /var/lib/estorajed
 # maximum size of a value, up to 1GiB; larger request bodies get 413 (default: 64MiB)
 #max-value-size: 64MiB
 
-# lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces (default: none, so only keys written with ?ttl expire)
-#expire: ""
-
 # partitions of the hash space, a power of two; fixed when the cluster is created (default: 1024)
 #partitions: 1024
 
@@ -68,6 +65,17 @@ dataPath: /var/lib/estorajed
 
 # bytes a second that repairs and moves may bring to this node; a key counts as at least 4KiB (default: no limit)
 #repair-rate: ""
+
+## Rules for prefixes
+
+# lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces (default: none, so only keys written with ?ttl expire)
+#expire: ""
+
+# room for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which ends the least recently used; may be repeated (default: none)
+#quota: ""
+
+# everybody may read and list the keys with this prefix, without a token; may be repeated (default: none)
+#public: ""
 
 ## Logs and traces
 

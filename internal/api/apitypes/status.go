@@ -25,8 +25,10 @@ type Status struct {
 	Moves     []string   `json:"moves"` // one line per moving partition, and one per node that is filling its copies
 	Rebalance *Rebalance `json:"rebalance,omitempty"`
 	Etcd      Etcd       `json:"etcd"`
-	Repair    *Repair    `json:"repair,omitempty"` // the answering node's repair state
-	Tokens    string     `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
+	Repair    *Repair    `json:"repair,omitempty"`   // the answering node's repair state
+	Tokens    string     `json:"tokens,omitempty"`   // hash of the answering node's file of client tokens
+	Rules     string     `json:"rules,omitempty"`    // hash of its rules for prefixes; empty in a release without quotas
+	Prefixes  []Prefix   `json:"prefixes,omitempty"` // those that the client's token may read
 }
 
 // NotAllServed begins the verdict during an outage.

@@ -128,7 +128,7 @@ func checkMatcher(m telemetry.Metric, suffix string, matcher *labels.Matcher) er
 		return fmt.Errorf("%s has no label %s", m.FullName(), matcher.Name)
 	}
 	values := m.Labels[i].Values
-	if m.IsPerPeer() || m.Name == "build_info" { // the label values are known only at run time
+	if values == nil || m.Name == "build_info" { // the label values are known only at run time
 		return nil
 	}
 	positive := matcher

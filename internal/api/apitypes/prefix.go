@@ -1,0 +1,41 @@
+package apitypes
+
+import (
+	"net/url"
+	"slices"
+)
+
+// A Prefix describes the keys for which it is the longest prefix with a rule. The empty prefix has all other keys. Sizes
+// count one copy of each key, in whole blocks of 4 KiB.
+type Prefix struct {
+	Prefix string `json:"prefix"` // for people; see ListEntry.Key
+	Path   string `json:"path"`   // the exact prefix, percent-encoded
+
+	ExpireSeconds float64 `json:"expire_seconds,omitempty"`
+	Renew         bool    `json:"renew,omitempty"`
+	Public        bool    `json:"public,omitempty"`
+	Quota         int64   `json:"quota_bytes,omitempty"`
+	Evict         bool    `json:"evict,omitempty"`
+
+	Counted   bool  `json:"counted"` // the node's latest count of the prefix has succeeded
+	Keys      int64 `json:"keys"`
+	Bytes     int64 `json:"bytes"`
+	QuotaUsed int64 `json:"quota_used_bytes,omitempty"` // includes the longer prefixes that have no quota of their own
+
+	// Since the node's start. `estorajed status` and /_overview add up those of all nodes.
+	Hits      uint64 `json:"hits"`
+	Misses    uint64 `json:"misses"`
+	Refused   uint64 `json:"refused"`
+	Evictions uint64 `json:"evictions"`
+}
+
+// Within returns s without what it says of the prefixes that a client may not read.
+func (s Status) Within(mayRead func(prefix string) bool) Status {
+	s.Prefixes = slices.DeleteFunc(slices.Clone(s.Prefixes), func(p Prefix) bool { return !mayReadPath(mayRead, p.Path) })
+	return s
+}
+
+func mayReadPath(mayRead func(prefix string) bool, path string) bool {
+	prefix, err := url.PathUnescape(path)
+	return err == nil && mayRead(prefix)
+}

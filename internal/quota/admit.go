@@ -1,0 +1,151 @@
+package quota
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/rules"
+)
+
+const (
+	evictionWait = 10 * time.Second       // how long a write waits for an eviction
+	recountWait  = 500 * time.Millisecond // how long it waits for a count that confirms its refusal, if counts are that quick
+	roomPoll     = 5 * time.Millisecond
+)
+
+// An ExceededError says that a write does not fit into its prefix's quota. Nothing was written.
+type ExceededError struct {
+	Prefix     string
+	Quota      rules.Quota
+	Used, Cost int64
+}
+
+func (e *ExceededError) Error() string {
+	remedy := "delete keys there, or ask for a larger -quota"
+	if e.Quota.Evict && e.Cost <= e.Quota.Bytes {
+		remedy = "too little could be evicted in time; keys with a ttl of their own or without a deadline are never evicted"
+	}
+	return fmt.Sprintf("the prefix %.200q has a quota of %s and uses %s, so there is no room for %s more: %s",
+		e.Prefix, rules.FormatSize(e.Quota.Bytes), rules.FormatBytes(e.Used), rules.FormatBytes(e.Cost), remedy)
+}
+
+// An Upload holds room for one write. A nil Upload has no quota.
+type Upload struct {
+	ledger   *Ledger
+	account  *account
+	ctx      context.Context
+	key      key.Key
+	aside    func(wait func()) error
+	reserved int64
+	replaces int64 // the cost of the key's value, or -1 until that is read
+
+	value  io.Reader
+	length int64 // bytes read from value
+}
+
+// Admit reserves room for a value, whose size is -1 if it is unknown. The caller must Release the Upload when the write
+// has ended, even after an error. If the write must wait, aside runs the wait, and frees what other requests need.
+//
+// Errors: *ExceededError, those of aside and ctx.
+func (l *Ledger) Admit(ctx context.Context, k key.Key, size int64, aside func(wait func()) error) (*Upload, error) {
+	r, found := l.current.Load().quotas.For(k)
+	if !found {
+		return nil, nil
+	}
+	u := &Upload{ledger: l, account: r.Value, ctx: ctx, key: k, aside: aside, replaces: -1}
+	return u, u.reserve(Cost(k, max(size, 0)))
+}
+
+// Metered returns a reader that reserves room as it goes, for a value of unknown size. It fails as Admit does.
+func (u *Upload) Metered(value io.Reader) io.Reader {
+	if u == nil {
+		return value
+	}
+	u.value = value
+	return u
+}
+
+func (u *Upload) Read(p []byte) (int, error) {
+	n, err := u.value.Read(p)
+	u.length += int64(n)
+	if err := u.reserve(Cost(u.key, u.length)); err != nil {
+		return 0, err
+	}
+	return n, err
+}
+
+// Release ends the reservation.
+func (u *Upload) Release() {
+	if u != nil {
+		u.account.mu.Lock()
+		defer u.account.mu.Unlock()
+		u.account.reserved -= u.reserved
+	}
+}
+
+// reserve raises the reservation to cost.
+func (u *Upload) reserve(cost int64) error {
+	refusal := u.try(cost)
+	if refusal != nil && u.replaces < 0 {
+		u.replaces = 0
+		if rec, err := u.ledger.config.Read(u.ctx, u.key); err == nil && rec.Present() {
+			u.replaces = Cost(u.key, rec.Value.Length)
+		}
+		refusal = u.try(cost)
+	}
+	if refusal != nil && cost <= refusal.Quota.Bytes {
+		if err := u.aside(func() { refusal = u.await(cost) }); err != nil {
+			return err
+		}
+	}
+	switch {
+	case refusal == nil:
+		return nil
+	case u.ctx.Err() != nil:
+		return u.ctx.Err()
+	}
+	return refusal
+}
+
+// try raises the reservation if there is room now. A value may always be replaced by one that is no larger.
+func (u *Upload) try(cost int64) *ExceededError {
+	a, growth := u.account, cost-max(u.replaces, 0)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	others := a.used() + a.reserved - u.reserved
+	if a.quota.Bytes != 0 && growth > u.reserved && others+growth > a.quota.Bytes {
+		return &ExceededError{a.prefix, a.quota, others, cost}
+	}
+	if growth > u.reserved {
+		a.reserved, u.reserved = a.reserved+growth-u.reserved, growth
+	}
+	return nil
+}
+
+// await asks for a count, and tries again until that has confirmed the refusal. If the quota evicts, it waits for room.
+func (u *Upload) await(cost int64) *ExceededError {
+	a, began := u.account, time.Now()
+	a.mu.Lock()
+	a.waiting, a.wanted = a.waiting+1, max(a.wanted, cost)
+	a.mu.Unlock()
+	defer func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if a.waiting--; a.waiting == 0 {
+			a.wanted = 0
+		}
+	}()
+	for {
+		signal(a.wake)
+		a.mu.Lock()
+		mayGetRoom := a.quota.Evict && !a.stuck && !a.last.outdated && time.Since(began) < evictionWait ||
+			a.last.beganAt.Before(began) && time.Since(began)+(1+busyRest)*a.last.took < recountWait
+		a.mu.Unlock()
+		if refusal := u.try(cost); refusal == nil || !mayGetRoom || !pause(u.ctx, roomPoll, nil) {
+			return refusal
+		}
+	}
+}

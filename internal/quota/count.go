@@ -1,0 +1,110 @@
+package quota
+
+import (
+	"context"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// The pause after a count is a multiple of its duration, so counting takes a fixed share of the time at any size.
+const (
+	idleRest     = 300
+	idleRestMin  = 2 * time.Second
+	idleRestMax  = time.Hour
+	busyRest     = 10 // if a count was asked for
+	busyRestMin  = 20 * time.Millisecond
+	failureRest  = 2 * time.Second
+	recountShare = 0.02 // changes of this share of a quota ask for a count
+)
+
+// A count is what one list of a prefix has found.
+type count struct {
+	began    register.Time // zero before the first count
+	beganAt  time.Time
+	took     time.Duration
+	outdated bool    // a later count has failed
+	share    float64 // see Config.Share
+	leads    bool    // see Config.Sweeps
+
+	keys, bytes int64 // see Status
+	quotaBytes  int64
+	renewFrom   float64 // reads renew the entries with this wear, or more; 0 if there is no need
+}
+
+// keep counts an account, and evicts for it, until ctx ends.
+func (l *Ledger) keep(ctx context.Context, b *book, a *account) {
+	for ctx.Err() == nil {
+		began := time.Now()
+		victims, err := l.count(ctx, b, a)
+		took := time.Since(began)
+		if err != nil {
+			pause(ctx, max(failureRest, took), nil)
+			continue
+		}
+		l.evict(ctx, a, victims)
+		ended := time.Now()
+		rested := func() bool { return time.Since(ended) >= max(busyRest*took, busyRestMin) || a.isUrgent() }
+		pause(ctx, min(max(idleRest*took, idleRestMin), idleRestMax), a.wake)
+		for !rested() && pause(ctx, busyRestMin, nil) {
+		}
+	}
+}
+
+// count lists the account's prefix. It returns the entries that would be evicted first.
+func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entry, err error) {
+	c := count{began: l.config.Now(), beganAt: time.Now(), share: l.config.Share(), leads: l.config.Sweeps(key.Key(a.prefix))}
+	a.mu.Lock()
+	quota, counted := a.quota, a.change
+	a.churn = 0
+	a.mu.Unlock()
+	var order evictionOrder
+	spared := map[register.Stamp]bool{}
+	add := func(item *listing.Item) {
+		cost := Cost(item.Key, item.Length)
+		if r, _ := b.accounts.For(item.Key); r.Value == a {
+			c.keys, c.bytes = c.keys+1, c.bytes+cost
+		}
+		if r, _ := b.quotas.For(item.Key); r.Value != a {
+			return
+		}
+		c.quotaBytes += cost
+		switch {
+		case !quota.Evict || item.Deadline == 0:
+		case a.spared[item.Version]:
+			spared[item.Version] = true
+		default:
+			order.add(entry{item.Key, item.Version, cost, wear(item.Version, item.Deadline, c.began)})
+		}
+	}
+	err = l.config.List(ctx, listing.Query{Prefix: a.prefix}, func(p listing.Page) error {
+		for i := range p.Items {
+			add(&p.Items[i])
+		}
+		return nil
+	})
+	c.took, c.renewFrom = time.Since(c.beganAt), order.renewFrom(quota.Bytes-(c.quotaBytes-order.bytes))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if err != nil {
+		a.last.outdated = ctx.Err() == nil
+		return nil, err
+	}
+	// A change during the list may count twice. It is also churn, so it asks for the next count if it matters.
+	a.last, a.change, a.spared = c, a.change-counted, spared
+	a.stuck = a.stuck && order.entries == 0
+	return order.oldest(), nil
+}
+
+// pause waits for d, or for a signal. It returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	select {
+	case <-time.After(d):
+	case <-wake:
+	case <-ctx.Done():
+		return false
+	}
+	return true
+}

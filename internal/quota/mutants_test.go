@@ -1,0 +1,30 @@
+//go:build mutants
+
+package quota
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/mutation"
+)
+
+// TestMutants checks that the tests of this package catch each deliberate bug.
+func TestMutants(t *testing.T) {
+	type mutant struct{ name, file, old, new string }
+	changes := func(m mutant) []mutation.Change { return []mutation.Change{{File: m.file, Old: m.old, New: m.new}} }
+	for _, m := range mutation.Select(t, []mutant{
+		{"a lease is evicted", "quota/evict.go", "case !rec.RuleLifetime().ByRule:", "case false:"},
+		{"an eviction has no condition", "expiry/expiry.go", ", Condition: register.IfVersion(version)}", "}"},
+		{"a read saves nothing from eviction", "quota/evict.go", "if c.renewFrom == 0 ||", "if true ||"},
+		{"a key is evicted for the quota of a shorter prefix", "quota/count.go", "b.quotas.For(item.Key); r.Value != a", "b.quotas.For(item.Key); r.Value == nil"},
+		{"an upload holds no room", "quota/admit.go", "others := a.used() + a.reserved - u.reserved", "others := a.used()"},
+	}, changes) {
+		t.Run(m.name, func(t *testing.T) {
+			if out, failed := mutation.Run(t, "quota", mutation.Build(t, "quota", changes(m)...), "^Test", time.Minute); !failed || !strings.Contains(out, "--- FAIL") {
+				t.Error("not caught")
+			}
+		})
+	}
+}

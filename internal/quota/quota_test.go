@@ -1,0 +1,201 @@
+package quota
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+const (
+	mib   = 1 << 20
+	small = 100 // takes one block
+)
+
+func isExceeded(err error) bool {
+	_, ok := errors.AsType[*ExceededError](err)
+	return ok
+}
+
+func TestQuotaRefusesOnlyWhatGrowsBeyondIt(t *testing.T) {
+	runRig(t, "", "f/=40KiB f/free/=none", true, func(r *rig) {
+		for i := range 10 {
+			r.mustPut(fmt.Sprint("f/", i), small)
+		}
+		if err := r.put("f/more", 0); !isExceeded(err) || !strings.Contains(err.Error(), `"f/" has a quota of 40KiB`) {
+			t.Errorf("the eleventh block: %v", err)
+		}
+		if err := r.put("f/0", blockBytes); !isExceeded(err) {
+			t.Errorf("a larger value: %v", err)
+		}
+		r.mustPut("f/0", 2*small)
+		r.mustPut("f/free/x", mib)
+		r.mustPut("g", mib)
+		_, _ = r.Write(t.Context(), "f/1", register.Change{Kind: register.Tombstone}, nil, 0)
+		r.mustPut("f/more", 0)
+
+		r.reload("", "f/=16KiB f/free/=none")
+		synctest.Wait()
+		r.mustPut("f/0", small)
+		if err := r.put("f/new", 0); !isExceeded(err) {
+			t.Errorf("after the quota was lowered: %v", err)
+		}
+	})
+}
+
+func TestUploadsUnderWayHoldTheirRoom(t *testing.T) {
+	runRig(t, "", "f/=1MiB", true, func(r *rig) {
+		first, _ := r.admit("f/a", mib/2)
+		second, err := r.admit("f/b", -1)
+		if n, readErr := io.Copy(io.Discard, second.Metered(strings.NewReader(strings.Repeat("x", mib)))); err != nil || !isExceeded(readErr) || n > mib/2 {
+			t.Errorf("a value of unknown size got %v, and %v after %d bytes", err, readErr, n)
+		}
+		first.Release()
+		second.Release()
+		r.mustPut("f/c", mib-blockBytes)
+	})
+}
+
+func TestCopiesThatRepairBringsAreNotCountedTwice(t *testing.T) {
+	runRig(t, "", "f/=1MiB", true, func(r *rig) {
+		r.mustPut("f/a", mib/2)
+		time.Sleep(idleRestMin)
+		rec, _, _ := r.Read(t.Context(), "f/a", false)
+		r.Replaced(inventory.Summary{Key: "f/a"}, inventory.SummaryOf("f/a", &rec))
+		if got := r.Status()[1].QuotaUsed; got != r.used("f/") {
+			t.Errorf("the quota counts %d bytes, want %d", got, r.used("f/"))
+		}
+	})
+}
+
+func TestCacheStaysNearItsQuotaAndKeepsWhatIsRead(t *testing.T) {
+	for _, tc := range []struct {
+		expire string
+		leads  bool
+	}{{"c/=30d,renew", true}, {"c/=30d,renew", false}, {"c/=30d", true}} {
+		runRig(t, tc.expire, "c/=8MiB,evict", tc.leads, func(r *rig) {
+			random := rand.New(rand.NewPCG(1, 2))
+			r.mustPut("c/hot", small)
+			first, _, _ := r.Read(t.Context(), "c/hot", false)
+			for i := range 1500 {
+				r.mustPut(fmt.Sprint("c/", i), random.Int64N(1<<random.IntN(21)))
+				if i%5 == 0 && !r.get("c/hot") {
+					t.Fatalf("%+v: the entry that is read was evicted after %d writes", tc, i)
+				}
+				if used := r.used("c/"); used > 8*mib || i > 300 && used < 8*mib*6/10 {
+					t.Fatalf("%+v: after %d writes the cache uses %d bytes", tc, i, used)
+				}
+			}
+			last, _, _ := r.Read(t.Context(), "c/hot", false)
+			if moved := last.Deadline().Time().Sub(first.Deadline().Time()) > time.Second; moved != first.RuleLifetime().Renew {
+				t.Errorf("%+v: the deadline went from %v to %v", tc, first.Deadline(), last.Deadline())
+			}
+			if s := r.Status()[1]; s.Evictions == 0 || s.EvictionAge == 0 {
+				t.Errorf("%+v: the status is %+v", tc, s)
+			}
+		})
+	}
+}
+
+func TestOnlyEntriesOfARuleAreEvicted(t *testing.T) {
+	runRig(t, "c/=30d,renew c/pinned/=never", "c/=400KiB,evict c/own/=1MiB", true, func(r *rig) {
+		_ = r.putFor("c/lease", small, register.Lifetime{TTL: time.Hour})
+		_ = r.putFor("c/same-ttl", small, register.Lifetime{TTL: 30 * 24 * time.Hour})
+		_ = r.putFor("c/lock", small, register.Lifetime{})
+		r.mustPut("c/pinned/a", small)
+		r.mustPut("c/own/a", small)
+		r.mustPut("c/first", small)
+		for i := range 300 {
+			r.mustPut(fmt.Sprint("c/", i), small)
+		}
+		for _, k := range []string{"c/lease", "c/same-ttl", "c/lock", "c/pinned/a", "c/own/a", "c/first"} {
+			if r.has(k) == (k == "c/first") {
+				t.Errorf("%s has a value: %v", k, r.has(k))
+			}
+		}
+
+		// Once nothing is left to evict, the quota refuses, and without a long wait.
+		var err error
+		var began time.Time
+		for i := 0; err == nil && i < 200; i++ {
+			began = time.Now()
+			err = r.put(fmt.Sprint("c/pinned/", i), small)
+		}
+		if !isExceeded(err) || time.Since(began) > time.Second {
+			t.Errorf("a cache full of keys without a deadline answers %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestWriteThatRacesAnEvictionSurvives(t *testing.T) {
+	runRig(t, "c/=30d", "c/=40KiB,evict", true, func(r *rig) {
+		r.beforeDelete = func(k key.Key) {
+			if k == "c/0" {
+				_, _ = r.Write(t.Context(), k, register.Change{Kind: register.Data}, nil, small)
+			}
+		}
+		for i := range 30 {
+			r.mustPut(fmt.Sprint("c/", i), small)
+		}
+		if !r.has("c/0") || r.has("c/1") {
+			t.Errorf("the rewritten key has a value: %v; its neighbour: %v", r.has("c/0"), r.has("c/1"))
+		}
+	})
+}
+
+func TestNoActionOfBazelOutlivesItsFile(t *testing.T) {
+	runRig(t, "b/ac/=14d b/cas/=30d,renew", "b/=400KiB,evict", true, func(r *rig) {
+		for i := range 300 {
+			r.mustPut(fmt.Sprint("b/cas/", i), small)
+			r.mustPut(fmt.Sprint("b/ac/", i), small)
+			for j := range i {
+				if r.get(fmt.Sprint("b/ac/", j)) && !r.has(fmt.Sprint("b/cas/", j)) {
+					t.Fatalf("after %d builds, action %d lacks its file", i, j)
+				}
+			}
+		}
+	})
+}
+
+func TestRequestsCountForTheLongestPrefixAcrossAReload(t *testing.T) {
+	runRig(t, "b/ac/=1d", "b/=1MiB", true, func(r *rig) {
+		for _, k := range []string{"b/ac/1", "b/cas/1", "b/cas/2", "other"} {
+			r.mustPut(k, small)
+			r.CountRequest(key.Key(k), Hit, 0, small)
+		}
+		r.reload("b/ac/=2d", "b/=2MiB")
+		synctest.Wait()
+		var got []string
+		for _, s := range r.Status() {
+			got = append(got, fmt.Sprint(s.Prefix, " ", s.Requests[Hit], s.Keys, s.QuotaUsed/blockBytes))
+		}
+		if want := "[ 1 1 0 b/ 2 2 3 b/ac/ 1 1 0]"; fmt.Sprint(got) != want {
+			t.Errorf("prefix, hits, keys and blocks are %v, want %v", got, want)
+		}
+	})
+}
+
+func TestEvictionOrderNeedsBoundedMemory(t *testing.T) {
+	const entries = 5 * victimsMax
+	var o evictionOrder
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(entries) {
+		o.add(entry{cost: 1, wear: float64(i)})
+	}
+	if kept := len(o.worn) + len(o.sample); kept > 2*victimsMax+sampleMax {
+		t.Errorf("%d entries are kept", kept)
+	}
+	if victims := o.oldest(); victims[0].wear != entries-1 || victims[victimsMax-1].wear != entries-victimsMax {
+		t.Errorf("the victims go from %v to %v", victims[0], victims[len(victims)-1])
+	}
+	if share := o.renewFrom(entries) / entries; share < renewBehind-0.1 || share > renewBehind+0.1 {
+		t.Errorf("renewals begin behind %.2f of the cache", share)
+	}
+}
