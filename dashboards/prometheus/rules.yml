@@ -373,6 +373,20 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedexpirybehind
           dashboard: '/d/estorajed-expiry?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
+      - alert: EstorajedQuotaLow
+        # A quota that evicts is meant to stay near 90 %.
+        expr: |
+          max by (job, prefix) (
+            estorajed_prefix_quota_used_bytes / estorajed_prefix_quota_bytes > 0.85 + 0.13 * estorajed_prefix_quota_evicts
+          )
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The prefix {{ $labels.prefix }} uses {{ $value | humanizePercentage }} of its quota.'
+          description: 'At 100 % its writes get 413. Other prefixes are not affected.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedquotalow
+          dashboard: '/d/estorajed-prefixes?viewPanel=11&var-job={{ $labels.job | urlquery }}'
+
       - alert: EstorajedCertificateExpires
         expr: (estorajed_tls_expiry_timestamp_seconds > 0) - time() < 30 * 86400
         for: 10m

@@ -455,6 +455,24 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedExpiryBehind",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "A cache evicts and stays near its quota. Files grow until they come near theirs."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_prefix_quota_used_bytes{job="estorajed",instance="node_1",prefix="cache/"}', values: '94x60'}
+      - {series: 'estorajed_prefix_quota_bytes{job="estorajed",instance="node_1",prefix="cache/"}', values: '100x60'}
+      - {series: 'estorajed_prefix_quota_evicts{job="estorajed",instance="node_1",prefix="cache/"}', values: '1x60'}
+      - {series: 'estorajed_prefix_quota_used_bytes{job="estorajed",instance="node_1",prefix="files/"}', values: '80x20 90x40'}
+      - {series: 'estorajed_prefix_quota_bytes{job="estorajed",instance="node_1",prefix="files/"}', values: '100x60'}
+      - {series: 'estorajed_prefix_quota_evicts{job="estorajed",instance="node_1",prefix="files/"}', values: '0x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: EstorajedQuotaLow}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedQuotaLow",alertstate="firing",job="estorajed",prefix="files/",severity="ticket"}', value: 1}
+
   - name: "A disk hangs for a moment, and later for good."
     interval: 1m
     input_series:

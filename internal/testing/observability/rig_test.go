@@ -119,7 +119,8 @@ func (r *rig) startJaeger(otlp, query string) *harness.Program {
 
 func (r *rig) startCluster(nodes int, flags ...string) {
 	r.t.Helper()
-	c, err := harness.NewCluster(programPath(r.t, "estorajed"), r.dir, nodes, append(flags, "-drain-delay=0s", "-log-format=json")...)
+	c, err := harness.NewCluster(programPath(r.t, "estorajed"), r.dir, nodes, append(flags, "-drain-delay=0s", "-log-format=json",
+		"-quota=load/=1GiB", "-expire=large/=1d,renew", "-quota=large/=8MiB,evict")...)
 	if err != nil {
 		r.t.Fatal(err)
 	}

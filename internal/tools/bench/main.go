@@ -101,6 +101,7 @@ func parts() []part {
 		{"rebuild", "A node that has lost its disk", (*bench).measureRebuild},
 		{"lists", "Lists and exports", (*bench).measureLists},
 		{"expiry", "Keys that expire", (*bench).measureExpiry},
+		{"quotas", "Quotas and eviction", (*bench).measureQuotas},
 		{"waiters", "Clients that wait for changes", (*bench).measureWaiters},
 		{"page", "An open page", (*bench).measurePage},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
@@ -120,7 +121,7 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, waiters, page, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, quotas, waiters, page, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
 	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")

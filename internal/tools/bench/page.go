@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"time"
@@ -76,12 +75,7 @@ func (r *refiller) costOfPolls(ctx context.Context, requests []client.Request) (
 	}
 	for range pagePolls {
 		for _, request := range requests {
-			resp, err := c.Call(ctx, request)
-			if err != nil {
-				return percent, err
-			}
-			_, err = io.Copy(io.Discard, resp.Body)
-			if resp.Body.Close(); err != nil {
+			if err := callAndDiscard(ctx, c, request); err != nil {
 				return percent, err
 			}
 		}

@@ -25,7 +25,7 @@ func All() []dashboard.Dashboard {
 
 func boards() []board {
 	return []board{
-		overviewBoard(), ringBoard(), latencyBoard(), listsBoard(), expiryBoard(), waitersBoard(),
+		overviewBoard(), ringBoard(), latencyBoard(), listsBoard(), prefixesBoard(), expiryBoard(), waitersBoard(),
 		repairBoard(), storeBoard(), clusterBoard(), runtimeBoard(), caddyBoard(),
 	}
 }
