@@ -34,6 +34,8 @@ contents:
   - {src: packaging/deb/completion.bash, dst: /usr/share/bash-completion/completions/estorajed, file_info: {mode: 0644}}
   - {src: packaging/deb/completion.zsh, dst: /usr/share/zsh/vendor-completions/_estorajed, file_info: {mode: 0644}}
   - {src: packaging/Caddyfile, dst: /usr/share/estorajed/Caddyfile, file_info: {mode: 0644}}
+  - {src: packaging/nginx.conf, dst: /usr/share/estorajed/nginx.conf, file_info: {mode: 0644}}
+  - {src: packaging/haproxy.cfg, dst: /usr/share/estorajed/haproxy.cfg, file_info: {mode: 0644}}
   - {src: dashboards/grafana/*.json, dst: /usr/share/estorajed/grafana/, file_info: {mode: 0644}}
   - {src: dashboards/prometheus/rules.yml, dst: /usr/share/estorajed/prometheus/rules.yml, file_info: {mode: 0644}}
   - {src: packaging/deb/prometheus.yml, dst: /usr/share/estorajed/prometheus/prometheus.yml, file_info: {mode: 0644}}
@@ -43,6 +45,8 @@ contents:
   - {src: packaging/docs/*.md, dst: /usr/share/doc/estorajed/packaging/docs/, file_info: {mode: 0644}}
   - {src: dashboards/*.md, dst: /usr/share/doc/estorajed/dashboards/, file_info: {mode: 0644}}
   - {src: ../../../estorajed/Caddyfile, dst: /usr/share/doc/estorajed/packaging/Caddyfile, type: symlink}
+  - {src: ../../../estorajed/nginx.conf, dst: /usr/share/doc/estorajed/packaging/nginx.conf, type: symlink}
+  - {src: ../../../estorajed/haproxy.cfg, dst: /usr/share/doc/estorajed/packaging/haproxy.cfg, type: symlink}
   - {src: packaging/deb/copyright, dst: /usr/share/doc/estorajed/copyright, file_info: {mode: 0644}}
   - {src: bin/deb/modules.gz, dst: /usr/share/doc/estorajed/modules.gz, file_info: {mode: 0644}}
   - {src: bin/deb/changelog.Debian.gz, dst: /usr/share/doc/estorajed/changelog.Debian.gz, file_info: {mode: 0644}}

@@ -58,13 +58,18 @@ func rawRequest(t testing.TB, address, request string) string {
 func TestBalancerHidesInternalEndpoints(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode(t, respondOK)
-	b := startBalancer(t, []string{n.address})
+	requireHiddenEndpoints(t, startBalancer(t, []string{n.address}).Address(), n)
+}
+
+// requireHiddenEndpoints checks that the balancer at address passes no request for an endpoint on to n.
+func requireHiddenEndpoints(t *testing.T, address string, n *fakeNode) {
+	t.Helper()
 	for _, path := range []string{
 		"/metrics", "/%6detrics", "/_ready", "/%5fready", "/_cluster_status", "/_nodes_discovery", "/_nodes_discovery_plain", "/_nodes/key",
 		"/_nodes/delete/node_1", "/_anything", "/_", "/_/../a", "/_ready?x=1",
 	} {
 		for method, want := range map[string]int{"GET": 404, "HEAD": 404, "DELETE": 404, "OPTIONS": 404, "PUT": 400, "POST": 400} {
-			raw := rawRequest(t, b.Address(), method+" "+path+" HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+			raw := rawRequest(t, address, method+" "+path+" HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
 			resp, err := http.ReadResponse(bufio.NewReader(strings.NewReader(raw)), &http.Request{Method: method})
 			if err != nil {
 				t.Fatal(err)

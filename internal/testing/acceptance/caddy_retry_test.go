@@ -146,3 +146,22 @@ func TestBalancerForwardsLateAnswers(t *testing.T) {
 		t.Errorf("the node received %d requests, want the 2 that were sent", n.requests())
 	}
 }
+
+// A stopping Caddy takes no connections, and a new one cannot start before it has ended.
+func TestBalancerStopsSoonDespiteAStream(t *testing.T) {
+	t.Parallel()
+	n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	})
+	b := startBalancer(t, []string{n.address})
+	stream, err := http.Get("http://" + b.Address() + "/_watch")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer stream.Body.Close()
+	began := time.Now()
+	if err := b.Stop(t.Context()); err != nil || time.Since(began) > 10*time.Second {
+		t.Errorf("Caddy stopped after %v with %v, want a few seconds", time.Since(began), err)
+	}
+}
