@@ -46,6 +46,7 @@ func layers() map[string][]string {
 		"security":      {"socket", "textfile"},
 		"socket":        {},
 		"textfile":      {},
+		"tether":        {},
 		// services: the logic; each service reaches the mechanisms only through interfaces of its own
 		"replica":     {"key", "ring", "register", "inventory", "store/hang"},
 		"listing":     {"key", "ring", "register", "inventory"},
@@ -67,7 +68,7 @@ func layers() map[string][]string {
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "datadir", "key"},
 		"config":  {"register", "rules", "ring", "security", "textfile"},
-		"cli":     {"rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry"},
+		"cli":     {"rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry", "tether"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/tether"
 )
 
 // Exit codes.
@@ -29,6 +30,11 @@ type (
 	usageError   struct{ error }
 	removedError struct{ error }
 )
+
+// An exitCode is the result of a command that ran another program. It is no failure to report.
+type exitCode int
+
+func (c exitCode) Error() string { return fmt.Sprint("exit code ", int(c)) }
 
 // errReported leads to exitFailure without a message. The command has said why.
 var errReported = errors.New("failure was reported")
@@ -55,6 +61,9 @@ func Run(ctx context.Context, build Build, args, environ []string, stdin io.Read
 	if len(args) == 2 && args[0] == readDatabaseCommand {
 		return runReadDatabase(args[1], stderr)
 	}
+	if len(args) > 0 && args[0] == tether.GuardCommand {
+		return report(stderr, tether.Guard(args[1:], environ, stderr))
+	}
 	in := &invocation{build: build, environ: environ, getenv: config.EnvLookup(environ), readFile: config.ReadFile, stdin: stdin, stdout: stdout, stderr: stderr}
 	if err := in.parse(args); err != nil {
 		return report(stderr, usageError{err})
@@ -64,12 +73,18 @@ func Run(ctx context.Context, build Build, args, environ []string, stdin io.Read
 
 // parse fills in the command, its arguments and the settings. It turns -help and -version into their commands.
 func (in *invocation) parse(args []string) (err error) {
-	if in.command, err = findCommand(args); err != nil {
+	args, locked := cutLockedCommand(args)
+	if locked != nil {
+		in.command, err = lookupCommand("lock")
+	} else {
+		in.command, err = findCommand(args)
+	}
+	if err != nil {
 		return err
 	}
 	in.args, err = config.SplitArgs(args, in.command.allFlags())
 	if in.command.name != "" && len(in.args.Words) > 0 {
-		in.words = in.args.Words[1:]
+		in.words = slices.Concat(in.args.Words[1:], locked)
 	}
 	if last := len(args) - 1; in.command.args == "KEY" && len(in.words) == 0 && slices.Contains(in.args.Unknown, args[last]) {
 		in.words = args[last:] // a key may begin with a dash
@@ -124,9 +139,11 @@ func (in *invocation) readConfig() (config.Config, error) {
 // report prints a command's error, and returns the exit code.
 func report(stderr io.Writer, err error) int {
 	code := exitUsage
-	switch err.(type) {
+	switch err := err.(type) {
 	case nil:
 		return exitSuccess
+	case exitCode:
+		return int(err)
 	case usageError:
 	case removedError:
 		code = exitRemoved

@@ -123,7 +123,9 @@ func TestEveryCommandHasItsOwnHelpAndAValidExample(t *testing.T) {
 func TestAFlagTakesAValueInAllCommandsOrInNone(t *testing.T) {
 	flags, takesValue := config.AllFlags(), map[string]bool{}
 	for _, c := range commands() {
-		flags = append(flags, c.allFlags()...)
+		if !c.runsProgram() { // cutLockedCommand finds it by its own flags
+			flags = append(flags, c.allFlags()...)
+		}
 	}
 	for _, f := range flags {
 		if before, seen := takesValue[f.Name]; seen && before != (f.Placeholder != "") {

@@ -62,13 +62,18 @@ func (c command) allFlags() []config.Flag { return slices.Concat(c.flags, c.targ
 
 // synopsis returns the command's name, arguments and own flags, such as "explain KEY [-json]".
 func (c command) synopsis() string {
-	var text strings.Builder
-	text.WriteString(strings.TrimSpace(c.name + " " + c.args))
+	var flags strings.Builder
 	for _, f := range c.flags {
-		text.WriteString(" [" + flagSynopsis(f) + "]")
+		flags.WriteString(" [" + flagSynopsis(f) + "]")
 	}
-	return text.String()
+	if c.runsProgram() {
+		return c.name + flags.String() + " " + c.args
+	}
+	return strings.TrimSpace(c.name+" "+c.args) + flags.String()
 }
+
+// runsProgram reports whether the arguments end with another program's command line. Flags cannot follow that.
+func (c command) runsProgram() bool { return strings.HasSuffix(c.args, "[ARG...]") }
 
 // checkWords returns an error unless words fit the command's arguments.
 func (c command) checkWords(words []string) error {

@@ -148,6 +148,17 @@ func commandGroups() []commandGroup {
 		}},
 		{"Other commands", []command{
 			{
+				name: "lock", args: "KEY COMMAND [ARG...]", run: lock, example: "lock locks/deploy ./deploy.sh",
+				summary: "wait for a lock, and run a command while holding it",
+				details: "Flags stand before KEY. The command gets the input, the terminal, the signals and FENCING_TOKEN, and its exit code is passed on. " +
+					"If the lease cannot be renewed, the command and all its children are ended before it runs out, and the exit code is 1.",
+				flags: []config.Flag{
+					{Name: "ttl", Placeholder: "TIME", Default: defaultLease, Description: "the lease: how long the lock outlasts a holder that has died"},
+					{Name: "wait", Placeholder: "TIME", DefaultHelp: "no limit", Description: "exit with 1 if the lock is not free by then; 0 tries once"},
+				},
+				target: nodeFlags(), installed: addressSettings,
+			},
+			{
 				name: "load", run: load, example: "load -url http://127.0.0.1:8080",
 				summary: "read, write and delete keys with the prefix load/, until Ctrl-C",
 				details: "It makes traffic for watching dashboards and traces, at a node or a balancer. It is not a benchmark.",

@@ -3,7 +3,7 @@
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -allow-origin -max-value-size -partitions -scrub-period -repair-rate -expire -quota -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
-	local i next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version'
+	local i next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -25,7 +25,7 @@ _estorajed() {
 	-drain-on-stop) [[ $joined ]] && words='true false' ;;
 	-cacert) compopt -o default; return ;;
 	-to) compopt -o dirnames; return ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -max-value-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -prefix | -into | -read | -write) return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -max-value-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -prefix | -into | -read | -write | -ttl | -wait) return ;;
 	esac
 	# Flags may stand before the command.
 	for ((i = 1; i < COMP_CWORD; i++)); do
@@ -52,8 +52,9 @@ _estorajed() {
 		certs) flags+=' -client' next='' ;;
 		token) flags+=' -read -write -metrics -admin' next='' ;;
 		rescue) flags+=' -yes' next='' ;;
+		lock) flags+=' -ttl -wait -url -cacert' next='' ;;
 		load) flags+=' -url -cacert' next='' ;;
-		help) flags+='' next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version' ;;
+		help) flags+='' next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version' ;;
 		version) flags+='' next='' ;;
 		*) continue ;;
 		esac

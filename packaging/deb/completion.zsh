@@ -25,6 +25,7 @@ commands=(
 	'certs:make a CA and a certificate for each node, for TLS'
 	'token:make a token for a client, print it, and add its hash to -token-file'
 	'rescue:like forget, but for when etcd has permanently lost its majority'
+	'lock:wait for a lock, and run a command while holding it'
 	'load:read, write and delete keys with the prefix load/, until Ctrl-C'
 	'help:show this help, or a command'\''s flags and an example'
 	'version:print the version'
@@ -99,7 +100,8 @@ forget) flags+=('(-yes --yes)'{-,--}yes'[do it; without this flag the command on
 certs) flags+=('(-client --client)'{-,--}client'[make certificates for clients; the arguments are their names]' '*: : ') ;;
 token) flags+=('(-read --read)'{-,--}read'=[may read the keys with this prefix; -read= is all keys; may be repeated]:PREFIX: ' '(-write --write)'{-,--}write'=[may write and delete the keys with this prefix; -write= is all keys; may be repeated]:PREFIX: ' '(-metrics --metrics)'{-,--}metrics'[may read /metrics]' '(-admin --admin)'{-,--}admin'[may change the cluster, and read /metrics]' '*: : ') ;;
 rescue) flags+=('(-yes --yes)'{-,--}yes'[do it; without this flag the command only says what would be lost]' '*: : ') ;;
+lock) flags+=('(-ttl --ttl)'{-,--}ttl'=[the lease\: how long the lock outlasts a holder that has died (default\: 30s)]:TIME: ' '(-wait --wait)'{-,--}wait'=[exit with 1 if the lock is not free by then; 0 tries once (default\: no limit)]:TIME: ' '(-url --url)'{-,--}url'=[the node to ask, such as https\://h1\:8000 (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files' '*: : ') ;;
 load) flags+=('(-url --url)'{-,--}url'=[the node to ask, such as https\://h1\:8000 (default\: $ESTORAJED_URL)]:URL: ' '(-cacert --cacert)'{-,--}cacert'=[the CA that signed the node'\''s certificate (default\: $ESTORAJED_CACERT, else the system'\''s CAs)]:FILE:_files') ;;
-help) flags+=('1: :(health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue load help version)' '*: : ') ;;
+help) flags+=('1: :(health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version)' '*: : ') ;;
 esac
 _arguments $flags

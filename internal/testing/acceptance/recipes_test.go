@@ -44,7 +44,7 @@ func TestRecipesRunAsPrinted(t *testing.T) {
 	for _, match := range recipeRE.FindAllStringSubmatch(string(page), -1) {
 		scripts[match[1]] = strings.ReplaceAll("\n"+match[0], "\n    ", "\n")[1:]
 	}
-	tests := map[string]func(kitchen){"with-lock": testLock, "watch-config": testConfigWatcher, "increment": testCounter, "cached": testCache}
+	tests := map[string]func(kitchen){"watch-config": testConfigWatcher, "increment": testCounter, "cached": testCache}
 	if len(scripts) != len(tests) {
 		t.Fatalf("the page has %d scripts, but %d have a test", len(scripts), len(tests))
 	}
@@ -111,35 +111,12 @@ func (k kitchen) await(what string, done func() bool) {
 	}
 }
 
-func testLock(k kitchen) {
-	t, c := k.t, harness.NewClient(k.server, 1)
-	killHolder := k.start("LEASE=9", "with-lock", "job", "sh", "-c", `echo "$FENCING_TOKEN" >> tokens; exec sleep 600`)
-	k.await("the first holder runs", func() bool { return k.read("tokens") != "" })
-	first, _ := c.Get(t.Context(), "locks/job")
-	k.await("the lease is renewed", func() bool {
-		resp, _ := c.Get(t.Context(), "locks/job")
-		return resp.Status == http.StatusOK && resp.ETag() != first.ETag()
-	})
-	var wg sync.WaitGroup
-	for range 2 { // mkdir fails while another holder is inside
-		wg.Go(func() {
-			k.run("LEASE=", 7, "with-lock", "job", "sh", "-c", `mkdir inside && echo "$FENCING_TOKEN" >> tokens && sleep 1 && rmdir inside && exit 7`)
-		})
-	}
-	killHolder()
-	wg.Wait()
-	tokens := strings.Fields(k.read("tokens"))
-	if len(slices.Compact(tokens)) != 3 || !slices.IsSorted(tokens) || len(tokens[0]) != 24 {
-		t.Errorf("the fencing tokens are %q, want three that grow", tokens)
-	}
-	requireStatus(t, http.StatusNotFound)(c.Get(t.Context(), "locks/job"))
-
-	// A holder that has lost its lock stops its command.
-	k.run("LEASE=", 1, "with-lock", "job", "sh", "-c", `curl -fs -o /dev/null -d thief "$url/locks/job"; exec sleep 600`)
-}
-
 func testConfigWatcher(k kitchen) {
 	t, c := k.t, harness.NewClient(k.server, 1)
+	file := filepath.Join(k.dir, "local.conf")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	k.start("LANG=C", "watch-config", "app.conf", "local.conf", "sh", "-c", "cat local.conf >> applied")
 	var want strings.Builder
 	for i, value := range []string{"one\n", "two\n", "three\n"} {
@@ -152,10 +129,25 @@ func testConfigWatcher(k kitchen) {
 		requireStatus(t, status)(c.Put(t.Context(), "app.conf", value))
 		want.WriteString(value)
 		k.await("the watcher has applied "+value, func() bool { return k.read("applied") == want.String() })
+		// A new version of the same value is no change. The watcher shows that it has read it by its temporary file.
+		copies, _ := filepath.Glob(filepath.Join(k.dir, "tmp.*"))
+		if len(copies) != 1 || os.Truncate(copies[0], 0) != nil {
+			t.Fatalf("the temporary files are %q, want one", copies)
+		}
+		requireStatus(t, http.StatusOK)(c.Put(t.Context(), "app.conf", value))
+		k.await("the watcher has read it again", func() bool { return k.read(filepath.Base(copies[0])) == value })
+	}
+	if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {
+		t.Errorf("the file has lost its mode: %v %v", info, err)
 	}
 }
 
 func testCounter(k kitchen) {
+	for i, value := range []string{"", "many", "010"} { // a value that is no count is not replaced
+		name := fmt.Sprint("other", i)
+		requireStatus(k.t, http.StatusCreated)(harness.NewClient(k.server, 1).Put(k.t.Context(), "counters/"+name, value))
+		k.run("LANG=C", 1, "increment", name)
+	}
 	const callers, each = 4, 3
 	numbers := make([]int, callers*each)
 	var wg sync.WaitGroup
@@ -177,7 +169,19 @@ func testCounter(k kitchen) {
 
 func testCache(k kitchen) {
 	const count = "echo run >> runs; grep -c run runs"
-	k.run("TTL=", 3, "cached", "report", "sh", "-c", "echo half; exit 3")
+	if out := k.run("TTL=", 3, "cached", "report", "sh", "-c", "echo half; exit 3"); out != "half" {
+		k.t.Errorf("got %q, want the output of the command that failed", out)
+	}
+	k.run("TTL=", 2, "cached", "report?year=2030", "true")
+	hung := newFakeNode(k.t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			<-r.Context().Done()
+		}
+		w.WriteHeader(http.StatusForbidden)
+	})
+	if out := k.run("url=http://"+hung.address, 0, "cached", "report", "echo", "fresh"); out != "fresh" {
+		k.t.Errorf("got %q from a cache that hangs and refuses, want the command's output", out)
+	}
 	for range 2 {
 		if out := k.run("TTL=", 0, "cached", "report", "sh", "-c", count); out != "1" {
 			k.t.Errorf("got %q, want the output of the first run that succeeded", out)
