@@ -141,6 +141,19 @@ func TestSystemBalancersPassOverDeadNodes(t *testing.T) {
 	})
 }
 
+func TestSystemBalancersReadPastAHungNode(t *testing.T) {
+	withOtherBalancers(t, func(t *testing.T, start func(...string) *otherBalancer) {
+		good, hung := newFakeNode(t, respondOK), newFakeNode(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+		c := harness.NewClient(start(hung.address, good.address, good.address), 1)
+		for range 3 {
+			requireStatus(t, http.StatusOK)(c.Get(t.Context(), "key"))
+		}
+		if hung.requests() == 0 {
+			t.Error("the hung node got no request: the test proves nothing")
+		}
+	})
+}
+
 func TestSystemBalancersHideEndpointsAndKeepKeys(t *testing.T) {
 	withOtherBalancers(t, func(t *testing.T, start func(...string) *otherBalancer) {
 		n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
