@@ -143,16 +143,14 @@ type Limits struct {
 	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
 	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted
 	// separately from InFlight, so that they do not block short requests.
-	Transfers         int
-	Lists             int           // maximum concurrent lists; further ones wait for a slot
-	Exports           int           // maximum concurrent lists in the tar form, which run far longer than others
-	Polls             int           // maximum concurrent long polls; further ones wait for a slot
-	Streams           int           // maximum concurrent streams of /_watch; further ones wait for a slot
-	Stalled           int           // maximum clients that are making no progress; further ones are disconnected
-	AdmitTimeout      time.Duration // how long a request waits for a slot before it gets 429
-	Refusals          int           // maximum 429 responses being written at once; further ones wait
-	WrongTokenDelay   time.Duration // delay before a wrong token is refused
-	WrongTokenWaiters int           // maximum clients waiting out WrongTokenDelay at once; further ones are disconnected
+	Transfers    int
+	Lists        int           // maximum concurrent lists; further ones wait for a slot
+	Exports      int           // maximum concurrent lists in the tar form, which run far longer than others
+	Polls        int           // maximum concurrent long polls; further ones wait for a slot
+	Streams      int           // maximum concurrent streams of /_watch; further ones wait for a slot
+	Stalled      int           // maximum clients that are making no progress; further ones are disconnected
+	AdmitTimeout time.Duration // how long a request waits for a slot before it gets 429
+	Refusals     int           // maximum 429 responses being written at once; further ones wait
 }
 
 const (
@@ -172,8 +170,6 @@ const (
 	defaultStalled     = 256 // at most half of defaultTransfers, so that stalled clients cannot occupy all transfer slots
 	admitTimeout       = 4 * time.Second
 	defaultRefusals    = 4
-	wrongTokenDelay    = time.Second
-	defaultWrongTokens = 64 // far below the connection limit, so that token guessers cannot exhaust it
 
 	chunkBytes = 64 << 10 // size of the buffer that a value streams through
 )
@@ -194,8 +190,6 @@ func (l Limits) withDefaults() Limits {
 	setDefault(&l.Stalled, defaultStalled)
 	setDefault(&l.AdmitTimeout, admitTimeout)
 	setDefault(&l.Refusals, defaultRefusals)
-	setDefault(&l.WrongTokenDelay, wrongTokenDelay)
-	setDefault(&l.WrongTokenWaiters, defaultWrongTokens)
 	return l
 }
 
@@ -220,7 +214,6 @@ type Server struct {
 	streams       semaphore        // streams of /_watch
 	pollTransfers semaphore        // transfers of long values that answer long polls
 	refusals      semaphore        // 429 responses being written
-	wrongTokens   semaphore        // requests with a wrong token that are waiting out WrongTokenDelay
 	keyRequests   atomic.Uint64    // requests on keys so far; exports slow down while it rises
 	conns         *httpconn.Server // constant after New
 }
@@ -239,7 +232,6 @@ func New(c Config) (*Server, error) {
 	s.polls, s.streams = make(semaphore, s.limits.Polls), make(semaphore, s.limits.Streams)
 	s.pollTransfers = make(semaphore, pollTransfers)
 	s.refusals = make(semaphore, s.limits.Refusals)
-	s.wrongTokens = make(semaphore, s.limits.WrongTokenWaiters)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
 	s.conns = s.newConns()
 	var err error

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
@@ -179,28 +178,13 @@ func (x *exchange) unauthorized(challenge, text string) *refusal {
 	return r
 }
 
-// refuseWrongToken delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are
-// delayed at a time, so that attackers cannot occupy all connections. At the limit, refuseWrongToken answers at once
-// and closes the connection.
+// refuseWrongToken answers at once. A secret is too long to guess, so a delay would only slow down the builds of those
+// whose token was revoked.
 func (x *exchange) refuseWrongToken(token string) error {
-	r := x.unauthorized(invalidTokenChallenge, "this token is not known here; it may have been revoked")
 	if !security.LooksLikeToken(token) {
-		r = x.unauthorized(invalidTokenChallenge, "this token is not known here, and is incomplete or no token at all: a token is esto_NAME_ and 64 hexadecimal digits")
+		return x.unauthorized(invalidTokenChallenge, "this token is not known here, and is incomplete or no token at all: a token is esto_NAME_ and 64 hexadecimal digits")
 	}
-	select {
-	case x.server.wrongTokens <- struct{}{}:
-	default:
-		r.header = map[string]string{"Connection": "close"}
-		return r
-	}
-	defer func() { <-x.server.wrongTokens }()
-	began := time.Now()
-	select {
-	case <-time.After(x.server.limits.WrongTokenDelay):
-	case <-x.ctx.Done():
-	}
-	x.body.waited += time.Since(began) // the delay counts as the client's time, so the server is not reported as slow
-	return r
+	return x.unauthorized(invalidTokenChallenge, "this token is not known here; it may have been revoked")
 }
 
 // checkPrefixes returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or

@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -142,32 +141,16 @@ func TestRefusedUploadIsNotAskedFor(t *testing.T) {
 	}
 }
 
-func TestWrongTokensWaitButOnlyAFew(t *testing.T) {
+func TestWrongTokenIsRefusedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, bearer := configWithTokens(t, nil, security.Token{Name: "reader", Read: security.Prefixes{""}})
-		c.Limits.WrongTokenWaiters = 3
-		s := newTestServer(t, c)
-		wrong := headers("Authorization", "Bearer esto_reader_1")
-		var wg sync.WaitGroup
-		began := time.Now()
-		for range 3 {
-			wg.Go(func() {
-				if r := callHandler(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "" || time.Since(began) != wrongTokenDelay {
-					t.Errorf("wrong token answered after %v with %d %v; want 401 after wrongTokenDelay, with the connection kept open", time.Since(began), r.Code, r.Header())
-				}
-			})
+		c, _ := configWithTokens(t, nil, rootToken)
+		s, began := newTestServer(t, c), time.Now()
+		for _, token := range []string{"esto_root_1", "esto_root_" + strings.Repeat("0", 64)} {
+			r := callHandler(s, "GET", "/k", headers("Authorization", "Bearer "+token), nil)
+			if r.Code != 401 || r.Header().Get("Connection") != "" || time.Since(began) != 0 {
+				t.Errorf("%s got %d %v after %v; want 401 at once, with the connection kept open", token, r.Code, r.Header(), time.Since(began))
+			}
 		}
-		synctest.Wait()
-		if r := callHandler(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "close" {
-			t.Errorf("wrong token over the WrongTokenWaiters limit: %d %v, want 401 and Connection: close", r.Code, r.Header())
-		}
-		if r := callHandler(s, "GET", "/k", bearer["reader"], nil); r.Code != 404 {
-			t.Errorf("valid token: %d %s, want 404", r.Code, r.Body)
-		}
-		if time.Since(began) != 0 {
-			t.Errorf("the last two requests took %v, want no delay", time.Since(began))
-		}
-		wg.Wait()
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -40,7 +39,6 @@ func TestPasswordWorksWhereverABearerTokenDoes(t *testing.T) {
 
 func TestRefusalHasBothChallenges(t *testing.T) {
 	c, _ := configWithTokens(t, nil, rootToken)
-	c.Limits.WrongTokenDelay = time.Nanosecond
 	s := newTestServer(t, c)
 	const bearer, invalid, basic = `Bearer realm="estorajed"`, `Bearer realm="estorajed", error="invalid_token"`, `Basic realm="estorajed", charset="UTF-8"`
 	wrong := headers("Authorization", "Bearer secret")

@@ -52,7 +52,7 @@ function parseObject(text) {
   }
 }
 
-// A wrong token is refused only after a second. By then the viewer may have given another one, which must stay.
+// By the time a token is refused, the viewer may have given another one, which must stay.
 function refusal(token, status, body) {
   const error = new APIError(status, body);
   if (status === 401 && token === currentToken()) session.onRefused(error);

@@ -6,7 +6,7 @@ import { command, notice } from "./widgets.js";
 export function loginView(problem, signIn) {
   const submit = (event) => {
     event.preventDefault();
-    event.target.querySelector("button").disabled = true; // a wrong token is answered only after a second
+    event.target.querySelector("button").disabled = true; // the answer may take a while
     signIn(event.target.token.value.trim());
   };
   return h("form", { class: "card login", "data-id": "login", onsubmit: submit },
