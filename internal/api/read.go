@@ -9,11 +9,15 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
 // get answers GET and HEAD.
-func (x *exchange) get() error {
+func (x *exchange) get() error { return x.read(x.server.config.OnServed) }
+
+// read answers with the key's state. If the key has a value, read calls served, unless that is nil.
+func (x *exchange) read(served func(key.Key, *register.Record)) error {
 	if err := x.checkPlainRead(); err != nil {
 		return err
 	}
@@ -32,7 +36,7 @@ func (x *exchange) get() error {
 	if err != nil {
 		return err
 	}
-	if served := x.server.config.OnServed; served != nil && record.Present() {
+	if served != nil && record.Present() {
 		served(x.key, &record)
 	}
 	return x.answerRead(&condition, &record, value)

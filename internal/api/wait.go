@@ -107,7 +107,7 @@ func (x *exchange) wait() error {
 		if err := x.acquire(&x.server.pollTransfers); err != nil {
 			return err
 		}
-		return x.get()
+		return x.read(nil) // a wait renews nothing
 	}
 	return x.answerRead(&condition, &record, value)
 }

@@ -141,6 +141,21 @@ func TestWaitAnswersWhenTheKeyDiffers(t *testing.T) {
 	}
 }
 
+func TestWaitRenewsNothing(t *testing.T) {
+	served := 0
+	withHub(t, Config{OnServed: func(key.Key, *register.Record) { served++ }}, func(t *testing.T, r waitRig) {
+		for _, length := range []int{1, register.InlineMax + 1} {
+			r.write("k", strings.Repeat("x", length))
+			if w, _ := r.get("/k?wait=5", nil)(); w.Body.Len() != length || served != 0 {
+				t.Errorf("a poll got %d of %d bytes, and renewed %d times", w.Body.Len(), length, served)
+			}
+		}
+		if r.get("/k", nil)(); served != 1 {
+			t.Errorf("a plain read renewed %d times, want 1", served)
+		}
+	})
+}
+
 func TestParseWait(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"5": 5 * time.Second, "0.5": time.Second / 2, "1500ms": 1500 * time.Millisecond, "0m30s": 30 * time.Second, "0d": 0,

@@ -16,6 +16,7 @@ const (
 	retryInterval  = 100 * time.Millisecond // between requests that fail
 	memberInterval = 250 * time.Millisecond // between two looks at the members; also bounds awaitFeeds
 	linger         = 10 * time.Second       // feeds are followed this long without waiters, as most come back at once
+	rereadInterval = 5 * time.Second        // between the reads of a poll while several feeds fail
 )
 
 // Run follows the members' feeds whenever there are waiters, until ctx ends. Then it releases all waiters.
@@ -53,10 +54,15 @@ func (h *Hub) followAll(ctx context.Context) {
 		starting.Wait()
 		announce()
 	})
-	for sleep(ctx, memberInterval) {
+	for reread := time.Now(); sleep(ctx, memberInterval); {
 		announce()
 		if h.endIfIdle() {
 			return
+		}
+		// One node that is down is common, and hides no majority of three replicas.
+		if h.failingFeeds.Load() > 1 && time.Since(reread) >= rereadInterval {
+			h.rereadPolls()
+			reread = time.Now()
 		}
 		members := h.config.Members()
 		for _, node := range members {
@@ -92,11 +98,22 @@ func (h *Hub) endIfIdle() bool {
 // follow fetches one member's notices until ctx ends. It calls asked after every request.
 func (h *Hub) follow(ctx context.Context, node ring.NodeID, asked func()) {
 	var at inventory.FeedPosition
+	var failing int32 // this feed's part of h.failingFeeds
+	setFailing := func(now int32) {
+		h.failingFeeds.Add(now - failing)
+		failing = now
+	}
+	defer setFailing(0)
 	for {
 		began, interval := time.Now(), fetchInterval
 		fetchCtx, cancel := context.WithTimeout(ctx, fetchTimeout)
 		page, err := h.config.Feed(fetchCtx, node, at)
 		cancel()
+		if err != nil {
+			setFailing(1)
+		} else {
+			setFailing(0)
+		}
 		switch {
 		case err != nil:
 			page.Next, interval = at, retryInterval

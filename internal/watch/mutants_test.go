@@ -48,6 +48,7 @@ var (
 		{"nobody reads when a feed starts", "TestWriteBeforeAFeedStartsIsNotMissed", change("watch/follow.go", "			h.gap(GapStart)\n", "")},
 		{"nobody reads when a feed overflows", "TestNoticeLostInAnOverflowIsMadeUpFor", change("watch/follow.go", "			h.gap(GapOverflow)\n", "")},
 		{"nobody reads when a member leaves", "TestMemberThatLeavesBeforeItsNoticeIsMadeUpFor", change("watch/follow.go", "				h.gap(GapConnection)\n", "")},
+		{"a poll trusts the silence of a failing feed", "TestPollThatReadsThroughAnotherNodeLearnsOfALostMajority", change("watch/follow.go", "setFailing(1)", "setFailing(0)")},
 		{"a forgotten key counts as absent", "TestStreamDeletesAKeyThatItHasForgotten", change("watch/stream.go", "(remembered || !s.forgotten)", "(remembered || true)")},
 		{"a stream shows keys beyond its token", "TestStreamShowsWhatIsThereAndThenEachChangeOnce", change("watch/stream.go", "q.Ranges()", "[]string{q.Prefix}")},
 		{"a revoked token keeps waiting", "TestRevokedTokenLearnsNothingMore", change("api/authorize.go", `return x.unauthorized(invalidTokenChallenge, "this token has been revoked")`, "return nil")},

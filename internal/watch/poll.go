@@ -38,9 +38,26 @@ func (h *Hub) Wait(ctx context.Context, p Poll) error {
 			return err
 		}
 		if !h.awaitChange(ctx, s, p.Key, version, due, timeout.C) {
-			return ctx.Err()
+			return h.finishPoll(ctx, p)
 		}
 	}
+}
+
+// finishPoll ends a poll that has seen no change. While a feed fails, silence proves nothing, so it reads once more.
+func (h *Hub) finishPoll(ctx context.Context, p Poll) error {
+	select {
+	case <-h.stopped:
+		return ctx.Err()
+	default:
+	}
+	if ctx.Err() != nil || h.failingFeeds.Load() == 0 {
+		return ctx.Err()
+	}
+	if err := h.reads.acquire(ctx); err != nil {
+		return err
+	}
+	_, _, _, err := h.readPoll(p)
+	return err
 }
 
 // readPoll reads with the slot that the caller has acquired, and frees the slot. If the value expires, due fires then.

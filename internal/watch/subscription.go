@@ -146,13 +146,24 @@ func (h *Hub) gap(cause Cause) {
 	if h.hasWaiters() {
 		h.status.Gaps[cause]++
 	}
+	h.markPolls()
+	for s := range h.streams {
+		s.markGap()
+	}
+}
+
+// rereadPolls makes all polls read again. Streams need no such help: a list asks the replicas itself.
+func (h *Hub) rereadPolls() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.markPolls()
+}
+
+func (h *Hub) markPolls() {
 	for _, subscriptions := range h.polls {
 		for s := range subscriptions {
 			s.markGap()
 		}
-	}
-	for s := range h.streams {
-		s.markGap()
 	}
 }
 

@@ -10,6 +10,8 @@
 //     of other replicas may have come earlier, so every notice counts, even one that arrives during the read.
 //   - Notices are lost before a feed is followed, when it overflows, and when its node dies. After each such gap, all
 //     waiters read again.
+//   - A poll may read through another node, at replicas whose feeds this node cannot fetch. Nothing tells it of their
+//     writes or their loss. So while feeds fail, polls read again from time to time, and before they time out.
 //
 // Wait (poll.go) serves a long poll for one key, and Stream (stream.go) follows a prefix.
 package watch
@@ -54,6 +56,7 @@ type Hub struct {
 	stopped      chan struct{} // closed when Run ends
 
 	readCount, eventCount atomic.Uint64
+	failingFeeds          atomic.Int32 // followed feeds whose latest fetch has failed
 
 	mu        sync.Mutex // guards the fields below, and those of all subscriptions
 	polls     map[key.Key]map[*subscription]struct{}

@@ -188,6 +188,35 @@ func TestFailedReadEndsAWaiter(t *testing.T) {
 	})
 }
 
+// The replicas lose each other while the hub reads through one of them, so no connection of the hub ends.
+func TestPollThatReadsThroughAnotherNodeLearnsOfALostMajority(t *testing.T) {
+	for _, tc := range []struct {
+		name            string
+		unheard         []ring.NodeID
+		timeout, within time.Duration
+	}{
+		{"long before its time is up", []ring.NodeID{nodeB, nodeC}, time.Minute, 2 * rereadInterval},
+		{"when its time is up", []ring.NodeID{nodeC}, 3 * time.Second, 4 * time.Second},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			inCluster(t, func(t *testing.T, c *cluster) {
+				for _, node := range tc.unheard {
+					c.silence(node, true)
+				}
+				began := time.Now()
+				time.AfterFunc(2*time.Second, func() { c.locked(func() { c.readErr = register.ErrUnreachable }) })
+				err := c.hub.Wait(t.Context(), Poll{Key: "k", Timeout: tc.timeout, Read: func() (register.Record, bool, error) {
+					rec, err := c.read(t.Context(), "k")
+					return rec, false, err
+				}})
+				if took := time.Since(began); !errors.Is(err, register.ErrUnreachable) || took > tc.within || len(c.hub.reads) != 0 {
+					t.Errorf("got %v after %v, with %d slots in use", err, took, len(c.hub.reads))
+				}
+			})
+		})
+	}
+}
+
 func TestStopReleasesWaitersWithoutARead(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		poll, stream := c.poll("k"), c.stream("k")
