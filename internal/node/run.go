@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/socket"
@@ -137,6 +139,9 @@ func (n *Node) stop(t *tasks) error {
 // watchCertificates reloads the certificates when their files change.
 func (n *Node) watchCertificates(ctx context.Context) error {
 	if c := n.config.Certificates; c != nil {
+		var expiry sync.WaitGroup
+		defer expiry.Wait()
+		expiry.Go(func() { n.logExpiredCertificate(ctx) })
 		c.Watch(ctx, func(expires time.Time, err error) {
 			switch {
 			case errors.Is(err, security.ErrEtcdCopy):
@@ -154,6 +159,37 @@ func (n *Node) watchCertificates(ctx context.Context) error {
 		})
 	}
 	return nil
+}
+
+// logExpiredCertificate logs an error when the certificate expires, and every hour until it is replaced. It polls,
+// because the certificate and the system's time may both change.
+func (n *Node) logExpiredCertificate(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for hourly := (&rate.Sometimes{Interval: time.Hour}); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if n.certificateProblem() == "" {
+			hourly = &rate.Sometimes{Interval: time.Hour}
+			continue
+		}
+		hourly.Do(func() {
+			n.logger.Error("the certificate or its CA has expired, so clients and nodes refuse new connections", "expired", n.certificateExpires(),
+				"hint", "put a new certificate into the -certs directory; the node loads it by itself")
+		})
+	}
+}
+
+// certificateProblem says that the node's certificate has expired, or returns "".
+func (n *Node) certificateProblem() string {
+	expires := n.certificateExpires()
+	if expires.IsZero() || !time.Now().After(expires) {
+		return ""
+	}
+	return "this node's certificate or its CA expired at " + expires.UTC().Format(time.RFC3339) + ", so new connections fail: put a new one into the -certs directory"
 }
 
 // certificateExpires returns when the node's certificate expires, or the zero time without TLS.

@@ -60,3 +60,36 @@ func TestLogSaysWhichCertificatesAreInUse(t *testing.T) {
 		expectLine("the previous ones stay in use")
 	})
 }
+
+func TestExpiredCertificateIsReportedUntilItIsReplaced(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		folder := t.TempDir()
+		_, issueErr := security.Issue(folder, []security.Holder{{Name: "n1", Hosts: []string{"h1"}}})
+		c, err := security.OpenCertificates(filepath.Join(folder, "n1"))
+		if err := errors.Join(issueErr, err); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Until(c.Expires()) - time.Minute) // the time is virtual
+		lines := make(logLines, 10)
+		n := &Node{config: Config{Certificates: c}, logger: hclog.New(&hclog.LoggerOptions{Output: lines})}
+		go n.watchCertificates(t.Context())
+		if problem := n.certificateProblem(); problem != "" {
+			t.Errorf("before the expiry: %s", problem)
+		}
+		for _, want := range []time.Duration{0, time.Hour} {
+			line := <-lines
+			if late := time.Since(c.Expires()); !strings.Contains(line, "has expired") || late.Truncate(time.Minute) != want || late < 0 {
+				t.Errorf("%v after the expiry, want %v: %s", late, want, line)
+			}
+		}
+		if problem := n.certificateProblem(); !strings.Contains(problem, "expired at") {
+			t.Errorf("after the expiry: %q", problem)
+		}
+		if _, err := security.Issue(folder, []security.Holder{{Name: "n1", Hosts: []string{"h1"}}}); err != nil {
+			t.Fatal(err)
+		}
+		if line := <-lines; !strings.Contains(line, "new certificates are in use") || n.certificateProblem() != "" {
+			t.Errorf("after the renewal: %s; %s", line, n.certificateProblem())
+		}
+	})
+}

@@ -232,7 +232,7 @@ func (n *Node) nodeProblem(keysServed bool) string {
 	if msg != "" && keysServed {
 		msg += "; keys are served"
 	}
-	msg = joinNonEmpty(msg, n.clockProblem())
+	msg = joinNonEmpty(msg, n.clockProblem(), n.certificateProblem())
 	if open, limit := n.connections(); open >= limit {
 		msg = joinNonEmpty(msg, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit))
 	}

@@ -133,7 +133,7 @@ func (tf tokenFile) parse() (map[string]*Token, error) {
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	decoder.KnownFields(true)
 	if err := decoder.Decode(&tokens); err != nil && err != io.EOF {
-		return nil, tf.errorf("%s", formatYAMLError(err))
+		return nil, tf.errorf("%s%s", formatYAMLError(err), indentHint(text))
 	}
 	if err := decoder.Decode(new(yaml.Node)); err != io.EOF {
 		return nil, tf.errorf("it has a second document, or invalid YAML after the first document")
@@ -162,6 +162,22 @@ func formatYAMLError(err error) string {
 	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "yaml: "), "unmarshal errors:")
 	text = regexp.MustCompile(`field (.*) not found in type \S+`).ReplaceAllString(text, "$1 is unknown: use sha256, read, write, metrics or admin")
 	return strings.Join(strings.Fields(text), " ")
+}
+
+// indentHint names the first line that is indented with something other than spaces. YAML's own error names neither
+// the character nor, in most cases, the right line.
+func indentHint(text string) string {
+	for i, line := range strings.Split(text, "\n") {
+		rest := strings.TrimLeft(line, " ")
+		switch content := strings.TrimSpace(rest); {
+		case content == "" && !strings.Contains(rest, "\t"):
+		case rest[0] == '\t':
+			return fmt.Sprintf("; line %d is indented with a tab: use spaces", i+1)
+		case !strings.HasPrefix(rest, content):
+			return fmt.Sprintf("; line %d is indented with %U, an unusual space: use plain spaces", i+1, []rune(rest)[0])
+		}
+	}
+	return ""
 }
 
 const tokenFileHeader = `# The tokens of estorajed's clients. To revoke a token, remove its entry: the nodes notice it within seconds.

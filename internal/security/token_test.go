@@ -108,6 +108,9 @@ func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
 
 func TestBrokenTokenFileIsRefused(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
+		{tokenEntry("a") + "\tadmin: true\n", "line 3 is indented with a tab: use spaces"},
+		{"a:\n\n  \tsha256: 12ab\n", "line 3 is indented with a tab: use spaces"},
+		{tokenEntry("a") + "\u00a0\u00a0admin: true\n", "line 3 is indented with U+00A0"},
 		{tokenEntry("a") + "  reed: x\n", "line 3: reed is unknown: use sha256, read, write, metrics or admin"},
 		{tokenEntry("a") + "  read:\n    -\n", `line 4: a prefix is missing: write "" for all keys`},
 		{tokenEntry("a") + "  read: [~]\n", "a prefix is missing"},
