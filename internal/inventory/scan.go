@@ -30,6 +30,9 @@ type Scan struct {
 	Entries []Summary // ascending by key
 	End     string    // exclusive, and above From; "" if the scan reached the end of the prefix
 	Suspect []LeafID  // in these leaves, records may be missing or outdated
+	// Indexed are those of Suspect in which only files are missing: each key still has its entry. Other nodes are not
+	// told: it matters only for a sole replica.
+	Indexed []LeafID
 }
 
 // A Summary is what the index keeps of a record. If the node cannot vouch for its copy, Ballot is zero.

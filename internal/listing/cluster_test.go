@@ -33,6 +33,7 @@ type testCluster struct {
 type testNode struct {
 	index      map[key.Key]inventory.Summary
 	suspect    []inventory.LeafID
+	indexed    []inventory.LeafID
 	joining    map[int]bool // partitions that the node is discarding
 	err        error        // the answer to every scan
 	hangs      bool
@@ -113,7 +114,7 @@ func (n *testNode) scan(r inventory.ScanRequest) (inventory.Scan, error) {
 	if n.duringScan != nil {
 		n.duringScan()
 	}
-	s, skipped := inventory.Scan{Suspect: n.suspect}, ""
+	s, skipped := inventory.Scan{Suspect: n.suspect, Indexed: n.indexed}, ""
 	for _, k := range slices.Sorted(maps.Keys(n.index)) {
 		folder := inventory.Folder(string(k), r.Prefix, r.Delimiter)
 		if string(k) < r.From || !strings.HasPrefix(string(k), r.Prefix) || folder != "" && folder == skipped {

@@ -142,6 +142,16 @@ func TestSoleReplicaWithLostFilesListsWithAWarning(t *testing.T) {
 	c.expect(t, Query{Delimiter: "/"}, "f/ sound (may lack keys)")
 }
 
+func TestSoleReplicaThatNamesItsLostKeysListsWithoutAWarning(t *testing.T) {
+	for nodes, want := range map[string]string{"a": "lost (damaged) sound", "ab": "lost (damaged) sound (may lack keys)"} {
+		c := newTestCluster(nodes)
+		c.choose(nodes, value("lost", 1), value("sound", 1))
+		c.loseFiles(nodes, "lost")
+		c.nodes['a'].indexed, c.readErr = c.nodes['a'].suspect, &register.DamageError{}
+		c.expect(t, Query{}, want)
+	}
+}
+
 func TestFailedReadEndsTheListUnlessOnlyDamageIsTheCause(t *testing.T) {
 	damage := &register.DamageError{Where: "/secret/path", What: "bad sum"}
 	for _, tc := range []struct {

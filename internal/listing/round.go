@@ -7,6 +7,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -31,6 +32,7 @@ type answer struct {
 	end      string
 	abstains map[int]bool
 	suspect  map[inventory.LeafID]bool
+	indexed  map[inventory.LeafID]bool
 }
 
 var (
@@ -83,7 +85,7 @@ func (r *Round) Add(node ring.NodeID, a inventory.ScanAnswer, err error) {
 		r.refused[node] = err
 		return
 	}
-	r.answers = append(r.answers, &answer{node: node, entries: a.Entries, end: a.End, abstains: setOf(a.Abstains), suspect: setOf(a.Suspect)})
+	r.answers = append(r.answers, &answer{node: node, entries: a.Entries, end: a.End, abstains: setOf(a.Abstains), suspect: setOf(a.Suspect), indexed: setOf(a.Indexed)})
 }
 
 func (r *Round) isUnknownLeaf(l inventory.LeafID) bool {
@@ -113,7 +115,8 @@ func (r *Round) Covered() bool {
 // findGap returns the first leaf that has too few votes. The leaf number is wholePartition if that holds for all leaves.
 //
 // A suspect leaf without a quorum is no gap if all its replicas have answered. Waiting would not help then, and a sole
-// replica never clears such a leaf. But keys may be lost, which mayLackKeys reports.
+// replica never clears such a leaf. But keys may be lost, which mayLackKeys reports. None is lost if the sole replica
+// still names them all; they are then read, and listed as damaged.
 func (r *Round) findGap() (gap inventory.LeafID, found, mayLackKeys bool) {
 	for p := range r.table.Sets {
 		if whole := (inventory.LeafID{Partition: p, Leaf: wholePartition}); !r.hasQuorum(whole) {
@@ -124,6 +127,7 @@ func (r *Round) findGap() (gap inventory.LeafID, found, mayLackKeys bool) {
 		for leaf := range a.suspect {
 			switch {
 			case r.hasQuorum(leaf):
+			case a.indexed[leaf] && r.isSoleReplica(a.node, leaf.Partition):
 			case r.allAnswered(leaf.Partition):
 				mayLackKeys = true
 			case !found || leaf.Partition < gap.Partition || leaf.Partition == gap.Partition && leaf.Leaf < gap.Leaf:
@@ -145,6 +149,11 @@ func (r *Round) hasQuorum(leaf inventory.LeafID) bool {
 		}
 	}
 	return votes.Verdict() == ring.Won
+}
+
+func (r *Round) isSoleReplica(node ring.NodeID, partition int) bool {
+	set := r.table.Sets[partition]
+	return register.HasSingleReplica(set) && set.Holds(node)
 }
 
 func (r *Round) allAnswered(partition int) bool {

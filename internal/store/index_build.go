@@ -143,8 +143,10 @@ func (ix *indexer) readSlice(ctx context.Context) error {
 	defer s.mu.Unlock()
 	b.files += int64(len(a.shares))
 	for leaf := from; leaf < end && s.m.state.parts[a.part].gen == a.gen; leaf++ {
-		if a.inconclusive[leaf] || s.m.gens[a.part] != a.gen { // a queued discard may never become durable
-			s.m.index.distrust(inventory.LeafID{Partition: a.part, Leaf: leaf})
+		leafID := inventory.LeafID{Partition: a.part, Leaf: leaf}
+		lacksFiles := s.m.state.trust.suspects[leafID] != nil
+		if lacksFiles || a.inconclusive[leaf] || s.m.gens[a.part] != a.gen { // a queued discard may never become durable
+			s.m.index.distrust(leafID)
 		}
 	}
 	return nil
@@ -226,7 +228,7 @@ func (a *audit) checkTrailers(files []listedFile, readers int) ([]fileReport, er
 func (ix *indexer) finishBuild() error {
 	s, b, l := ix.s, ix.build, ix.build.live
 	s.mu.RLock()
-	meta := l.meta(0, b.to)
+	meta := l.meta(0, b.to, &s.m.state.trust)
 	s.mu.RUnlock()
 	run, err := b.sorter.Finish(meta, ix.pace)
 	if err != nil {

@@ -17,11 +17,11 @@ func (s *Store) Scan(r inventory.ScanRequest) (inventory.Scan, error) {
 	if r.Limit < 1 || r.Limit > inventory.ScanEntriesMax {
 		return inventory.Scan{}, fmt.Errorf("the limit of a scan is %d; it must be from 1 to %d", r.Limit, inventory.ScanEntriesMax)
 	}
-	var suspect []inventory.LeafID
+	var suspect, indexed []inventory.LeafID
 	var unknown *index.Table
 	l, view, err := s.viewIndex(func(l *liveIndex) {
 		suspect = slices.AppendSeq(slices.Collect(maps.Keys(s.m.state.trust.suspects)), maps.Keys(l.unverified))
-		unknown = s.m.unknownKeys()
+		indexed, unknown = l.indexed(&s.m.state.trust), s.m.unknownKeys()
 	})
 	if err != nil {
 		return inventory.Scan{}, err
@@ -36,7 +36,7 @@ func (s *Store) Scan(r inventory.ScanRequest) (inventory.Scan, error) {
 		return inventory.Scan{}, inventory.ErrIndexBuilding
 	}
 	slices.SortFunc(suspect, compareLeaves)
-	scan.Suspect = slices.Compact(suspect)
+	scan.Suspect, scan.Indexed = slices.Compact(suspect), indexed
 	return scan, nil
 }
 

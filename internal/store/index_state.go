@@ -20,6 +20,9 @@ import (
 //   - A discard ends a generation. Readers and merges skip its entries.
 //   - Clearing a suspect leaf gives up the lost records that no other node had. The store cannot name their keys, so
 //     the leaf counts as unverified until checkIndex has compared its entries with the digest.
+//
+// So a file that is lost keeps its entry, and the index still names all keys of a suspect leaf. That does not hold if
+// the index was built after the loss. Such a leaf counts as unverified, too.
 
 const (
 	indexTableBytesMax = 16 << 20 // a checkpoint begins when the table takes this much memory
@@ -94,8 +97,16 @@ func (x *indexState) discard(part int) {
 }
 
 // meta describes a run that is written now. Each run saves the unverified leaves, because the journal forgets them.
-func (l *liveIndex) meta(from uint64, to index.Checkpoint) index.Meta {
-	return index.Meta{From: from, To: to, Unverified: slices.SortedFunc(maps.Keys(l.unverified), compareLeaves)}
+func (l *liveIndex) meta(from uint64, to index.Checkpoint, trust *trustState) index.Meta {
+	return index.Meta{From: from, To: to, Unverified: slices.SortedFunc(maps.Keys(l.unverified), compareLeaves), Indexed: l.indexed(trust)}
+}
+
+// indexed returns the suspect leaves of which the index names all keys.
+func (l *liveIndex) indexed(trust *trustState) []inventory.LeafID {
+	if len(trust.suspects) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(trust.suspectLeaves(), func(leafID inventory.LeafID) bool { return l.unverified[leafID] != 0 })
 }
 
 // indexCheckpoint identifies the snapshot. Its fingerprint covers every generation and every leaf.
@@ -136,9 +147,16 @@ func (s *Store) loadIndex() {
 	}
 	x.live = newLiveIndex(end)
 	x.live.runs, x.live.complete = runs, true
+	var indexed []inventory.LeafID // of the newest run
 	for _, r := range runs {
 		for _, leafID := range r.Unverified {
 			x.distrust(leafID)
+		}
+		indexed = r.Indexed
+	}
+	for _, leafID := range s.m.state.trust.suspectLeaves() {
+		if _, found := slices.BinarySearchFunc(indexed, leafID, compareLeaves); !found {
+			x.distrust(leafID) // an earlier release may have built the index after the loss
 		}
 	}
 }
@@ -152,7 +170,7 @@ func (s *Store) flushIndex() {
 		s.mu.RUnlock()
 		return
 	}
-	meta, frozen, tooMany := l.meta(l.end, s.m.index.latest), l.frozen.Snapshot(), len(l.runs) >= indexRunsMax
+	meta, frozen, tooMany := l.meta(l.end, s.m.index.latest, &s.m.state.trust), l.frozen.Snapshot(), len(l.runs) >= indexRunsMax
 	s.mu.RUnlock()
 	if tooMany {
 		s.loseIndex(l, errTooManyRuns)

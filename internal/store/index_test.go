@@ -196,6 +196,45 @@ func TestIndexBuildVouchesForNoDamagedOrLostFile(t *testing.T) {
 	}
 }
 
+func TestIndexNamesLostKeysUnlessItIsBuiltAfterTheLoss(t *testing.T) {
+	for name, spoil := range map[string]func(*rig){
+		"a new index": func(r *rig) {
+			r.s.loseIndex(r.s.m.index.live, errIndexWrong)
+			r.maintainIndex()
+		},
+		"a run of an earlier release": func(r *rig) {
+			runs := r.s.m.index.live.runs
+			run, err := r.s.indexFolder().Write(index.Meta{To: runs[len(runs)-1].To}, index.View{Runs: runs, Discarded: r.s.isEndedGeneration}, func() error { return nil })
+			if err != nil {
+				r.Fatalf("%v", err)
+			}
+			run.Release()
+			r.killAndReopen()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			wantIndexed := func(want ...inventory.LeafID) {
+				t.Helper()
+				for i := range uint64(2) {
+					if scan, err := r.Scan(inventory.ScanRequest{Limit: 10}); err != nil || len(scan.Suspect) != 1 || !slices.Equal(scan.Indexed, want) {
+						t.Fatalf("the scan is %+v, error %v; want the indexed leaves %v", scan, err, want)
+					}
+					r.save(2+i, key.Key(fmt.Sprint("kept", len(want), i)))
+					r.killAndReopen()
+					r.maintainIndex()
+				}
+			}
+			r.save(1, "lost")
+			r.disk.DeleteFile(r.pathOf("lost"))
+			r.runTask(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
+			wantIndexed(r.Leaf("lost"))
+			spoil(r)
+			wantIndexed()
+		})
+	}
+}
+
 func TestIndexBuildOutlivesTheRemovalOfItsFolder(t *testing.T) {
 	r := newRig(t)
 	r.save(1, "a")

@@ -147,7 +147,7 @@ func (s *Store) mergeIndex(l *liveIndex, pace func() error) (due bool, err error
 	for _, r := range runs {
 		r.Retain()
 	}
-	meta := l.meta(runs[0].From, runs[len(runs)-1].To)
+	meta := l.meta(runs[0].From, runs[len(runs)-1].To, &s.m.state.trust)
 	s.mu.RUnlock()
 	defer runs.Release()
 	merged, err := s.indexFolder().Write(meta, index.View{Runs: runs, Discarded: s.isEndedGeneration}, pace)

@@ -179,6 +179,7 @@ func (w *simWorld) damageIndex() {
 // compareScans reads the whole index in pages, and compares it with the model. It returns the suspect leaves.
 func (w *simWorld) compareScans() (suspect []inventory.LeafID) {
 	entries := make(map[key.Key]inventory.Summary)
+	var indexed []inventory.LeafID
 	for r := (inventory.ScanRequest{Limit: 1 + w.rng.IntN(len(w.keys))}); ; {
 		scan, err := w.s.Scan(r)
 		if errors.Is(err, inventory.ErrIndexBuilding) {
@@ -194,12 +195,18 @@ func (w *simWorld) compareScans() (suspect []inventory.LeafID) {
 			}
 			entries[e.Key] = e
 		}
-		if suspect, r.From = scan.Suspect, scan.End; scan.End == "" {
+		if suspect, indexed, r.From = scan.Suspect, scan.Indexed, scan.End; scan.End == "" {
 			break
 		}
 	}
 	w.counts.index[scansCompared]++
 	for _, k := range w.keys {
+		_, part := w.locate(k)
+		m := w.model[k]
+		exists := m != nil && !m.minBallot.IsZero() && m.minBallotGen == w.s.m.state.parts[part].gen && m.pendingClears == 0 && m.purged.IsZero()
+		if exists && entries[k].Key == "" && slices.Contains(indexed, w.stepped.Leaf(k)) {
+			w.failf("the scan lacks %q, but claims to name all keys of its leaf", k)
+		}
 		if !slices.Contains(suspect, w.stepped.Leaf(k)) {
 			w.compareEntry(k, entries[k])
 		} else if !w.mayReportDamage(k) && !w.tampers && len(w.s.m.index.live.unverified) == 0 {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -64,6 +65,9 @@ type Meta struct {
 	To   Checkpoint // where the run ends
 	// Unverified lists the leaves whose entries awaited a comparison with the digest when the run was written.
 	Unverified []inventory.LeafID
+	// Indexed lists the suspect leaves whose entries are complete, because they are older than the loss of files. The
+	// footer has each of them twice in a row, so earlier releases take them for unverified.
+	Indexed []inventory.LeafID
 }
 
 type footer struct {
@@ -78,7 +82,11 @@ func (f *footer) append(b []byte) []byte {
 		b = binary.AppendUvarint(b, n)
 	}
 	b = f.root.append(b)
-	for _, id := range f.Unverified {
+	leaves := slices.Clone(f.Unverified)
+	for _, id := range f.Indexed {
+		leaves = append(leaves, id, id)
+	}
+	for _, id := range leaves {
 		b = binary.AppendUvarint(binary.AppendUvarint(b, uint64(id.Partition)), uint64(id.Leaf))
 	}
 	return b
@@ -89,7 +97,12 @@ func (f *footer) decode(b []byte) error {
 	f.From, f.To = d.number(math.MaxUint64), Checkpoint{d.number(math.MaxUint64), d.number(math.MaxUint64)}
 	f.entries, f.levels, f.root = int64(d.number(math.MaxInt64)), int(d.number(levelsMax)), d.extent()
 	for len(d.rest) > 0 && !d.failed {
-		f.Unverified = append(f.Unverified, inventory.LeafID{Partition: int(d.number(math.MaxInt32)), Leaf: int(d.number(math.MaxInt32))})
+		id := inventory.LeafID{Partition: int(d.number(math.MaxInt32)), Leaf: int(d.number(math.MaxInt32))}
+		if last := len(f.Unverified) - 1; last >= 0 && f.Unverified[last] == id {
+			f.Unverified, f.Indexed = f.Unverified[:last], append(f.Indexed, id)
+		} else {
+			f.Unverified = append(f.Unverified, id)
+		}
 	}
 	if d.failed {
 		return errMalformed
