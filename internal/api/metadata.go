@@ -51,7 +51,7 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 	h[etagHeader], h["Content-Type"], h["Content-Length"], h["Last-Modified"] = values[0:1:1], values[1:2:2], values[2:3:3], values[3:4:4]
 	h["Accept-Ranges"], h["Cache-Control"] = acceptRangesBytes, noCache
 	for _, f := range record.Metadata {
-		if f.Name == contentEncoding {
+		if f.Name == contentEncoding && !x.wantsStoredBytes() {
 			h["Content-Encoding"] = []string{f.Value}
 		}
 	}

@@ -2,6 +2,8 @@ package api
 
 import (
 	"net/http"
+	"net/url"
+	"path"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -29,20 +31,19 @@ func findKeys(x *exchange) error {
 }
 
 // folderOf returns the prefix of the keys in the folder at a path. That of the root is empty.
-func folderOf(path key.Key) string {
-	if path == "" || strings.HasSuffix(string(path), "/") {
-		return string(path)
+func folderOf(k key.Key) string {
+	if k == "" || strings.HasSuffix(string(k), "/") {
+		return string(k)
 	}
-	return string(path) + "/"
+	return string(k) + "/"
 }
 
 // propfind answers PROPFIND.
 func (x *exchange) propfind() error {
 	depth := strings.Join(x.request.Header["Depth"], ",")
+	infinite := depth == "" || strings.EqualFold(depth, "infinity")
 	switch {
-	case depth == "" || strings.EqualFold(depth, "infinity"):
-		return refuse(http.StatusForbidden, ReasonBadRequest, "PROPFIND needs the header Depth: 0 or Depth: 1; /_keys lists to any depth; nothing was listed")
-	case depth != "0" && depth != "1":
+	case !infinite && depth != "0" && depth != "1":
 		return badListRequest("Depth is %.32q; it must be 0 or 1", depth)
 	case x.request.URL.RawQuery != "":
 		return badListRequest("PROPFIND takes no parameters: if the key contains a question mark, encode it as %%3F")
@@ -55,6 +56,7 @@ func (x *exchange) propfind() error {
 	if err != nil {
 		return badListRequest("the body is not a propfind element of WebDAV: %.200s", err.Error())
 	}
+	m.root = forwardedPrefix(x.request.Header)
 	if x.listing.mayBeFile {
 		record, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
 		if value != nil {
@@ -68,7 +70,23 @@ func (x *exchange) propfind() error {
 			return x.sendMultistatus(m.appendEnd(m.appendResource(m.appendStart(nil), &file)))
 		}
 	}
+	if infinite { // a file has no members, so its depth does not matter (section 10.2)
+		return refuse(http.StatusForbidden, ReasonBadRequest, "PROPFIND of a folder needs the header Depth: 0 or Depth: 1 (propfind-finite-depth); /_keys lists to any depth; nothing was listed")
+	}
 	return x.sendFolder(m, depth == "1")
+}
+
+// forwardedPrefix returns the escaped path below which proxies serve the store, without a final slash. Clients skip the
+// members whose paths lack it, and so take every folder for empty.
+func forwardedPrefix(h http.Header) string {
+	prefix := "/"
+	for part := range strings.SplitSeq(strings.Join(h["X-Forwarded-Prefix"], ","), ",") {
+		if decoded, err := url.PathUnescape(part); err == nil {
+			part = decoded
+		}
+		prefix = path.Join(prefix, strings.TrimSpace(part))
+	}
+	return strings.TrimSuffix(string(appendEscaped(nil, key.Key(prefix[:min(len(prefix), key.Max)]))), "/")
 }
 
 // errNoSuchFolder stands in place of an empty list, with which a sync from a misspelt folder would empty its target.

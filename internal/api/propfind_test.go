@@ -115,6 +115,9 @@ func TestPropfindShowsKeysAsFilesAndFolders(t *testing.T) {
 		{"root", "/dd/", "1", 404, ""},
 		{"root", "/none", "0", 404, ""},
 		{"root", "/none/", "1", 404, ""},
+		{"root", "/dd", "", 207, "/dd=5"},
+		{"root", "/dd", "infinity", 207, "/dd=5"},
+		{"root", "/d", "", 403, ""},
 		{"root", "/d/", "", 403, ""},
 		{"root", "/d/", "Infinity", 403, ""},
 		{"root", "/d/", "2", 400, ""},
@@ -131,6 +134,43 @@ func TestPropfindShowsKeysAsFilesAndFolders(t *testing.T) {
 		if r.Code != tc.status || r.Code == 207 && describeMultistatus(t, r.Body.String()) != tc.want {
 			t.Errorf("%+v: got %d %s", tc, r.Code, r.Body)
 		}
+	}
+}
+
+func TestPropfindNamesPathsAsTheProxysClientSeesThem(t *testing.T) {
+	s, _ := serverWithKeys(t, testConfig(nil, nil), "/d/a")
+	for prefix, want := range map[string]string{
+		"/store": "/store", "store/": "/store", "/": "", "/a, /b": "/a/b", "/a%20b": "/a%20b", "//host/<%": "/host/%3C%25", "/../..": "",
+	} {
+		r := callHandler(s, "PROPFIND", "/d/", headers("Depth", "1", "X-Forwarded-Prefix", prefix), nil)
+		if got := describeMultistatus(t, r.Body.String()); got != want+"/d/ "+want+"/d/a=5" {
+			t.Errorf("below %q: got %s", prefix, got)
+		}
+	}
+}
+
+func FuzzForwardedPrefix(f *testing.F) {
+	rng, pieces := rand.New(rand.NewPCG(1, 2)), []string{"/", "/", "..", ",", " ", "%", "%2F", "a", "<", "?", "\xff"}
+	for range 50 {
+		var header string
+		for range rng.IntN(12) {
+			header += pieces[rng.IntN(len(pieces))]
+		}
+		f.Add(header)
+	}
+	f.Fuzz(func(t *testing.T, header string) {
+		href := forwardedPrefix(headers("X-Forwarded-Prefix", header)) + "/k"
+		if u, err := url.Parse(href); err != nil || href[0] != '/' || u.EscapedPath() != href || escapeXML(href) != href {
+			t.Errorf("%q gives %q, which is no plain path: %v", header, href, err)
+		}
+	})
+}
+
+func TestPropfindTakesABodyThatDeclaresAnotherCharset(t *testing.T) {
+	s, _ := serverWithKeys(t, testConfig(nil, nil), "/k")
+	body := `<?xml version="1.0" encoding="ISO-8859-1"?><propfind xmlns="DAV:"><allprop/></propfind>`
+	if r := callHandler(s, "PROPFIND", "/k", nil, strings.NewReader(body)); r.Code != 207 {
+		t.Errorf("got %d %s", r.Code, r.Body)
 	}
 }
 

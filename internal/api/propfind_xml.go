@@ -6,6 +6,7 @@ import (
 	"encoding/xml"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -38,6 +39,7 @@ type multistatus struct {
 	named      bool // the client has named the properties, so it is told which ones a resource lacks
 	namesOnly  bool
 	now        time.Time
+	root       string // begins each path; see forwardedPrefix
 }
 
 // newMultistatus reads the body of a PROPFIND. An empty body asks for all properties.
@@ -54,7 +56,9 @@ func newMultistatus(body []byte) (*multistatus, error) {
 			Elements []struct{ XMLName xml.Name } `xml:",any"`
 		} `xml:"DAV: prop"`
 	}
-	if err := xml.Unmarshal(body, &request); err != nil {
+	decoder := xml.NewDecoder(bytes.NewReader(body))
+	decoder.CharsetReader = func(_ string, r io.Reader) (io.Reader, error) { return r, nil } // WebDAV's names are ASCII
+	if err := decoder.Decode(&request); err != nil {
 		return nil, err
 	}
 	if m.namesOnly = request.PropName != nil; m.namesOnly || request.AllProp != nil {
@@ -101,7 +105,7 @@ func (m *multistatus) appendMember(b []byte, folder string, item *listing.Item) 
 	if string(item.Key) == folder && item.Length == 0 && !item.Damaged {
 		return b // an empty value that only marks its folder, as S3's tools write them
 	}
-	b = appendHref(append(b, "<D:response>"...), item.Key, item.Folder)
+	b = m.appendHref(append(b, "<D:response>"...), item.Key, item.Folder)
 	b = appendPropstat(b, nil, http.StatusConflict)
 	return append(b, "<D:responsedescription>no file can have this name; /_keys lists all keys</D:responsedescription></D:response>\n"...)
 }
@@ -120,7 +124,7 @@ func (m *multistatus) appendResource(b []byte, item *listing.Item) []byte {
 			missing = appendProperty(missing, name, "")
 		}
 	}
-	b = appendHref(append(b, "<D:response>"...), item.Key, item.Folder)
+	b = m.appendHref(append(b, "<D:response>"...), item.Key, item.Folder)
 	if found != nil {
 		b = appendPropstat(b, found, http.StatusOK)
 	}
@@ -170,7 +174,7 @@ func appendPropstat(b, properties []byte, status int) []byte {
 
 // appendHref appends the path of a key or folder. It is ASCII, so any bytes are valid XML. Where a segment is empty, .
 // or .., or a file ends in a slash, all slashes and dots are escaped, so that resolving the path leaves it as it is.
-func appendHref(b []byte, k key.Key, isFolder bool) []byte {
+func (m *multistatus) appendHref(b []byte, k key.Key, isFolder bool) []byte {
 	path := string(appendEscaped(nil, k))
 	segments := "/" + path
 	if !isFolder {
@@ -179,7 +183,7 @@ func appendHref(b []byte, k key.Key, isFolder bool) []byte {
 	if strings.Contains(segments, "//") || strings.Contains(segments, "/./") || strings.Contains(segments, "/../") {
 		path = strings.ReplaceAll(strings.ReplaceAll(path, "/", "%2F"), ".", "%2E")
 	}
-	return fmt.Appendf(b, "<D:href>/%s</D:href>", path)
+	return fmt.Appendf(b, "<D:href>%s/%s</D:href>", m.root, path)
 }
 
 // escapeXML also replaces what XML cannot hold, with U+FFFD.

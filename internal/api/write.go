@@ -95,6 +95,7 @@ func (x *exchange) precheck(change *register.Change) error {
 			"Content-Range is not supported for writes: send the whole value; nothing was stored")
 	}
 	if x.request.ContentLength > limit && !x.isForm() || x.request.ContentLength > limit+maxFormOverhead {
+		x.discardRefusedBody()
 		return tooLarge(limit)
 	}
 	condition, err := writeConditionOf(h)
