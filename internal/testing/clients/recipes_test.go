@@ -23,6 +23,7 @@ import (
 const prelude = `set -eux
 umask 077
 step() { : >"$steps/$1.ran"; . "$steps/$1"; }
+fails() { if ("$@"); then echo "this should have failed: $*"; exit 1; fi; }
 random() { head -c "$1" /dev/urandom; }
 . "$steps/publish"
 `
@@ -38,12 +39,15 @@ type trial struct {
 func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 	t.Parallel()
 	dir, recipes := t.TempDir(), readRecipes(t, "tools.md")
-	tokens, flags := map[string]string{}, []string{}
+	tokens, readTokens, flags := map[string]string{}, map[string]string{}, []string{}
 	for heading, r := range recipes { // also those that are not run, whose tokens and rules must be valid
 		if r.token == nil {
 			continue
 		}
 		tokens[heading] = estorajed(t, dir, append(r.token, "-token-file=tokens.yaml")...)
+		if r.prefix != "" {
+			readTokens[heading] = estorajed(t, dir, "token", r.token[1]+"-reader", "-read="+r.prefix, "-token-file=tokens.yaml")
+		}
 		for _, rule := range r.expire {
 			flags = append(flags, "-expire="+rule)
 		}
@@ -73,7 +77,7 @@ func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 		tr.env = []string{
 			"PATH=" + os.Getenv("PATH"), "LC_ALL=C.UTF-8", "SSL_CERT_FILE=" + ca, "CURL_CA_BUNDLE=" + ca,
 			"host=" + harness.Host, "url=" + urls[tool.https], "token=" + tokens[tool.section],
-			"tool=" + tool.name, "steps=" + tr.steps, "shared=" + t.TempDir(),
+			"read_token=" + readTokens[tool.section], "tool=" + tool.name, "steps=" + tr.steps, "shared=" + t.TempDir(),
 		}
 		if t.Run(tool.name+" writes", func(t *testing.T) { tr.run(t, "writer"); tr.checkExpiry(t, c.Nodes[0], auditor.token) }) {
 			trials = append(trials, tr)

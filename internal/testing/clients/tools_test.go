@@ -25,7 +25,7 @@ func cheapTools() []tool {
 		{name: "apt", section: "apt", script: "apt.sh", needs: []string{"apt-get", "dpkg-scanpackages", "curl"}, packages: "dpkg-dev curl"},
 		{name: "git", section: "git", script: "git.sh", needs: []string{"git", "curl"}, packages: "git curl"},
 		{name: "go", section: "Go", script: "go.sh", needs: []string{"git", "curl"}, packages: "git curl", https: true},
-		{name: "rclone", section: "rclone", script: "rclone.sh", needs: []string{"rclone"}, packages: "rclone"},
+		{name: "rclone", section: "rclone", script: "rclone.sh", needs: []string{"rclone", "curl"}, packages: "rclone curl"},
 		{name: "restic", section: "restic", script: "restic.sh", needs: []string{"restic", "rclone"}, packages: "restic rclone"},
 		{name: "prometheus", section: "Prometheus", needs: []string{"prometheus"}, source: "run 'make prometheus'"},
 	}

@@ -5,6 +5,8 @@ writer() {
 }
 
 reader() {
+	token=$read_token
+	random 1000 >report.pdf # an earlier version
 	step 1
 	step 3
 	cmp report.pdf "$shared/report.pdf"

@@ -10,10 +10,12 @@ writer() {
 		git -C shop commit -m $message
 		step 1
 	done
+	fails publish git/shop.git/HEAD git/missing
 	git -C shop rev-parse HEAD >"$shared/head"
 }
 
 reader() {
+	token=$read_token
 	step 2
 	git -C shop fsck
 	git -C shop rev-parse HEAD | cmp - "$shared/head"

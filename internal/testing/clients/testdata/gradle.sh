@@ -4,7 +4,13 @@ export GRADLE_USER_HOME="$HOME/.gradle" GRADLE_OPTS=-Dorg.gradle.daemon=false
 # The output is random, so only the cache can give the reader the same one.
 echo "rootProject.name = 'shop'" >settings.gradle
 cat >build.gradle <<'END'
-task build {
+task miss {
+    inputs.property('home', System.getenv('HOME'))
+    outputs.file('miss').withPropertyName('miss')
+    outputs.cacheIf { true }
+    doLast { file('miss').text = 'miss' }
+}
+task build(dependsOn: miss) {
     inputs.property('version', 1)
     outputs.file('out').withPropertyName('out')
     outputs.cacheIf { true }
@@ -17,7 +23,10 @@ writer() {
 	cp out "$shared"
 }
 
+# The reader may not store the task that it misses. It must still get the next one from the cache.
 reader() {
+	token=$read_token
+	export CACHE_PUSH=false
 	step 1
 	cmp out "$shared/out"
 }

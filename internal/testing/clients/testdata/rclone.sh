@@ -14,6 +14,11 @@ writer() {
 	rm -r photos/2030/may
 	step 2
 	cp -r photos "$shared"
+	# A file that outgrows the limit keeps its earlier value.
+	truncate -s 65M photos/large.jpg
+	fails step 2
+	seq 1000 | gzip >"$shared/photos/packed"
+	curl -fsS -u ":$token" -H 'Content-Encoding: gzip' -T "$shared/photos/packed" "$url/files/photos/packed"
 }
 
 reader() {

@@ -14,6 +14,7 @@ writer() {
 }
 
 reader() {
+	token=$read_token
 	step 1
 	step 4
 	diff -r restored/photos "$shared/photos"

@@ -43,5 +43,8 @@ reader() {
 	step 3
 	step 2
 	test "$(terraform output -raw value)" = second
-	terraform plan -detailed-exitcode
+	token=$read_token
+	step 1
+	export TF_CLI_ARGS_plan=-detailed-exitcode
+	step 4
 }

@@ -5,10 +5,12 @@ writer() {
 }
 
 reader() {
-	# The start differs from the stored value, so the result shows that only the rest was fetched.
-	random 1000 | tee want >report.pdf
-	tail -c +1001 "$shared/report.pdf" >>want
+	token=$read_token
+	random 1000 >report.pdf # an earlier version
 	step 1
 	step 3
-	cmp report.pdf want
+	cmp report.pdf "$shared/report.pdf"
+	url=$url/downloads/missing
+	fails step 3
+	cmp report.pdf "$shared/report.pdf"
 }
