@@ -22,7 +22,7 @@
 //
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys, list.go lists them, and wait.go and watch.go wait for them to change.
-// lock.go, fence.go and propfind.go serve Terraform and rclone. origin.go and sandbox.go keep browsers safe.
+// lock.go, fence.go and propfind.go serve Terraform and rclone. origin.go, host.go and sandbox.go keep browsers safe.
 // Package httpconn handles the connections.
 package api
 
@@ -91,6 +91,7 @@ type Config struct {
 
 	ClientCertificates bool     // TLS asks clients for a certificate, so a browser may be logged in without a token
 	AllowOrigins       []string // the foreign origins whose pages may use the API; see security.ParseOrigins
+	AllowHosts         []string // further names under which a browser may reach a node on loopback; see checkHost
 
 	// Traceparent appends the request's W3C traceparent to b, if the request has a trace. The server puts the
 	// traceparent into the response headers. Error bodies get only the trace id.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -26,7 +27,28 @@ func anyToken(x *exchange) error {
 func readKey(x *exchange) error { return readKeyNamed(x, x.key) }
 
 func readKeyNamed(x *exchange, k key.Key) error {
-	return x.checkToken(func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(k)) })
+	t, err := x.reader(string(k))
+	if t == nil {
+		return err
+	}
+	return checkPrefixes(t, "read", t.Read, string(k))
+}
+
+// reader is token, for a request that reads only keys with this prefix. If they are public, both results are nil. A
+// wider list always needs a token: a client that waits to be asked for its password would take a part for the whole.
+func (x *exchange) reader(prefix string) (*security.Token, error) {
+	t, err := x.token()
+	if (t != nil || err != nil) && x.isPublic(prefix) {
+		return nil, nil
+	}
+	return t, err
+}
+
+func (x *exchange) isPublic(prefix string) (public bool) {
+	if ledger := x.server.config.Ledger; ledger != nil {
+		_, public = ledger.Rules().Public.For(key.Key(prefix))
+	}
+	return public
 }
 
 // writeKey allows the tokens that may write the request's key.
@@ -47,23 +69,25 @@ func locateKey(x *exchange) error {
 
 // listKeys allows the tokens that may read some key with the query's prefix. It confines the list to those keys.
 func listKeys(x *exchange) error {
-	token, err := x.token()
+	request, err := parseListRequest(x.request)
+	if err != nil {
+		return cmp.Or(anyToken(x), err)
+	}
+	token, err := x.reader(request.query.Prefix)
 	if err != nil {
 		return err
 	}
-	if x.listing, err = parseListRequest(x.request); err != nil {
-		return err
-	}
+	x.listing = request
 	return confineQuery(&x.listing.query, token)
 }
 
 // watchKeys is like listKeys, for a stream.
 func watchKeys(x *exchange) error {
-	token, err := x.token()
-	if err != nil {
-		return err
-	}
 	q, err := parseWatchQuery(x.request.URL.RawQuery)
+	if err != nil {
+		return cmp.Or(anyToken(x), err)
+	}
+	token, err := x.reader(q.Prefix)
 	if err != nil {
 		return err
 	}
@@ -159,6 +183,14 @@ func (x *exchange) recheckToken(check func(*security.Token) error) error {
 		return check(t)
 	}
 	return x.unauthorized(invalidTokenChallenge, "this token has been revoked")
+}
+
+// recheckReader is recheckToken, unless the keys with this prefix are public.
+func (x *exchange) recheckReader(prefix string, check func(*security.Token) error) error {
+	if x.isPublic(prefix) {
+		return nil
+	}
+	return x.recheckToken(check)
 }
 
 // The challenges of a 401: RFC 6750, section 3, and RFC 7617, section 2.

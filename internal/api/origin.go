@@ -27,6 +27,9 @@ var crossOrigin http.CrossOriginProtection
 //
 // Access-Control-Allow-Credentials is never sent, so an allowed page must hold a token to read anything.
 func (x *exchange) checkOrigin() error {
+	if err := x.checkHost(); err != nil {
+		return err
+	}
 	r := x.request
 	if len(x.server.config.AllowOrigins) > 0 {
 		h := x.Header()

@@ -20,13 +20,13 @@ const methodPropfind = "PROPFIND"
 // findKeys allows the tokens that may read the request's key, or some key in its folder. It confines the folder's list
 // to those keys.
 func findKeys(x *exchange) error {
-	token, err := x.token()
+	folder := folderOf(x.key)
+	token, err := x.reader(folder)
 	if err != nil {
 		return err
 	}
-	folder := folderOf(x.key)
 	x.listing = &listRequest{query: listing.Query{Prefix: folder, Delimiter: "/"}}
-	x.listing.mayBeFile = folder != string(x.key) && (token == nil || token.Read.Match(string(x.key)))
+	x.listing.mayBeFile = folder != string(x.key) && readKey(x) == nil
 	return confineQuery(&x.listing.query, token) // a prefix that covers the key also covers its folder
 }
 

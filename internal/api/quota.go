@@ -30,6 +30,7 @@ func (x *exchange) writeWithinQuota(change register.Change, value io.Reader, siz
 	upload, err := ledger.Admit(x.ctx, x.key, size, x.aside)
 	defer upload.Release()
 	if err != nil {
+		x.discardRefusedBody()
 		return register.Outcome{}, err
 	}
 	if size < 0 {

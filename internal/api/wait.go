@@ -98,7 +98,7 @@ func (x *exchange) wait() error {
 		defer value.Close()
 	}
 	if err == nil {
-		err = x.recheckToken(func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
+		err = x.recheckReader(string(x.key), func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
 	}
 	switch {
 	case err != nil:

@@ -73,7 +73,7 @@ func (x *exchange) watch() error {
 
 // sendEvents sends events at once, or a comment if there are none. The token or the members may have changed.
 func (x *exchange) sendEvents(events []watch.Event) error {
-	if err := cmp.Or(x.recheckToken(x.grantsWatched), x.requireUpgrade(RouteWatch)); err != nil {
+	if err := cmp.Or(x.recheckReader(x.watched.Prefix, x.grantsWatched), x.requireUpgrade(RouteWatch)); err != nil {
 		return err
 	}
 	if x.status == 0 {

@@ -152,7 +152,7 @@ func nodeConfig(c config.Config, b Build) node.Config {
 		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, ReplaceAfter: c.ReplaceAfter,
 		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
 		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
-		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
+		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, AllowHosts: c.AllowHosts, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
 		Version: b.Version, Revision: b.Revision,
 	}
 }

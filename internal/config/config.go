@@ -33,6 +33,7 @@ type Config struct {
 	TokenFile    string        // empty if clients need no token
 	OpenMetrics  bool
 	AllowOrigins []string
+	AllowHosts   []string
 	MaxValueSize int64 // bytes
 	Rules        rules.Table
 	Partitions   int // a power of two

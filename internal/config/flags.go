@@ -31,13 +31,18 @@ type FlagGroup struct {
 
 const FileFlag = "config"
 
-const allowOriginFlag = "allow-origin"
+const (
+	allowOriginFlag = "allow-origin"
+	allowHostFlag   = "allow-host"
+)
 
 // RuleFlags are the settings that make up Config.Rules.
 var RuleFlags = []string{"expire", "quota", "public"}
 
 // takesList reports whether a setting takes a list. Its items are joined with spaces.
-func takesList(name string) bool { return slices.Contains(RuleFlags, name) || name == allowOriginFlag }
+func takesList(name string) bool {
+	return slices.Contains(RuleFlags, name) || name == allowOriginFlag || name == allowHostFlag
+}
 
 // The values of -tls.
 const (
@@ -132,6 +137,11 @@ func FlagGroups() []FlagGroup {
 				allowOriginFlag, "ORIGIN", "", "none",
 				"web pages of this origin, such as https://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces",
 				fieldSetter(security.ParseOrigins, func(c *Config) *[]string { return &c.AllowOrigins }),
+			},
+			{
+				allowHostFlag, "NAME", "", "only localhost, -host and IP addresses",
+				"a further host name under which browsers may reach a node on loopback that has no tokens; may be repeated",
+				fieldSetter(parseHosts, func(c *Config) *[]string { return &c.AllowHosts }),
 			},
 		}},
 		{"Store", []Flag{

@@ -37,6 +37,9 @@ func (c Config) Notes(getenv func(string) string) (list []Note) {
 	case getenv("OTEL_TRACES_SAMPLER") != "":
 		note("trace-sample", "it has no effect, as OTEL_TRACES_SAMPLER takes precedence")
 	}
+	if c.TokenFile == "" && changed("public") {
+		note("public", "it has no effect without -token-file: everybody may read and write all keys")
+	}
 	if c.Certificates == "" && changed("tls") {
 		note("tls", "it has no effect without -certs")
 	}

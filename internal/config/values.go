@@ -197,6 +197,17 @@ func ParseHost(text string) (string, error) {
 	return text, nil
 }
 
+// parseHosts parses hosts that white space or commas separate.
+func parseHosts(text string) ([]string, error) {
+	hosts := strings.Fields(strings.ReplaceAll(text, ",", " "))
+	for _, host := range hosts {
+		if _, err := ParseHost(host); err != nil {
+			return nil, err
+		}
+	}
+	return hosts, nil
+}
+
 // hostHint extracts the host from text like http://h1:8000/, h1:8000 or [::1], as a hint for an error message.
 func hostHint(text string) string {
 	rest := text

@@ -83,6 +83,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Status: func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
+		AllowHosts: append([]string{n.config.Host}, n.config.AllowHosts...),
 	})
 }
 

@@ -78,6 +78,7 @@ type Config struct {
 	Tokens       *security.Tokens // client tokens; nil means that clients need no token
 	OpenMetrics  bool             // /metrics needs no token
 	AllowOrigins []string         // the foreign origins whose pages may use the API
+	AllowHosts   []string         // see api.Config.AllowHosts
 
 	MaxValueSize int64         // bytes
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long

@@ -2,7 +2,7 @@
 
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
-	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -allow-origin -max-value-size -partitions -scrub-period -repair-rate -expire -quota -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
+	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -allow-origin -allow-host -max-value-size -partitions -scrub-period -repair-rate -expire -quota -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
 	local i next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
@@ -25,7 +25,7 @@ _estorajed() {
 	-drain-on-stop) [[ $joined ]] && words='true false' ;;
 	-cacert) compopt -o default; return ;;
 	-to) compopt -o dirnames; return ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -max-value-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -prefix | -into | -read | -write | -ttl | -wait) return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -max-value-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -prefix | -into | -read | -write | -ttl | -wait) return ;;
 	esac
 	# Flags may stand before the command.
 	for ((i = 1; i < COMP_CWORD; i++)); do

@@ -45,6 +45,7 @@ flags=(
 	'(-token-file --token-file)'{-,--}token-file'=[file of hashed client tokens, written by '\''estorajed token'\''; reloaded when it changes (default\: none, so clients need no token)]:FILE:_files'
 	'(-open-metrics --open-metrics)'{-,--}open-metrics'=-[/metrics needs no token (default\: false)]::VALUE:(true false)'
 	'(-allow-origin --allow-origin)'{-,--}allow-origin'=[web pages of this origin, such as https\://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces (default\: none)]:ORIGIN: '
+	'(-allow-host --allow-host)'{-,--}allow-host'=[a further host name under which browsers may reach a node on loopback that has no tokens; may be repeated (default\: only localhost, -host and IP addresses)]:NAME: '
 	'(-max-value-size --max-value-size)'{-,--}max-value-size'=[maximum size of a value, up to 1GiB; larger request bodies get 413 (default\: 64MiB)]:SIZE: '
 	'(-partitions --partitions)'{-,--}partitions'=[partitions of the hash space, a power of two; fixed when the cluster is created (default\: 1024)]:N: '
 	'(-scrub-period --scrub-period)'{-,--}scrub-period'=[every file is read and verified once per period (default\: 7d)]:TIME: '

@@ -52,6 +52,9 @@ dataPath: /var/lib/estorajed
 # web pages of this origin, such as https://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces (default: none)
 #allow-origin: ""
 
+# a further host name under which browsers may reach a node on loopback that has no tokens; may be repeated (default: only localhost, -host and IP addresses)
+#allow-host: ""
+
 ## Store
 
 # maximum size of a value, up to 1GiB; larger request bodies get 413 (default: 64MiB)

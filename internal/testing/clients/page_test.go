@@ -15,7 +15,7 @@ var (
 	blockRE  = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
 	tokenRE  = regexp.MustCompile("Token: `estorajed (token [^`]+)`")
 	prefixRE = regexp.MustCompile(`-write=(\S+)`)
-	expireRE = regexp.MustCompile("`-expire ([^`]+)`")
+	ruleRE   = regexp.MustCompile("`(-expire|-quota) ([^`]+)`")
 )
 
 // A recipe is one section of a page of the manual.
@@ -24,7 +24,7 @@ type recipe struct {
 	blocks []string // without their indentation
 	token  []string // the arguments of estorajed that make the token
 	prefix string   // what the token may write
-	expire []string // values of -expire
+	rules  []string // flags for the nodes
 }
 
 // readRecipes returns the sections of a page by their headings.
@@ -43,8 +43,8 @@ func readRecipes(t *testing.T, page string) map[string]recipe {
 				r.prefix = prefix[1]
 			}
 		}
-		for _, match := range expireRE.FindAllStringSubmatch(text, -1) {
-			r.expire = append(r.expire, match[1])
+		for _, match := range ruleRE.FindAllStringSubmatch(text, -1) {
+			r.rules = append(r.rules, match[1]+"="+match[2])
 		}
 		recipes[heading] = r
 	}
@@ -62,6 +62,9 @@ func TestEachRecipeIsRunOrMarked(t *testing.T) {
 		run := slices.ContainsFunc(allTools(), func(tool tool) bool { return tool.section == heading })
 		if marked := strings.Contains(r.text, "**Not run"); r.token != nil && run == marked {
 			t.Errorf("%s: has a test: %t; is marked as not run: %t", heading, run, marked)
+		}
+		if strings.Contains(r.text, ",renew`") != strings.Contains(r.text, ",evict`") {
+			t.Errorf("%s: a cache needs a quota that evicts, and nothing else may have one", heading)
 		}
 	}
 }

@@ -3,7 +3,9 @@
 package clients
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -15,6 +17,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -32,8 +35,9 @@ random() { head -c "$1" /dev/urandom; }
 type trial struct {
 	tool
 	recipe
-	steps string   // the folder with the recipe's blocks, in files named 1, 2...
-	env   []string // what the writer and the reader have in common
+	steps string                                               // the folder with the recipe's blocks, in files named 1, 2...
+	reads func(t *testing.T, prefix string) (hits, misses int) // as the running nodes count them
+	env   []string                                             // what the writer and the reader have in common
 }
 
 func TestRecipesSurviveTheLossOfANode(t *testing.T) {
@@ -48,9 +52,7 @@ func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 		if r.prefix != "" {
 			readTokens[heading] = estorajed(t, dir, "token", r.token[1]+"-reader", "-read="+r.prefix, "-token-file=tokens.yaml")
 		}
-		for _, rule := range r.expire {
-			flags = append(flags, "-expire="+rule)
-		}
+		flags = append(flags, r.rules...)
 	}
 	auditor := getter{&http.Client{}, estorajed(t, dir, "token", "auditor", "-read=", "-token-file=tokens.yaml")}
 	estorajed(t, dir, "certs", "-certs=site", "balancer="+harness.Host)
@@ -69,6 +71,7 @@ func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 			continue
 		}
 		tr := trial{tool: tool, recipe: recipes[tool.section], steps: t.TempDir()}
+		tr.reads = func(t *testing.T, prefix string) (int, int) { return countReads(t, c, auditor, prefix) }
 		for i, block := range tr.blocks {
 			writeFile(t, filepath.Join(tr.steps, fmt.Sprint(i+1)), block)
 		}
@@ -116,9 +119,35 @@ func (tr trial) run(t *testing.T, function string) {
 	cmd.Env = slices.Concat(tr.env, []string{"HOME=" + home, "TMPDIR=" + tmp})
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	hits, misses := tr.reads(t, tr.counted)
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("%v\n%s", err, readFile(t, log.Name()))
 	}
+	if tr.counted != "" {
+		nowHits, nowMisses := tr.reads(t, tr.counted)
+		if got, want := fmt.Sprintln(nowHits-hits, nowMisses-misses), readFile(t, filepath.Join(work, "counts")); got != want {
+			t.Errorf("the nodes count the hits and misses %q, but the tool %q", got, want)
+		}
+	}
+}
+
+func countReads(t *testing.T, c *harness.Cluster, g getter, prefix string) (hits, misses int) {
+	for _, d := range c.Nodes {
+		if !d.Running() {
+			continue
+		}
+		var status apitypes.Status
+		body, err := g.get(t.Context(), d.URL("_cluster_status"))
+		if err = cmp.Or(err, json.Unmarshal(body, &status)); err != nil {
+			t.Fatal(err)
+		}
+		for _, p := range status.Prefixes {
+			if p.Prefix == prefix {
+				hits, misses = hits+int(p.Hits), misses+int(p.Misses)
+			}
+		}
+	}
+	return hits, misses
 }
 
 // checkExpiry checks that the writer has stored keys, and that they expire just if the tool is a cache.

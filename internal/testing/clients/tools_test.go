@@ -11,6 +11,7 @@ type tool struct {
 	packages string   // the Debian packages that provide them
 	source   string   // where to get it, if Debian lacks it
 	cache    bool     // its keys must expire; those of the other tools must not
+	counted  string   // the rule whose hits and misses the script writes to the file counts
 	https    bool     // it sends its password only over TLS
 }
 
@@ -21,7 +22,7 @@ func cheapTools() []tool {
 	return []tool{
 		{name: "curl", section: "curl", script: "curl.sh", needs: []string{"curl"}, packages: "curl"},
 		{name: "wget", section: "wget", script: "wget.sh", needs: []string{"wget"}, packages: "wget"},
-		{name: "ccache", section: "ccache", script: "ccache.sh", needs: []string{"ccache", "gcc"}, packages: "ccache gcc", cache: true},
+		{name: "ccache", section: "ccache", script: "ccache.sh", needs: []string{"ccache", "gcc"}, packages: "ccache gcc", cache: true, counted: "ccache/"},
 		{name: "apt", section: "apt", script: "apt.sh", needs: []string{"apt-get", "dpkg-scanpackages", "curl"}, packages: "dpkg-dev curl"},
 		{name: "git", section: "git", script: "git.sh", needs: []string{"git", "curl"}, packages: "git curl"},
 		{name: "go", section: "Go", script: "go.sh", needs: []string{"git", "curl"}, packages: "git curl", https: true},
@@ -35,7 +36,7 @@ func cheapTools() []tool {
 func heavyTools() []tool {
 	const plugins = "/usr/share/maven-repo/org/apache/maven/plugins/"
 	return []tool{
-		{name: "bazel", section: "Bazel", script: "bazel.sh", needs: []string{"bazel"}, packages: "bazel-bootstrap", cache: true},
+		{name: "bazel", section: "Bazel", script: "bazel.sh", needs: []string{"bazel"}, packages: "bazel-bootstrap", cache: true, counted: "bazel/ac/"},
 		{name: "gradle", section: "Gradle", script: "gradle.sh", needs: []string{"gradle"}, packages: "gradle", cache: true},
 		{
 			name: "maven", section: "Maven", script: "maven.sh",

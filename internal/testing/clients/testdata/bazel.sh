@@ -6,12 +6,19 @@ startup --batch --output_user_root=$HOME/bazel
 build --spawn_strategy=local
 END
 
+# build runs the recipe, and takes the hits and misses from Bazel's summary.
+build() {
+	step 1 2>log || { cat log; exit 1; }
+	count() { sed -n "s/^INFO: [0-9]* process.* \([0-9]*\) $1.*/\1/p" log | grep . || echo 0; }
+	echo "$(count 'remote cache hit') $(count local)" >counts
+}
+
 writer() {
-	step 1
+	build
 	cp bazel-bin/out "$shared"
 }
 
 reader() {
-	step 1
+	build
 	cmp bazel-bin/out "$shared/out"
 }
