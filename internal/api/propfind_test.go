@@ -152,11 +152,11 @@ func TestPropfindNamesPathsAsTheProxysClientSeesThem(t *testing.T) {
 func FuzzForwardedPrefix(f *testing.F) {
 	rng, pieces := rand.New(rand.NewPCG(1, 2)), []string{"/", "/", "..", ",", " ", "%", "%2F", "a", "<", "?", "\xff"}
 	for range 50 {
-		var header string
+		var header strings.Builder
 		for range rng.IntN(12) {
-			header += pieces[rng.IntN(len(pieces))]
+			header.WriteString(pieces[rng.IntN(len(pieces))])
 		}
-		f.Add(header)
+		f.Add(header.String())
 	}
 	f.Fuzz(func(t *testing.T, header string) {
 		href := forwardedPrefix(headers("X-Forwarded-Prefix", header)) + "/k"
