@@ -47,6 +47,7 @@ func narrowedTo(q listing.Query) (prefixes []string) {
 // exchange.fail cuts the connection.
 func (x *exchange) sendList(encoding listEncoding) error {
 	l := x.listing
+	l.query.Unsettled = true
 	if x.request.Method == http.MethodHead {
 		l.query.Limit, l.buffered = 1, false // enough to find the status
 	}

@@ -54,7 +54,7 @@ func (l *jsonList) appendItem(b []byte, item *listing.Item) []byte {
 }
 
 func listEntryOf(item *listing.Item) apitypes.ListEntry {
-	entry := apitypes.ListEntry{Key: string(item.Key), Path: string(appendEscaped(nil, item.Key)), Folder: item.Folder, Damaged: item.Damaged}
+	entry := apitypes.ListEntry{Key: string(item.Key), Path: string(appendEscaped(nil, item.Key)), Folder: item.Folder, Damaged: item.Damaged, Unsettled: item.Unsettled}
 	if !item.Folder && !item.Damaged {
 		entry.Size, entry.Type, entry.ETag = &item.Length, item.Type, entityTag(item.Version)
 		entry.Time, entry.Expires = item.Version.Time.Wall().UTC().Format(time.RFC3339), item.Deadline.String()

@@ -25,7 +25,7 @@ func findKeys(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	x.listing = &listRequest{query: listing.Query{Prefix: folder, Delimiter: "/"}}
+	x.listing = &listRequest{query: listing.Query{Prefix: folder, Delimiter: "/", Unsettled: true}}
 	x.listing.mayBeFile = folder != string(x.key) && readKey(x) == nil
 	return confineQuery(&x.listing.query, token) // a prefix that covers the key also covers its folder
 }

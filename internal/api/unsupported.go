@@ -110,7 +110,7 @@ func (x *exchange) checkNotAFolder() error {
 	if !isWebDAV(x.request) || c.List == nil || len(x.key) == key.Max { // the longest key has no room for members
 		return nil
 	}
-	members := listing.Query{Prefix: folderOf(x.key), Limit: 2} // the first may be the path's own key
+	members := listing.Query{Prefix: folderOf(x.key), Limit: 2, Unsettled: true} // the first may be the path's own key
 	if token, err := x.token(); err != nil || confineQuery(&members, token) != nil {
 		return err // a token that sees no members must not learn of them
 	}

@@ -19,6 +19,10 @@ func (p *proposer) annotateQuorumError() {
 		return
 	}
 	p.fillQuorumError(p.k, p.set, quorumErr, p.exchanges())
+	// A full disk is the cause that callers can work around, whichever replica has failed last.
+	if i := slices.IndexFunc(p.exchanges(), func(ex exchange) bool { return errors.Is(ex.err, register.ErrFull) }); i >= 0 {
+		quorumErr.Cause = p.exchanges()[i].err
+	}
 }
 
 // exchanges returns the latest message to each replica, and what came of it.

@@ -33,7 +33,8 @@ type Keys interface {
 type Config struct {
 	Keys  Keys // knows nothing of deadlines that have passed
 	Clock *Clock
-	// Sweeps reports whether this node is the first of the key's replicas that works.
+	// Sweeps reports whether this node is the first of the key's replicas that works. Those before it that may lack
+	// the key do not count.
 	Sweeps func(key.Key) bool
 	// Scan reads this node's index.
 	Scan func(inventory.ScanRequest) (inventory.Scan, error)
@@ -81,6 +82,14 @@ const readsMax = 8
 // Read is Keys.Read, except that a due key is absent. A linearizable read deletes that key before it answers. To hide
 // the key would not do: a renewal under way, or a slower clock, could bring it back.
 func (e *Expirer) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
+	rec, body, err := e.read(ctx, k, eventual)
+	if errors.Is(err, register.ErrFull) { // its usual answer says that reads still work
+		err = &UnavailableError{"the key's copies differ, and a full disk keeps them from being made equal: start the nodes that are down, make room, or delete the key"}
+	}
+	return rec, body, err
+}
+
+func (e *Expirer) read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
 	for range readsMax {
 		rec, body, err := e.config.Keys.Read(ctx, k, eventual)
 		if err != nil || rec.Deadline() == 0 {
@@ -122,7 +131,7 @@ func notDeleted(err error) error {
 // because nobody has seen the key gone.
 func (e *Expirer) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
 	if change.Condition.IfNoneMatch.Sent {
-		_, value, err := e.Read(ctx, k, false)
+		_, value, err := e.read(ctx, k, false)
 		if value != nil {
 			value.Close()
 		}

@@ -2,6 +2,7 @@ package listing
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -186,6 +187,8 @@ func describe(p Page, err error) string {
 	for _, item := range p.Items {
 		if words = append(words, string(item.Key)); item.Damaged {
 			words = append(words, "(damaged)")
+		} else if item.Unsettled {
+			words = append(words, fmt.Sprintf("(unsettled %d)", item.Length))
 		}
 	}
 	if p.MayLackKeys {

@@ -62,7 +62,7 @@ func (c *Cursor) Done() bool { return c.left == 0 || len(c.ranges) == 0 }
 
 // FolderQuery returns the list that decides whether an undecided folder exists.
 func (c *Cursor) FolderQuery(folder *Candidate) Query {
-	return Query{Prefix: string(folder.Key), Limit: 1, Within: c.query.Within}
+	return Query{Prefix: string(folder.Key), Limit: 1, Within: c.query.Within, Unsettled: c.query.Unsettled}
 }
 
 // Advance moves the cursor past a decision whose candidates are all resolved, and returns the page to show.

@@ -10,6 +10,7 @@
 //   - Only keys below the lowest end are decided. Beyond its end, a node has said nothing.
 //   - A quorum that shows one ballot decides a key. Otherwise a real read decides, which also settles the key. The
 //     highest ballot alone proves nothing: its write may have reached one replica only.
+//   - Settling a value takes room. Users need lists to make room, so a Query can admit keys that are Unsettled.
 //
 // Cursor (cursor.go) and Round (round.go, merge.go) make these decisions without goroutines or clocks, so that a
 // simulation can drive them. Lister is their runner.
@@ -17,6 +18,7 @@ package listing
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -45,6 +47,8 @@ type Query struct {
 	Limit     int // keys and folders together; 0 means no limit
 	// If Within is not nil, the list is made as if only keys with one of these prefixes existed.
 	Within []string
+	// Unsettled admits Items that are Unsettled. Without it, such a key ends the list with an error.
+	Unsettled bool
 }
 
 // An Item is a key that has a value, or a folder with such a key. A folder and a damaged key have only a Key.
@@ -52,6 +56,9 @@ type Item struct {
 	inventory.Summary
 	Folder  bool
 	Damaged bool // too many copies are damaged for a read
+	// Unsettled says that the copies differ, and that full disks keep a read from settling the key. The item is the newest
+	// copy in a quorum. No acknowledged write is newer, but this one may never take effect.
+	Unsettled bool
 }
 
 // A Page is the result of one round.
@@ -193,7 +200,12 @@ func (l *Lister) resolve(parent context.Context, cursor *Cursor, candidates []Ca
 				if err := ctx.Err(); err != nil {
 					return err
 				}
-				return c.Resolve(l.config.Read(ctx, c.Key))
+				rec, err := l.config.Read(ctx, c.Key)
+				if cursor.query.Unsettled && c.newest != nil && errors.Is(err, register.ErrFull) {
+					c.Item, c.Undecided = Item{Summary: *c.newest, Unsettled: true}, false
+					return nil
+				}
+				return c.Resolve(rec, err)
 			})
 		}
 	}

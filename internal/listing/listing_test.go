@@ -212,3 +212,24 @@ func TestListEndsWithItsCaller(t *testing.T) {
 		t.Errorf("got %v, want the error of the context", err)
 	}
 }
+
+func TestFullDisksStopNoListThatAdmitsUnsettledKeys(t *testing.T) {
+	c := newTestCluster("abc")
+	c.store("abc", value("agreed", 1), value("deleted", 1), value("replaced", 1))
+	c.store("bc", value("f/new", 2), tombstone("deleted", 2), value("replaced", 2))
+	c.stop("b")
+	c.readErr = &register.QuorumError{Cause: register.ErrFull, Detail: "a has a full disk"}
+	c.expect(t, Query{Unsettled: true}, "agreed f/new (unsettled 2) replaced (unsettled 2)")
+	c.expect(t, Query{Unsettled: true, Delimiter: "/"}, "agreed f/ replaced (unsettled 2)")
+	c.expectNoQuorum(t, "a has a full disk")
+
+	c.readErr = &register.QuorumError{Cause: register.ErrUnreachable}
+	if p, err := c.list(t, Query{Unsettled: true}); err == nil {
+		t.Errorf("a read failed for another reason, but the list is %s", describe(p, err))
+	}
+	c.readErr = &register.QuorumError{Cause: register.ErrFull}
+	c.store("c", inventory.Summary{Key: "replaced"}) // the only other vote may be outdated
+	if p, err := c.list(t, Query{Unsettled: true}); err == nil {
+		t.Errorf("a key has no quorum of votes, but the list is %s", describe(p, err))
+	}
+}

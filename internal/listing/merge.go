@@ -22,6 +22,7 @@ type Candidate struct {
 
 	deleted     bool // the replicas cannot vouch for the key's leaf, but a quorum of them shows one tombstone
 	mayLackKeys bool
+	newest      *inventory.Summary // of an undecided key: the vote with the highest ballot; nil unless a quorum has voted
 }
 
 // A vote is what one replica shows for a key. The zero Summary means 'no record'.
@@ -123,7 +124,7 @@ func (r *Round) decideKey(k key.Key) (c Candidate, anyValue bool) {
 	if agreed := findAgreed(set, votes); agreed != nil {
 		return Candidate{Item: Item{Summary: *agreed}}, anyValue
 	}
-	c.Key, c.Undecided = k, true
+	c.Key, c.Undecided, c.newest = k, true, findNewest(set, votes)
 	if len(suspect) > 0 && !r.hasQuorum(leaf) {
 		agreed := findAgreed(set, append(votes, suspect...))
 		c.deleted = agreed != nil && agreed.Kind == register.Tombstone
@@ -146,6 +147,20 @@ func findAgreed(set ring.Set, votes []vote) *inventory.Summary {
 		}
 	}
 	return nil
+}
+
+// findNewest returns the state that a read would settle, or nil if the votes are no quorum.
+func findNewest(set ring.Set, votes []vote) *inventory.Summary {
+	newest, voters := &noRecord, set.Votes()
+	for _, v := range votes {
+		if voters.Ack(v.node); newest.Ballot.Less(v.Ballot) {
+			newest = v.Summary
+		}
+	}
+	if voters.Verdict() != ring.Won {
+		return nil
+	}
+	return newest
 }
 
 // Resolve decides a key by the result of a linearizable read. If it returns an error, the list must end with that error.

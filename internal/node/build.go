@@ -151,7 +151,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Events: tellingHub(o.PeerEvents(), p.hub), Inject: o.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
-		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,
+		Store: func() store.Status { return n.storeStatus(p) }, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,
 		Repair: p.repair.Status, Rebalancer: p.rebalancer.Status,
 		Watch: func() (watch.Status, int, int) { return p.hub.Status(), n.limits.Polls, n.limits.Streams },
 	})

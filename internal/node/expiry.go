@@ -8,6 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
@@ -40,15 +41,28 @@ func (n *Node) keys() api.Keys { return n.observer.Keys(n.expirer) }
 // timeLeft implements api.Config.TimeLeft.
 func (n *Node) timeLeft(rec *register.Record) (time.Duration, bool) { return n.expirer.TimeLeft(rec) }
 
-// sweeps implements expiry.Config.Sweeps.
-func (n *Node) sweeps(k key.Key) bool {
+// sweeps implements expiry.Config.Sweeps. A replica sweeps only the keys that it holds. So this node does not rely on
+// one that may lack copies. That replica sweeps too, because it may hold keys that this node lacks.
+func (n *Node) sweeps(k key.Key) bool { return n.isFirstReplica(k, holdsAllCopies) }
+
+func holdsAllCopies(report peer.State, part int) bool {
+	return report.Ready && !report.Full && !report.Incomplete.Has(part) && !report.Damaged.Has(part)
+}
+
+// leads implements quota.Config.Sweeps. An eviction works from a list, so it needs no copies here.
+func (n *Node) leads(k key.Key) bool {
+	return n.isFirstReplica(k, func(report peer.State, _ int) bool { return report.Ready })
+}
+
+// isFirstReplica reports whether this node is a replica of k, and no replica before it is fit.
+func (n *Node) isFirstReplica(k key.Key, fit func(report peer.State, part int) bool) bool {
 	_, part := n.locate(k)
 	for _, id := range n.table().Sets[part].Current {
 		if id == n.identity.Node {
 			return true
 		}
 		if m, _ := n.member(id); m.SupportsExpiry {
-			if p := n.peerFor(id); p != nil && p.Ready() {
+			if p := n.parts.Load().peers.To(id); p != nil && fit(p.Report(), part) {
 				return false
 			}
 		}

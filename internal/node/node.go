@@ -33,6 +33,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/exclusive"
@@ -134,8 +135,9 @@ type Node struct {
 	verdictCache    verdictCache
 	overviewCache   overviewCache
 	fullDetector    fullDetector
-	removalReported atomic.Bool // another node has said that this one was removed
-	leaving         atomic.Bool // true while handOffPartitions waits for partitions to move to other nodes
+	largest         atomic.Pointer[[]apitypes.Folder] // nil unless the disk is full
+	removalReported atomic.Bool                       // another node has said that this one was removed
+	leaving         atomic.Bool                       // true while handOffPartitions waits for partitions to move to other nodes
 }
 
 // Open binds the ports, including etcd's. If the node joined its cluster in an earlier run, Open also recovers the

@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/observe"
@@ -54,36 +53,6 @@ func unfitCause(state string) string {
 		return "clock is too far ahead"
 	}
 	return ""
-}
-
-// A disk counts as full for fullFor after it has refused a write, unless it has room for fullRoom bytes. With more room,
-// only unusually long values are refused.
-const (
-	fullFor  = 10 * time.Second
-	fullRoom = 2 << 20
-)
-
-// A fullDetector tells from a store's status whether its disk is too full for the writes that it gets.
-type fullDetector struct {
-	mu        sync.Mutex // guards the fields below
-	refusals  int64
-	refusedAt time.Time
-}
-
-func (d *fullDetector) full(s store.Status, now time.Time) bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if s.Refusals > d.refusals {
-		d.refusals, d.refusedAt = s.Refusals, now
-	}
-	return s.Full || now.Sub(d.refusedAt) < fullFor && s.Usage.Free-s.Usage.ReserveBytes < fullRoom
-}
-
-// diskFull reports whether this node's disk refuses ordinary writes, or the copies that the node should have.
-func (n *Node) diskFull() bool {
-	p := n.parts.Load()
-	status := p.store.Status()
-	return n.fullDetector.full(status, time.Now()) || status.JournalFull || p.repair.OutOfSpace()
 }
 
 // writesRefused returns why this node refuses all writes of its clients, whatever the other nodes could do. The result

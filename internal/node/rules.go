@@ -15,7 +15,7 @@ import (
 func (n *Node) initLedger() {
 	n.ledger = quota.New(quota.Config{
 		// These lists are not a client's, so they stay out of the metrics.
-		List: listing.New(n.listingConfig()).List, Read: n.readRecord, Share: n.share, Sweeps: n.sweeps,
+		List: listing.New(n.listingConfig()).List, Read: n.readForDelete, Share: n.share, Sweeps: n.leads,
 		Delete: func(ctx context.Context, k key.Key, version register.Stamp) error {
 			return n.expirer.Evict(ctx, k, version)
 		},

@@ -111,7 +111,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, n.expirer.Run, n.ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchMissedWrites, n.watchClocks)
+	t.repair = t.launch(taskCtx, p.repair.Run, n.expirer.Run, n.ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks)
 	return nil
 }
 

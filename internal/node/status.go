@@ -101,23 +101,27 @@ func (n *Node) copies(ctx context.Context, k key.Key) []apitypes.Copy {
 		c := &list[i]
 		i++
 		wg.Go(func() {
-			var holder coordinator.Replica = n.parts.Load().replica
-			disk := n.disk
-			if id != n.identity.Node {
-				peer := n.peerFor(id)
-				if peer == nil || !peer.Up() {
-					api.DescribeCopy(c, register.Answer{}, errors.New("the node is down"))
-					return
-				}
-				holder, disk = peer, nil
-			}
-			look := register.Message{To: id, Epoch: set.Epoch, Phase: register.Look, Evidence: 1}
-			a, err := hang.Call(disk, func() (register.Answer, error) { return holder.Ask(ctx, k, look) }, nil)
+			a, err := n.look(ctx, k, id, set.Epoch)
 			api.DescribeCopy(c, a, err)
 		})
 	}
 	wg.Wait()
 	return list
+}
+
+// look asks one replica for its record of k.
+func (n *Node) look(ctx context.Context, k key.Key, id ring.NodeID, epoch uint64) (register.Answer, error) {
+	var holder coordinator.Replica = n.parts.Load().replica
+	disk := n.disk
+	if id != n.identity.Node {
+		peer := n.peerFor(id)
+		if peer == nil || !peer.Up() {
+			return register.Answer{}, errors.New("the node is down")
+		}
+		holder, disk = peer, nil
+	}
+	look := register.Message{To: id, Epoch: epoch, Phase: register.Look, Evidence: 1}
+	return hang.Call(disk, func() (register.Answer, error) { return holder.Ask(ctx, k, look) }, nil)
 }
 
 func (n *Node) status() apitypes.Status {
@@ -141,10 +145,14 @@ func (n *Node) statusAndVerdict() (apitypes.Status, verdict) {
 	s.Cluster, s.Epoch, s.Partitions = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets)
 	s.Replicas, s.WantedReplicas = minReplicaCount(view.Table), view.Settings.Replicas
 	s.Etcd, s.Repair, s.ZoneRisk = n.etcdStatus(view, reports), n.repairStatus(parts), zoneRisk(moves.Plan, view.Members)
+	if largest := n.largest.Load(); largest != nil {
+		s.Largest = *largest
+	}
 	describeMoves(&s, moves, view.NameOf)
 	if n.serving() {
 		setCounts(&s, v.Assessment)
 		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), outlook(v, moves), n.nodeProblem(v.Served())
+		s.Verdict = joinNonEmpty(s.Verdict, n.longValuesProblem())
 		if !v.Served() { // programs written for earlier releases look for an outage here
 			s.Etcd.Problem = joinNonEmpty(v.trouble(), s.Etcd.Problem)
 		}
@@ -179,6 +187,7 @@ func (n *Node) memberStatuses(view *cluster.View, reports map[ring.NodeID]peer.S
 		}
 		member.Partitions, member.Primary = held[m.Node], primary[m.Node]
 		member.Incomplete, member.Full = reports[m.Node].Incomplete.Len(), reports[m.Node].Full
+		member.Full = member.Full || member.Storage != nil && member.Storage.RefusedBytes > 0
 		member.Weight, member.Drained, member.Leaving = intent.Weight(m), intent.IsDraining(m), intent.Nodes[m.Name].Remove
 		member.GaveBack = member.Drained && intent.Nodes[m.Name].Full
 		list = append(list, member)
@@ -238,6 +247,7 @@ func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 		clusterStatus := n.cluster.Status()
 		member.Expected, member.Requests = clusterStatus.ExpectedPrimary+clusterStatus.ExpectedReplicas, n.config.Metrics.KeyRequests()
 		member.Storage = &apitypes.Storage{Keys: status.Keys, Tombstones: status.Tombstones, Bytes: status.Bytes, FreeBytes: status.Usage.Free, SizeBytes: status.Usage.Size}
+		member.Storage.RefusedBytes = n.fullDetector.refusedBytes(status, time.Now())
 		member.Storage.Index = &apitypes.Index{Ready: status.Index.Ready, Progress: status.Index.Done, Bytes: status.Index.Bytes}
 		if err := status.Index.Err; err != nil {
 			member.Storage.Index.Reason = err.Error()

@@ -222,7 +222,7 @@ func (n *Node) problem() string {
 		return n.nodeProblem(true)
 	}
 	v := n.verdict()
-	return joinNonEmpty(v.trouble(), n.nodeProblem(v.Served()))
+	return joinNonEmpty(v.trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))
 }
 
 // nodeProblem is the part of Node.problem that does not concern the copies.

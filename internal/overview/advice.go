@@ -47,6 +47,7 @@ func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 	}
 	a.onDownNodes()
 	a.onUnfitNodes()
+	a.onLargestPrefix()
 	a.onMissingCopies()
 	a.onCertificates()
 	a.onSettings()

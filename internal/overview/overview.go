@@ -44,6 +44,7 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 	}
 	slices.SortFunc(o.Members, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	o.mergePrefixes(statuses)
+	o.mergeLargest(statuses)
 	o.nodesByTokenDigest = map[string][]string{}
 	haveConnectedDecider := false
 	for _, status := range statuses {
@@ -80,6 +81,7 @@ func (r *Member) addSelfReport(status apitypes.Status) {
 	for _, self := range status.Members {
 		if self.Name == r.Name && status.Node == r.Name {
 			r.Storage, r.Expected, r.Requests = self.Storage, self.Expected, self.Requests
+			r.Full = r.Full || self.Full // heartbeats do not tell of a disk that refuses only long values
 			r.CatchingUp = status.Repair != nil && status.Repair.CatchingUp
 		}
 	}

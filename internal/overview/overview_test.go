@@ -77,6 +77,10 @@ func TestAdviceFitsTheSituation(t *testing.T) {
 			"etcd has no majority", 3, func(s *Sources) { s.stop(2, 3); s.Own.Unavailable = 8 }, "outage",
 			[]string{"Start n2, n3|", "n1 may be the one that is cut off|estorajed rescue n2 n3 -config /etc/estorajed/estorajed.yaml"},
 		},
+		{
+			"a prefix fills a disk", 3, func(s *Sources) { s.fill(2, apitypes.Folder{Path: "-a%20b/", Bytes: 1}) }, "warning",
+			[]string{"Make room on the disk of n2|", "See what takes|estorajed du -- '-a b/'", "Delete what|estorajed delete -prefix '-a b/'"},
+		},
 		{"a disk is full", 3, func(s *Sources) { s.Own.Members[1].Full, s.Own.Degraded = true, 8 }, "warning", []string{"Make room on the disk of n2|"}},
 		{"a disk has failed", 3, func(s *Sources) { s.Own.Members[1].State = stateReadOnly }, "warning", []string{"Check the disk of n2|estorajed health -url http://h2:8000"}},
 		{"a disk hangs", 3, func(s *Sources) { s.Own.Members[1].State = stateDiskHung }, "warning", []string{"Check the disk of n2, which does not answer|"}},

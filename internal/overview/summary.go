@@ -33,6 +33,7 @@ func (o *Cluster) Summary() []string {
 			lines = append(lines, label+problem+".")
 		}
 	}
+	lines = append(lines, o.fullDisks()...)
 	for _, m := range o.Members {
 		if m.GaveBack {
 			lines = append(lines, fmt.Sprintf("%s gives its partitions back, because its disk is full: give it a larger disk or a lower -weight, and restart it.", m.Name))

@@ -324,6 +324,14 @@ func (p *Peer) Ready() bool {
 	return s != nil && s.state().Ready
 }
 
+// Report returns the peer's latest State. It is zero while the peer is down.
+func (p *Peer) Report() State {
+	if s := p.link.Load().session; s != nil {
+		return s.state()
+	}
+	return State{}
+}
+
 // KeepsLineage reports whether the peer is up and keeps a register.Lineage: a memory of a key's chosen states that
 // reaches further back than Record.History.
 func (p *Peer) KeepsLineage() bool {

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -33,6 +34,7 @@ type space struct {
 	byteBudget  int64 // bytes that may be written before the next query
 	inodeBudget int64 // files that may be created before the next query
 	full        bool  // the last query found no room for a small file outside the reserve
+	refused     int64 // see Status.RefusedBytes
 
 	refusals atomic.Int64 // writes that did not fit
 }
@@ -72,6 +74,9 @@ func (sp *space) refresh() error {
 		sp.inodeBudget = 1 << 30
 	}
 	sp.full = u.checkFits(fileOverhead, 1) != nil
+	if u.checkFits(sp.refused+fileOverhead, 1) == nil {
+		sp.refused = 0
+	}
 	return nil
 }
 
@@ -118,7 +123,25 @@ func (sp *space) checkFileFits(size int64) error {
 	if err := sp.refresh(); err != nil {
 		return err
 	}
-	return sp.decide(size+fileOverhead, 1)
+	return sp.noteRefusal(size, sp.decide(size+fileOverhead, 1))
+}
+
+// noteRefusal remembers the length of a value that err has refused for lack of room. It returns err.
+func (sp *space) noteRefusal(length int64, err error) error {
+	if errors.Is(err, register.ErrFull) {
+		sp.mu.Lock()
+		defer sp.mu.Unlock()
+		if sp.refused == 0 || length < sp.refused {
+			sp.refused = length
+		}
+	}
+	return err
+}
+
+func (sp *space) refusedBytes() int64 {
+	sp.mu.Lock()
+	defer sp.mu.Unlock()
+	return sp.refused
 }
 
 // check returns an error if the bytes and files would cut into the reserve. It uses the result of the last query.

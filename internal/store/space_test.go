@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"errors"
 	"strings"
 	"sync/atomic"
@@ -203,4 +204,35 @@ func TestSmallValueCanBeReplacedOnFullDisk(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRefusedValueIsRememberedUntilItFits(t *testing.T) {
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
+	leave := func(room int64) {
+		for range 2 { // the first turn finds the reserve
+			d.SetUsage(vfs.Usage{Size: 1 << 30, Free: s.Status().Usage.ReserveBytes + room})
+			if err := s.space.refresh(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	expect := func(when string, least, most int64) {
+		if st := s.Status(); st.Full || st.RefusedBytes < least || st.RefusedBytes > most {
+			t.Errorf("%s: full %v, refused %d; want %d to %d", when, st.Full, st.RefusedBytes, least, most)
+		}
+	}
+	leave(3 << 20)
+	for _, size := range []int64{8 << 20, 4 << 20, 6 << 20} {
+		if err := s.Writable(size); !errors.Is(err, register.ErrFull) {
+			t.Fatal(err)
+		}
+	}
+	leave(3 << 20)
+	expect("after refusals", 4<<20, 4<<20)
+	leave(5 << 20)
+	expect("with room", 0, 0)
+	leave(32 << 10)
+	_, _ = s.writeBlocks(t.Context(), nil, bytes.NewReader(pattern(1<<20)))
+	expect("in mid-stream", 32<<10, 1<<20)
 }

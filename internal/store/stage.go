@@ -125,7 +125,7 @@ func (s *Store) writeBlocks(ctx context.Context, f vfs.File, body io.Reader) (*s
 			break
 		}
 		if err := s.space.reserve(int64(n), 0); err != nil {
-			return nil, err
+			return nil, s.space.noteRefusal(v.length+int64(n), err)
 		}
 		if _, err := f.WriteAt(buf[:n], v.length); err != nil {
 			return nil, err

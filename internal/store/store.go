@@ -231,6 +231,8 @@ type Status struct {
 	JournalFull bool  // the disk has no room for the journal, so even deletes get ErrFull
 	Refusals    int64 // writes that got ErrFull; a long value gets it before the disk is Full
 	Failed      error // the failed sync or other disk error that made the store refuse writes, or nil
+	// RefusedBytes is the length of the shortest staged value that got ErrFull. It is 0 once such a value fits again.
+	RefusedBytes int64
 
 	CheckpointAge time.Duration // time since the last checkpoint was saved
 	SyncsFiles    bool          // each file is synced individually, because syncfs is not trusted on this file system
@@ -247,7 +249,7 @@ type Usage struct {
 func (s *Store) Status() Status {
 	st := Status{SyncsFiles: s.cfg.SyncEach, JournalLimit: 2 * s.cfg.SegmentBytes, CacheLimit: max(s.cfg.CacheBytes, 0)}
 	st.Usage, st.Full = s.space.lastUsage()
-	st.Refusals = s.space.refusals.Load()
+	st.Refusals, st.RefusedBytes = s.space.refusals.Load(), s.space.refusedBytes()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for i := range s.m.state.parts {

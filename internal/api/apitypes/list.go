@@ -12,6 +12,8 @@ type ListEntry struct {
 	Time    string `json:"written,omitempty"` // RFC 3339, by the nodes' clocks
 	Expires string `json:"expires,omitempty"` // the deadline, RFC 3339; empty if the value never expires
 	Damaged bool   `json:"damaged,omitempty"` // no intact copy is known
+
+	Unsettled bool `json:"unsettled,omitempty"` // the newest of copies that differ, which full disks keep from being made equal
 }
 
 // ListWarningHeader is set on a list with incomplete=true if every replica of some keys has lost files. If that is

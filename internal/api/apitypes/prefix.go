@@ -1,8 +1,10 @@
 package apitypes
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
+	"strings"
 )
 
 // A Prefix describes the keys for which it is the longest prefix with a rule. The empty prefix has all other keys. Sizes
@@ -32,7 +34,31 @@ type Prefix struct {
 // Within returns s without what it says of the prefixes that a client may not read.
 func (s Status) Within(mayRead func(prefix string) bool) Status {
 	s.Prefixes = slices.DeleteFunc(slices.Clone(s.Prefixes), func(p Prefix) bool { return !mayReadPath(mayRead, p.Path) })
+	s.Largest = Outermost(slices.DeleteFunc(slices.Clone(s.Largest), func(f Folder) bool { return !mayReadPath(mayRead, f.Path) }))
 	return s
+}
+
+// A Folder is the room that the keys with a prefix take on one node. The empty prefix has only the keys in no folder.
+type Folder struct {
+	Path  string `json:"path"` // percent-encoded
+	Keys  int64  `json:"keys"`
+	Bytes int64  `json:"bytes"` // counted like those of a Prefix
+}
+
+// Outermost returns the folders that lie in no other, largest first. Of those with one path, the largest stays.
+func Outermost(folders []Folder) (outer []Folder) {
+	byPath := func(a, b Folder) int { return cmp.Or(cmp.Compare(a.Path, b.Path), cmp.Compare(b.Bytes, a.Bytes)) }
+	for _, f := range slices.SortedFunc(slices.Values(folders), byPath) {
+		if n := len(outer); n == 0 || !outer[n-1].contains(f) {
+			outer = append(outer, f)
+		}
+	}
+	slices.SortStableFunc(outer, func(a, b Folder) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	return outer
+}
+
+func (f Folder) contains(other Folder) bool {
+	return f.Path == other.Path || f.Path != "" && strings.HasPrefix(other.Path, f.Path)
 }
 
 func mayReadPath(mayRead func(prefix string) bool, path string) bool {

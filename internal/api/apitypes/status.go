@@ -25,10 +25,11 @@ type Status struct {
 	Moves     []string   `json:"moves"` // one line per moving partition, and one per node that is filling its copies
 	Rebalance *Rebalance `json:"rebalance,omitempty"`
 	Etcd      Etcd       `json:"etcd"`
-	Repair    *Repair    `json:"repair,omitempty"`   // the answering node's repair state
-	Tokens    string     `json:"tokens,omitempty"`   // hash of the answering node's file of client tokens
-	Rules     string     `json:"rules,omitempty"`    // hash of its rules for prefixes; empty in a release without quotas
-	Prefixes  []Prefix   `json:"prefixes,omitempty"` // those that the client's token may read
+	Repair    *Repair    `json:"repair,omitempty"`           // the answering node's repair state
+	Tokens    string     `json:"tokens,omitempty"`           // hash of the answering node's file of client tokens
+	Rules     string     `json:"rules,omitempty"`            // hash of its rules for prefixes; empty in a release without quotas
+	Prefixes  []Prefix   `json:"prefixes,omitempty"`         // those that the client's token may read
+	Largest   []Folder   `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
 }
 
 // NotAllServed begins the verdict during an outage.
@@ -83,6 +84,8 @@ type Storage struct {
 	Bytes      int64 `json:"bytes"`
 	FreeBytes  int64 `json:"free_bytes"`
 	SizeBytes  int64 `json:"size_bytes"`
+
+	RefusedBytes int64 `json:"refused_bytes,omitempty"` // the disk has refused a value of this length, and has no room for it
 
 	Index *Index `json:"index,omitempty"` // nil if the node's release has no index
 }

@@ -9,10 +9,13 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
@@ -191,4 +194,54 @@ func TestSystemFullNewNodeGivesItsPartitionsBack(t *testing.T) {
 	c.expect("plan stop node_2 -wait", 0, "may be stopped")
 	c.Nodes[1].Kill()
 	writeAll("after/")
+}
+
+// The full node lacks every key. Once another node is down, no read can settle them.
+func TestSystemFullDiskIsToldAndHasAWayOut(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	disk := mountTmpfs(t, "size=320m")
+	c := newAdminCluster(t, 3, "-partitions=16", "-expire=cache/=1h", "-quota=cache/=4MiB,evict")
+	c.Nodes[0].DataPath = filepath.Join(disk, "data")
+	c.start(nil)
+	client, value := c.client(2, 1), strings.Repeat("x", 200<<10)
+	putAll := func(format string) {
+		t.Helper()
+		for i := range 16 {
+			requireStatus(t, http.StatusCreated)(client.Put(t.Context(), fmt.Sprintf(format, i), value))
+		}
+	}
+	awaitListed := func(prefix string, least, most int) {
+		t.Helper()
+		eventually(t, writesResumeTimeout, func() error {
+			got, err := getList(t, c.Nodes[2], "prefix="+prefix)
+			if n := bytes.Count(got.Body, []byte("\n")); err == nil && (got.Status != http.StatusOK || n < least || n > most) {
+				return fmt.Errorf("the list of %s is %s; want %d to %d keys", prefix, got, least, most)
+			}
+			return err
+		})
+	}
+	putAll("old/%d")
+	var fs unix.Statfs_t
+	if err := unix.Statfs(disk, &fs); err != nil {
+		t.Fatal(err)
+	}
+	writeFillerFiles(t, filepath.Join(disk, "others"), 1, int(fs.Bavail)*int(fs.Bsize)-12<<20)
+	eventually(t, writesResumeTimeout, func() error { return c.try("status", 0, `The largest prefixes there: "old/"`) })
+	putAll("files/%d")
+	putAll("cache/%d")
+	for i := range 30 {
+		requireStatus(t, http.StatusCreated)(sendTo(t, c.Nodes[2], http.MethodPut, fmt.Sprintf("/session/%d?ttl=1s", i), "x"))
+	}
+	awaitListed("session/", 0, 0)
+
+	c.Nodes[1].Kill()
+	awaitListed("files/", 16, 16)
+	requireStatus(t, http.StatusServiceUnavailable)(client.Get(t.Context(), "files/0"))
+	requireStatus(t, http.StatusInsufficientStorage)(client.Put(t.Context(), "cache/long", strings.Repeat("x", 2<<20)))
+	awaitListed("cache/", 1, 15)
+	if out, err := exec.CommandContext(t.Context(), binary, "delete", "-prefix=files/", "-yes", "-url="+client.API.URL()).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	awaitListed("files/", 0, 0)
 }

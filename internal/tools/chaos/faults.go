@@ -62,6 +62,8 @@ func (t *targets) inject(ctx context.Context, f fault) error {
 		}
 		first.Kill() // a node must also be able to start with a full disk
 		return first.Launch()
+	case disksFilled:
+		return t.fillAllDisks(ctx, f)
 	case syncFailed:
 		tracer, err := harness.FailSyncs(first.PID(), "fsync,fdatasync,syncfs")
 		t.tracers[first.index] = tracer
@@ -115,6 +117,8 @@ func (t *targets) heal(ctx context.Context, f fault) error {
 		return nil
 	case diskFull:
 		return errors.Join(first.freeSpace(), t.restartIfAsked(ctx, first))
+	case disksFilled:
+		return errors.Join(t.forEachNode(f, (*member).freeSpace), t.members[f.nodes[1]].Launch())
 	case syncFailed: // after a failed sync, the node refuses writes until it is restarted
 		t.tracers[first.index].Detach()
 		first.Kill()

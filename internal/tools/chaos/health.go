@@ -65,6 +65,9 @@ func (m *member) checkHealthy(ctx context.Context, nodes int) error {
 		if !other.Ready {
 			return fmt.Errorf("/_cluster_status shows that %s is %s: %s", other.Name, other.State, other.Reason)
 		}
+		if other.Full {
+			return fmt.Errorf("/_cluster_status shows that the disk of %s is full", other.Name)
+		}
 	}
 	if s.Rebalance.Left > 0 {
 		return fmt.Errorf("/_cluster_status shows that %d partitions still have to move: %s", s.Rebalance.Left, s.Rebalance.WaitReason)

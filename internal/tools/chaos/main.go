@@ -18,6 +18,7 @@
 // give wrong answers.
 //
 // Throughout, each node's verdict in /_cluster_status is compared with what reads and writes at that node get.
+// One fault fills all disks, and checks that the nodes tell of it, and that keys can still be listed and deleted.
 //
 // The campaign needs root, because each node runs in a network namespace and keeps its data on a mounted ext4 image.
 // The campaign itself also runs in private namespaces; see runInNamespaces.

@@ -47,6 +47,7 @@ const (
 	split           faultKind = "split in two"
 	allIsolated     faultKind = "all cut off from all"
 	clusterPowerCut faultKind = "power cut on all nodes"
+	disksFilled     faultKind = "all disks fill up, one node killed"
 )
 
 // toleratedKinds returns the kinds that affect one or two nodes, or the balancer.
@@ -63,7 +64,7 @@ func commonKinds() []faultKind {
 // safetyOnlyKinds returns the kinds during which the product may be unavailable. For these, only safety (no wrong
 // answers) is checked.
 func safetyOnlyKinds() []faultKind {
-	return []faultKind{majorityKilled, majorityPaused, split, allIsolated, clusterPowerCut}
+	return []faultKind{majorityKilled, majorityPaused, split, allIsolated, clusterPowerCut, disksFilled}
 }
 
 // combinableKinds returns the kinds that can be combined with a second fault at another node. The second fault is
@@ -238,7 +239,7 @@ func (s *schedule) fault(k faultKind, nodes []int) fault {
 		f.nodes = nodes[:s.nodes/2+1]
 	case split:
 		f.nodes = nodes[:s.nodes/2]
-	case allIsolated, clusterPowerCut:
+	case allIsolated, clusterPowerCut, disksFilled:
 		f.nodes = nodes
 	case skewed, restartedWithSkew:
 		f.skew = (s.randDuration(2*maxSkew) - maxSkew).Round(time.Second)
