@@ -92,7 +92,7 @@ export function putFile(url, file, headers, onProgress, signal) {
 }
 
 // quote makes text one word of a POSIX shell.
-function quote(text) {
+export function quote(text) {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }
 

@@ -3,9 +3,10 @@
 import { curl } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, count, countOf, date, duration, none, percent } from "./format.js";
+import { prefixesCard } from "./prefixes.js";
 import { nodeLabel, paletteOf, ringCard } from "./ring.js";
 import { trafficCard } from "./traffic.js";
-import { badge, card, command, icon, table } from "./widgets.js";
+import { badge, card, command, icon, table, twoLines } from "./widgets.js";
 
 const day = 86_400_000;
 
@@ -21,6 +22,7 @@ function render(overview) {
     h("div", { class: "columns", "data-id": "columns" },
       ringCard(overview, palette),
       h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette))),
+    prefixesCard(overview),
     h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary), command(curl("/_overview"))),
   ];
 }
@@ -51,10 +53,6 @@ function nodesCard({ members, node, partitions }, palette) {
     ],
   }));
   return card("Nodes", null, table("nodes", columns, rows));
-}
-
-function twoLines(first, second) {
-  return [h("div", null, first), second && h("div", { class: "muted" }, second)];
 }
 
 function severityOf(member) {

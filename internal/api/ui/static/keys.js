@@ -3,11 +3,12 @@
 // The page is listed again every few seconds. A stream from /_watch would begin with every key below the prefix, which
 // may be millions; a page costs the same in a store of any size.
 
-import { curl, getJSON, mayWrite, session } from "./api.js";
+import { curl, getJSON, mayRead, mayWrite, session } from "./api.js";
 import { h } from "./dom.js";
-import { bytes, count, dateTime, none } from "./format.js";
+import { folderTools } from "./folder.js";
+import { bytes, count, countOf, dateTime, none } from "./format.js";
 import { keyPanel, startDraft } from "./key.js";
-import { canonical, folderOf, isReserved, nameOf, pathOf, textOf, urlOf } from "./path.js";
+import { adviceOn, canonical, folderOf, isReserved, nameOf, pathOf, textOf, urlOf } from "./path.js";
 import { Poller } from "./poll.js";
 import { uploadDropped, uploadFiles, uploadsCard } from "./upload.js";
 import { ask, badge, button, command, failure, icon, notice, placeholder, table } from "./widgets.js";
@@ -35,6 +36,7 @@ export function keysView(draw) {
   let problem = null;
   let poller = null;
   let panel = null;
+  let tools = null;
   let isDragging = false;
   let filterTimer;
   const previous = new Map(); // the link of a page -> 'after' of the page before it; a list runs only forwards
@@ -48,6 +50,8 @@ export function keysView(draw) {
     place = placeOf(query);
     if (place.prefix !== before.prefix || place.after !== before.after) {
       poller?.stop();
+      tools?.close();
+      tools = folderTools(place.prefix, { draw, changed });
       entries = problem = null;
       const url = listURL(place, pageSize + 1);
       poller = new Poller(async (signal) => (session.grants.read.length > 0 ? getJSON(url, { signal }) : { keys: [] }), (result, error) => {
@@ -75,6 +79,7 @@ export function keysView(draw) {
   function close() {
     clearTimeout(filterTimer);
     poller.stop();
+    tools.close();
     panel?.close();
   }
 
@@ -113,14 +118,15 @@ export function keysView(draw) {
     const name = nameOf(entry.path.slice(folder.length)) || "(the key with this folder's name)";
     const isOpen = !entry.folder && entry.path === place.key;
     const href = linkTo(entry.folder ? { prefix: entry.path } : { ...place, key: entry.path });
+    const sum = entry.folder && tools.sizeOf(entry.path);
     const expiry = entry.expires && h("span", { class: "muted", role: "img", title: `Expires ${dateTime(entry.expires)}`, "aria-label": "expires" }, icon("clock"));
     return {
       id: entry.path,
       class: isOpen ? "open" : null,
       cells: [
         h("a", { href, "aria-current": isOpen && "true", class: entry.folder ? "folder" : null }, icon(symbolOf(entry)), h("bdi", null, name), expiry),
-        entry.damaged ? badge("outage", "damaged") : entry.folder ? "" : bytes(entry.size),
-        entry.folder ? "folder" : (entry.content_type ?? none),
+        entry.damaged ? badge("outage", "damaged") : entry.folder ? sum && bytes(sum.bytes) : bytes(entry.size),
+        entry.folder ? (sum ? countOf(sum.keys, "key") : "folder") : (entry.content_type ?? none),
         entry.written ? dateTime(entry.written) : "",
       ],
     };
@@ -143,11 +149,13 @@ export function keysView(draw) {
   }
 
   function listing(folder, isWritable) {
-    if (problem) return failure(problem);
+    const advice = adviceOn(place.prefix);
+    if (problem) return [failure(problem), advice && notice("info", advice)];
     if (!entries) return h("p", { class: "muted loading" }, "Listing…");
-    if (entries.length > 0 || place.after) return [table("entries", columns, entries.slice(0, pageSize).map((entry) => row(entry, folder))), pager()];
+    const mayDelete = folder && place.prefix === folder && mayRead(folder) && mayWrite(folder);
+    if (entries.length > 0 || place.after) return [tools.render(entries, mayDelete), table("entries", columns, entries.slice(0, pageSize).map((entry) => row(entry, folder))), pager()];
     if (session.grants.read.length === 0) return placeholder("lock", "This token may read no keys");
-    if (place.prefix !== folder) return placeholder("search", "No key begins with that");
+    if (place.prefix !== folder || advice) return placeholder("search", "No key begins with that", advice && h("p", null, advice));
     return placeholder("folder", "No keys here yet",
       isWritable && [h("p", null, "Drop files here, or write one from a terminal:"), command(curl(urlOf(`${folder}greeting`), "-d", "hello"))]);
   }
@@ -174,6 +182,7 @@ export function keysView(draw) {
       toolbar(folder, isWritable),
       !folder && read.length > 0 && !read.includes("") && notice("info", `This token sees only the keys that begin with ${read.map(nameOf).join(" or ")}.`),
       uploadsCard(draw),
+      tools.outcome(),
       h("div", { class: panel ? "browser split" : "browser", "data-id": "browser" },
         h("div", { class: "stack list" },
           h("section", { id: "folder", tabindex: -1, class: isDragging ? "card dropping" : "card", "aria-label": "Keys", ...(isWritable && dropHandlers(folder)) },

@@ -59,3 +59,10 @@ export function isReserved(path) {
 export function isDotSegment(path) {
   return path === "." || path === "..";
 }
+
+// adviceOn returns a sentence if a prefix is most likely a mistake. The words are those of the commands.
+export function adviceOn(prefix) {
+  const meant = nameOf(prefix.replace(/^\/+/, "").split("%2A")[0]);
+  if (prefix.startsWith("/")) return `Keys have no leading slash: write the prefix as "${meant}".`;
+  return prefix.includes("%2A") && `A prefix has no wildcards: write it as "${meant}".`;
+}

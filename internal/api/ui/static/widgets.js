@@ -72,6 +72,10 @@ export function table(name, columns, rows) {
       row.cells.map((cell, i) => h("td", { class: columns[i].class, "data-label": columns[i].name }, cell))))));
 }
 
+export function twoLines(first, second) {
+  return [h("div", null, first), second && h("div", { class: "muted" }, second)];
+}
+
 // command shows a line for the terminal, with a button that copies it.
 export function command(text) {
   return h("div", { class: "command" },
