@@ -43,7 +43,7 @@ func layers() map[string][]string {
 		"cluster":       {"exclusive", "ring", "security"},
 		"datadir":       {"exclusive", "ring"},
 		"exclusive":     {},
-		"security":      {"socket", "textfile"},
+		"security":      {"rules", "socket", "textfile"},
 		"socket":        {},
 		"textfile":      {},
 		"tether":        {},
@@ -68,7 +68,7 @@ func layers() map[string][]string {
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "datadir", "key"},
 		"config":  {"register", "rules", "ring", "security", "textfile"},
-		"cli":     {"rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry", "tether"},
+		"cli":     {"key", "quota", "rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry", "tether"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -42,6 +43,9 @@ func (x *exchange) lifetime() (l register.Lifetime, found bool, err error) {
 
 // patch answers PATCH, which gives a value a new lifetime.
 func (x *exchange) patch() error {
+	if slices.Equal(x.request.URL.Query()[ttlParameter], []string{"rule"}) {
+		return x.applyRule()
+	}
 	if _, err := wantsEventual(x.request.URL, true, ttlParameter); err != nil {
 		return err
 	}
@@ -52,6 +56,15 @@ func (x *exchange) patch() error {
 	if !found {
 		return refuse(http.StatusBadRequest, ReasonBadRequest, "PATCH renews a key, and needs a time: add ?ttl=30s or ?ttl=never; nothing was changed")
 	}
+	if err := x.renew(lifetime, func(*register.Record) error { return nil }); err != nil {
+		return err
+	}
+	x.WriteHeader(http.StatusOK)
+	return nil
+}
+
+// renew writes the value again with a new lifetime, unless check returns an error. It sets the response's headers.
+func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record) error) error {
 	if n, _ := x.body.Read(make([]byte, 1)); n > 0 || x.request.ContentLength > 0 {
 		return refuse(http.StatusBadRequest, ReasonBadRequest, "PATCH only renews a key, and takes no body: write a new value with PUT; nothing was changed")
 	}
@@ -61,6 +74,9 @@ func (x *exchange) patch() error {
 	}
 	outcome, err := expiry.Renew(x.ctx, x.server.config.Keys, x.key, lifetime, func(current *register.Record) error {
 		if _, err := condition.checkWrite(current); err != nil {
+			return err
+		}
+		if err := check(current); err != nil {
 			return err
 		}
 		err := x.acquireTransfer(current.Value.Length)
@@ -77,7 +93,6 @@ func (x *exchange) patch() error {
 	}
 	x.Header()[etagHeader] = []string{entityTag(outcome.Version)}
 	x.setTTLHeader(lifetime.TTL)
-	x.WriteHeader(http.StatusOK)
 	return nil
 }
 

@@ -1,5 +1,5 @@
 // Package archive moves many keys at once: out of a cluster into a tar file or a folder, and back. It also compares a
-// cluster with a backup, and deletes by prefix. It uses only the public HTTP API, through package client.
+// cluster with a backup, and deletes or applies rules by prefix. It uses only the public HTTP API, through package client.
 //
 // An error ends a job. Trouble with a single key does not: the job reports it through Job.Problem, and goes on.
 //

@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/client"
 )
 
-// A doomed key is one that the user is told about. A damaged key has no ETag.
-type doomed struct {
+// A counted key is one that the user is told about. A damaged key has no ETag.
+type counted struct {
 	Key, ETag string
 	Size      int64
 }
@@ -19,7 +19,7 @@ type doomed struct {
 // Delete counts the keys, and deletes them if confirm returns nil. It deletes only the versions that it has counted, so
 // a key that is created or written in the meantime stays.
 func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error) error {
-	plan := newSorter(func(d *doomed) string { return d.Key })
+	plan := newSorter(func(d *counted) string { return d.Key })
 	defer plan.close()
 	var keys, bytes int64
 	notes, err := j.Pool.List(ctx, client.ListQuery{Prefix: j.Prefix}, func(e apitypes.ListEntry) error {
@@ -27,7 +27,7 @@ func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error)
 			return fmt.Errorf("the server listed %.200q, which lacks the prefix; nothing was deleted", e.Key)
 		}
 		keys, bytes = keys+1, bytes+sizeOf(e)
-		return plan.add(doomed{Key: e.Key, ETag: e.ETag, Size: sizeOf(e)})
+		return plan.add(counted{Key: e.Key, ETag: e.ETag, Size: sizeOf(e)})
 	})
 	if err != nil {
 		return err
@@ -46,12 +46,12 @@ func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error)
 	}
 	j.Progress.Total.Store(keys)
 	deletes := newCrew(ctx)
-	return deletes.wait(plan.sorted().each(func(d *doomed) error {
+	return deletes.wait(plan.sorted().each(func(d *counted) error {
 		return deletes.start(d.Key, func(ctx context.Context) error { return j.delete(ctx, d) })
 	}))
 }
 
-func (j *Job) delete(ctx context.Context, d *doomed) error {
+func (j *Job) delete(ctx context.Context, d *counted) error {
 	defer j.Progress.Done.Add(1)
 	r := client.Request{Method: http.MethodDelete, Path: client.KeyPath(d.Key), Header: http.Header{}}
 	if d.ETag != "" {

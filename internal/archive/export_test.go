@@ -144,19 +144,19 @@ func TestDeleteTouchesOnlyWhatWasCounted(t *testing.T) {
 func TestSorterIsStableAndKeepsLittleOpen(t *testing.T) {
 	for _, n := range []int{0, 1, 3, 47, 48, 49, 1000} {
 		rng := rand.New(rand.NewPCG(uint64(n), 0))
-		s := newSorter(func(d *doomed) string { return d.Key })
+		s := newSorter(func(d *counted) string { return d.Key })
 		s.capacity = 3
-		var want, got []doomed
+		var want, got []counted
 		for i := range n {
-			want = append(want, doomed{Key: string([]byte{0xf0 + byte(rng.IntN(16))}), Size: int64(i)})
+			want = append(want, counted{Key: string([]byte{0xf0 + byte(rng.IntN(16))}), Size: int64(i)})
 			must(t, s.add(want[i]))
 			if len(s.records) >= s.capacity || len(s.runs) > 2*mergeRuns {
 				t.Fatalf("%d records in memory, and %d runs", len(s.records), len(s.runs))
 			}
 		}
-		must(t, s.sorted().each(func(d *doomed) error { got = append(got, *d); return nil }))
+		must(t, s.sorted().each(func(d *counted) error { got = append(got, *d); return nil }))
 		s.close()
-		if slices.SortStableFunc(want, func(a, b doomed) int { return strings.Compare(a.Key, b.Key) }); !slices.Equal(got, want) {
+		if slices.SortStableFunc(want, func(a, b counted) int { return strings.Compare(a.Key, b.Key) }); !slices.Equal(got, want) {
 			t.Errorf("%d records are not in stable order", n)
 		}
 	}

@@ -43,7 +43,10 @@ func checkFiles(c config.Config, stdout io.Writer) error {
 		fmt.Fprintf(stdout, "# Only root can run this node, though the user %s owns the data directory: %s.\n", owner.name, owner.needsRoot)
 	}
 	storedName, directoryErr := datadir.Inspect(c.DataPath)
-	_, tokensErr := openTokens(c)
+	tokens, tokensErr := openTokens(c)
+	for _, advice := range tokens.Advice() {
+		fmt.Fprintf(stdout, "# token-file: %s\n", advice)
+	}
 	certificates, certsErr := openCertificates(c)
 	hostname, _ := os.Hostname()
 	if named, err := c.WithName(storedName, hostname); err != nil {

@@ -83,7 +83,7 @@ func TestMistakesNameTheirRemedy(t *testing.T) {
 		"token shop":                   "the token shop has no permissions",
 		"token shop -read":             "-read= is all keys",
 		"token -write -read= shop":     "-write= is all keys",
-		"token shop -read=/orders":     "write -read=orders",
+		"token shop -read=/orders":     `write the prefix as "orders"`,
 		"token a/b -admin":             `the name "a/b"`,
 		"status -url h1:8000":          "write it like http://h1:8000",
 		"status -url http://h/?a":      "is not the URL of a node",

@@ -41,6 +41,12 @@ func commandGroups() []commandGroup {
 				},
 			},
 			{
+				name: "du", args: "[PREFIX]", run: du, example: "du ccache/",
+				summary: "show the keys and bytes of each folder, and their total",
+				details: "Sizes count one copy. A quota counts whole blocks, so that figure has a column of its own.",
+				flags:   []config.Flag{{Name: "bytes", Description: "print sizes as exact numbers of bytes"}},
+			},
+			{
 				name: "watch", args: "[PREFIX]", run: watchPrefix, example: "watch config/",
 				summary: "print the keys with a prefix, and then each change, until Ctrl-C",
 				details: "Each line is 'put KEY' or 'delete KEY'. The line 'synced' follows the keys that exist at the start. " +
@@ -74,6 +80,18 @@ func commandGroups() []commandGroup {
 				flags: []config.Flag{
 					prefix,
 					{Name: "all", Description: "instead of -prefix: every key of the cluster"},
+					{Name: "yes", Description: "do not ask; a script needs this"},
+				},
+			},
+			{
+				name: "expire", run: expire, example: "expire -prefix ccache/",
+				summary: "give existing keys the deadline of today's -expire rule; asks first",
+				details: "It says what would change. A key that no rule covers loses its deadline. Terraform's locks, keys with their own ttl, " +
+					"and keys that are written after the count are left alone.",
+				flags: []config.Flag{
+					prefix,
+					{Name: "all", Description: "instead of -prefix: every key of the cluster"},
+					{Name: "own-ttl", Description: "also change keys with their own ttl, such as imported keys, and even leases"},
 					{Name: "yes", Description: "do not ask; a script needs this"},
 				},
 			},

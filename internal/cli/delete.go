@@ -17,20 +17,16 @@ func deletePrefix(ctx context.Context, in *invocation) error {
 	if err != nil {
 		return err
 	}
-	which := fmt.Sprintf("with the prefix %q", j.Prefix)
-	switch all := in.args.On("all"); {
-	case all && j.Prefix != "":
-		return usagef("-all deletes every key, so leave out either -all or -prefix")
-	case all:
-		which = "in the whole cluster"
-	case j.Prefix == "": // most likely a script's variable is not set
-		return usagef("delete needs a prefix that is not empty: write -prefix tmp/, or -all to delete every key")
+	which, err := j.selection(in, "deletes")
+	if err != nil {
+		return err
 	}
 	confirmed := false
 	err = j.run(ctx, in, func(ctx context.Context) error {
 		j.meter.mute(true)
 		return j.Delete(ctx, func(keys, bytes int64) error {
-			if err := confirmDelete(ctx, in, fmt.Sprintf("%s (%s) %s", countOf(keys, "key"), rules.FormatBytes(bytes), which)); err != nil {
+			j.matched = true
+			if err := confirm(ctx, in, "delete", fmt.Sprintf("%s (%s) %s", countOf(keys, "key"), rules.FormatBytes(bytes), which), "This cannot be undone. "); err != nil {
 				return err
 			}
 			confirmed = true
@@ -53,16 +49,30 @@ func deletePrefix(ctx context.Context, in *invocation) error {
 	return j.finish(line, "problem")
 }
 
-func confirmDelete(ctx context.Context, in *invocation, keys string) error {
+// selection checks -prefix and -all, and words which keys they select. does is what the command does to a key.
+func (j *job) selection(in *invocation, does string) (string, error) {
+	switch all := in.args.On("all"); {
+	case all && j.Prefix != "":
+		return "", usagef("-all %s every key, so leave out either -all or -prefix", does)
+	case all:
+		return "in the whole cluster", nil
+	case j.Prefix == "": // most likely a script's variable is not set
+		return "", usagef("%s needs a prefix that is not empty: write -prefix tmp/, or -all to %s every key", in.command.name, strings.TrimSuffix(does, "s"))
+	}
+	return fmt.Sprintf("with the prefix %q", j.Prefix), nil
+}
+
+// confirm returns nil if the user agrees. The verb ends with an e.
+func confirm(ctx context.Context, in *invocation, verb, keys, warning string) error {
 	if in.args.On("yes") {
 		return nil
 	}
 	if !isTerminal(in.stdin) || !isTerminal(in.stderr) {
-		return fmt.Errorf("this would delete %s; nothing was deleted: add -yes to do it", keys)
+		return fmt.Errorf("this would %s %s; nothing was %[1]sd: add -yes to do it", verb, keys)
 	}
-	fmt.Fprintf(in.stderr, "Delete %s? This cannot be undone. [y/N] ", keys)
+	fmt.Fprintf(in.stderr, "%s %s? %s[y/N] ", strings.ToUpper(verb[:1])+verb[1:], keys, warning)
 	if answer := readAnswer(ctx, in.stdin); answer != "y" && answer != "yes" {
-		return errors.New("nothing was deleted")
+		return errors.New("nothing was " + verb + "d")
 	}
 	return nil
 }

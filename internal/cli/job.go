@@ -26,6 +26,7 @@ type job struct {
 	archive.Job
 	meter    meter
 	problems io.Writer // where keys with trouble are named
+	matched  bool      // a key with the prefix was found, though Progress may not count it
 }
 
 // newJob reads the flags that such commands share. It asks no node yet.
@@ -41,6 +42,7 @@ func newJob(in *invocation) (*job, error) {
 		if name == "" {
 			j.meter.println(in.stderr, "estorajed: warning: "+printable(why))
 		} else {
+			j.matched = true
 			j.meter.println(j.problems, showKey(name)+": "+printable(why))
 		}
 	}
@@ -57,6 +59,12 @@ func (j *job) run(ctx context.Context, in *invocation, work func(context.Context
 		j.Pool = t.pool(ctx)
 		defer j.Pool.Close()
 	}
+	in.advise(j.Into)
+	defer func() {
+		if p := &j.Progress; !j.matched && p.Keys.Load()+p.Skipped.Load()+p.Expired.Load() == 0 {
+			in.advise(j.Prefix)
+		}
+	}()
 	defer j.meter.show()()
 	workCtx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -31,7 +31,9 @@ func ls(ctx context.Context, in *invocation) error {
 	pool := t.pool(ctx)
 	defer pool.Close()
 	out, long, terminal := bufio.NewWriter(in.stdout), in.args.On("l"), isTerminal(in.stdout)
+	matched := false
 	notes, err := pool.List(ctx, q, func(e apitypes.ListEntry) error {
+		matched = true
 		if long {
 			out.WriteString(details(e))
 		}
@@ -40,6 +42,14 @@ func ls(ctx context.Context, in *invocation) error {
 		}
 		return out.Flush()
 	})
+	if !matched {
+		in.advise(q.Prefix)
+	}
+	return endList(ctx, out, notes, err)
+}
+
+// endList flushes the output of a command that has printed a list, and returns the command's result.
+func endList(ctx context.Context, out *bufio.Writer, notes client.ListNotes, err error) error {
 	switch err = cmp.Or(err, out.Flush()); {
 	case errors.Is(out.Flush(), syscall.EPIPE): // a reader such as head has seen enough
 		return nil

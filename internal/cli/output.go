@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"os"
 	"strconv"
@@ -10,7 +11,18 @@ import (
 	"unicode/utf8"
 
 	"github.com/mattn/go-isatty"
+
+	"github.com/estorajed/estorajed/internal/rules"
 )
+
+func (in *invocation) note(text string) { fmt.Fprintln(in.stderr, "estorajed: note: "+printable(text)) }
+
+// advise prints a note if a prefix looks like a mistake. It is no error: a key may begin with a slash, or hold a star.
+func (in *invocation) advise(prefix string) {
+	if advice := rules.CheckPrefix(prefix); advice != nil {
+		in.note(advice.Error())
+	}
+}
 
 func writeJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)

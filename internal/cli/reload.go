@@ -21,6 +21,7 @@ import (
 type reloader struct {
 	readConfig     func() (config.Config, error)
 	current        []config.Setting // the settings that the node uses now
+	rules          rules.Table
 	logger         hclog.Logger
 	setTraceSample func(rate float64)
 	setRepairRate  func(bytesPerSecond int64)
@@ -31,7 +32,7 @@ type reloader struct {
 
 // newReloader starts catching SIGHUP, so that the signal no longer kills the process.
 func newReloader(startupConfig config.Config, readConfig func() (config.Config, error)) *reloader {
-	r := &reloader{readConfig: readConfig, current: slices.Clone(startupConfig.Settings), sighup: make(chan os.Signal, 1)}
+	r := &reloader{readConfig: readConfig, current: slices.Clone(startupConfig.Settings), rules: startupConfig.Rules, sighup: make(chan os.Signal, 1)}
 	r.attached = !signal.Ignored(syscall.SIGHUP) && hasTerminal() // under nohup, SIGHUP is ignored
 	signal.Notify(r.sighup, syscall.SIGHUP)
 	return r
@@ -94,11 +95,15 @@ func (r *reloader) reload() {
 		}
 	}
 	level := hclog.LevelFromString(c.LogLevel)
-	r.logger.SetLevel(min(level, hclog.Info)) // log the next two messages even if the new level would hide them
+	r.logger.SetLevel(min(level, hclog.Info)) // log the next messages even if the new level would hide them
 	r.logger.Info("the configuration was read again", "changed", cmp.Or(strings.Join(applied, ", "), "nothing"))
 	if len(needRestart) > 0 {
 		r.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(needRestart, ", "))
 	}
+	if commands := expireCommands(&r.rules, &c.Rules); commands != "" {
+		r.logger.Warn("a rule of -expire has changed, but existing keys keep their deadline, or have no deadline; once all nodes have the rule, a command applies it to them", "command", commands)
+	}
+	r.rules = c.Rules
 	r.logger.SetLevel(level)
 	r.setTraceSample(c.TraceSample)
 	r.setRepairRate(c.RepairRate)

@@ -105,12 +105,19 @@ func serve(ctx context.Context, in *invocation) (err error) {
 		logger.Warn("the token file has no tokens, so no client can use this node: make one with 'estorajed token'", "file", c.TokenFile)
 	}
 	if tokens != nil {
+		advise := func() {
+			for _, advice := range tokens.Advice() {
+				logger.Warn("a prefix in the token file may be a mistake", "advice", advice)
+			}
+		}
+		advise()
 		go tokens.Watch(ctx, func(count int, err error) {
 			if err != nil {
 				logger.Error("the token file has changed but cannot be loaded; the previous tokens stay in use", "error", err)
 				return
 			}
 			logger.Info("the token file was read again", "tokens", count)
+			advise()
 		})
 	}
 	reportCtx, stopReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown

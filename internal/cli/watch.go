@@ -28,7 +28,17 @@ func watchPrefix(ctx context.Context, in *invocation) error {
 	if in.args.On("json") {
 		show = showEventAsJSON
 	}
-	err = pool.Watch(ctx, prefix, func(e client.Event) error { return show(in.stdout, e) })
+	begun := false
+	err = pool.Watch(ctx, prefix, func(e client.Event) error {
+		if !begun && e.Key == "" { // no key came before 'synced'
+			in.advise(prefix)
+		}
+		begun = true
+		return show(in.stdout, e)
+	})
+	if !begun {
+		in.advise(prefix)
+	}
 	if ctx.Err() != nil || errors.Is(err, syscall.EPIPE) { // Ctrl-C, or a reader such as head has seen enough
 		return nil
 	}

@@ -33,14 +33,25 @@ func (o *Cluster) mergePrefixes(statuses []apitypes.Status) {
 	}
 }
 
+// RulesDiffer returns a sentence that names the nodes with other rules, or "" if there are none.
+func (o *Cluster) RulesDiffer() string {
+	if len(o.otherRules) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("The rules for prefixes differ between %s and %s: give all nodes the same rules, and reload them.", o.Node, sortedNames(o.otherRules))
+}
+
+func sortedNames(nodes []string) string {
+	return strings.Join(slices.Sorted(slices.Values(nodes)), ", ")
+}
+
 // ruleProblems returns the summary's lines on rules and quotas.
 func (o *Cluster) ruleProblems() (lines []string) {
-	names := func(nodes []string) string { return strings.Join(slices.Sorted(slices.Values(nodes)), ", ") }
-	if len(o.otherRules) > 0 {
-		lines = append(lines, fmt.Sprintf("The rules for prefixes differ between %s and %s: give all nodes the same rules, and reload them.", o.Node, names(o.otherRules)))
+	if line := o.RulesDiffer(); line != "" {
+		lines = append(lines, line)
 	}
 	if len(o.withoutQuotas) > 0 && slices.ContainsFunc(o.Prefixes, func(p apitypes.Prefix) bool { return p.Quota != 0 || p.Public }) {
-		lines = append(lines, fmt.Sprintf("The rules for prefixes differ: the release of %s knows neither -quota nor -public.", names(o.withoutQuotas)))
+		lines = append(lines, fmt.Sprintf("The rules for prefixes differ: the release of %s knows neither -quota nor -public.", sortedNames(o.withoutQuotas)))
 	}
 	for _, p := range o.Prefixes {
 		if isNearlyFull(p) {

@@ -144,3 +144,11 @@ func TestDigestIgnoresOnlyTheSpelling(t *testing.T) {
 		seen[table.Digest()] = i
 	}
 }
+
+func TestFormattedTTLIsParsedBack(t *testing.T) {
+	for _, text := range []string{"1s", "1.5s", "1m500ms", "1h30m", "1d12h", "30d", "36500d"} {
+		if ttl, err := ParseTTL(text); err != nil || FormatTTL(ttl) != text {
+			t.Errorf("%s comes back as %s: %v", text, FormatTTL(ttl), err)
+		}
+	}
+}

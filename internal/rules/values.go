@@ -57,6 +57,20 @@ func ParseTTL(text string) (time.Duration, error) {
 	return ttl, nil
 }
 
+// FormatTTL formats a time that is not zero as ParseTTL reads it, such as 1d12h.
+func FormatTTL(ttl time.Duration) (text string) {
+	for i, unit := range []time.Duration{day, time.Hour, time.Minute} {
+		if ttl >= unit {
+			text += fmt.Sprintf("%d%c", int64(ttl/unit), "dhm"[i])
+			ttl %= unit
+		}
+	}
+	if ttl > 0 {
+		text += ttl.String()
+	}
+	return text
+}
+
 // quotaMin is far above what a forgotten unit gives.
 const quotaMin = 16 << 10
 

@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
 
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/textfile"
 )
 
@@ -79,10 +80,22 @@ func (t *Token) Validate() error {
 	switch {
 	case !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(t.Name):
 		return fmt.Errorf("the name %.70q is invalid: a token name is 1 to 63 characters from A-Z a-z 0-9 . _ -", t.Name)
-	case slices.ContainsFunc(append(slices.Clone(t.Read), t.Write...), func(p string) bool { return strings.HasPrefix(p, "/") }):
-		return fmt.Errorf("the token %s has a prefix that begins with a slash: keys have no leading slash, so write orders/ instead of /orders/", t.Name)
 	case len(t.Read)+len(t.Write) == 0 && !t.Metrics && !t.Admin:
 		return fmt.Errorf("the token %s has no permissions: give it read, write, metrics or admin", t.Name)
+	}
+	return t.checkPrefixes(func(prefix string) bool { return strings.HasPrefix(prefix, "/") })
+}
+
+// Advice returns what is most likely a mistake in a valid token: a star, which matches only a star.
+func (t *Token) Advice() error {
+	return t.checkPrefixes(func(string) bool { return true })
+}
+
+func (t *Token) checkPrefixes(counts func(prefix string) bool) error {
+	for _, prefix := range slices.Concat(t.Read, t.Write) {
+		if advice := rules.CheckPrefix(prefix); advice != nil && counts(prefix) {
+			return fmt.Errorf("the token %s has the prefix %.64q, but %w", t.Name, prefix, advice)
+		}
 	}
 	return nil
 }

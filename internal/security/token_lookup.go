@@ -6,6 +6,7 @@ import (
 	"crypto/subtle"
 	"encoding/base64"
 	"encoding/hex"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -90,6 +91,20 @@ func (t *Tokens) Digest() string {
 		return ""
 	}
 	return t.current.Load().digest
+}
+
+// Advice returns that of each token in use; see Token.Advice. t may be nil.
+func (t *Tokens) Advice() (advice []string) {
+	if t == nil || t.Count() == 0 {
+		return nil
+	}
+	for _, token := range t.current.Load().tokens {
+		if err := token.Advice(); err != nil {
+			advice = append(advice, err.Error())
+		}
+	}
+	slices.Sort(advice)
+	return advice
 }
 
 // Refused reports whether the newest version of the file was rejected.

@@ -3,7 +3,7 @@
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -allow-origin -allow-host -max-value-size -partitions -scrub-period -repair-rate -expire -quota -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
-	local i next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version'
+	local i next='health status explain ls du watch export import verify delete expire plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -34,11 +34,13 @@ _estorajed() {
 		status) flags+=' -watch -json -url -cacert' next='' ;;
 		explain) flags+=' -json -url -cacert' next='' ;;
 		ls) flags+=' -l -r -url -cacert' next='' ;;
+		du) flags+=' -bytes -url -cacert' next='' ;;
 		watch) flags+=' -json -url -cacert' next='' ;;
 		export) flags+=' -prefix -to -url -cacert' next='' ;;
 		import) flags+=' -overwrite -prefix -into -edited -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
 		verify) flags+=' -offline -prefix -into -edited -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
 		delete) flags+=' -prefix -all -yes -url -cacert' next='' ;;
+		expire) flags+=' -prefix -all -own-ttl -yes -url -cacert' next='' ;;
 		plan) flags+=' -wait -url -cacert' next='stop drain undrain remove weight' ;;
 		drain) flags+=' -url -cacert' next='' ;;
 		undrain) flags+=' -url -cacert' next='' ;;
@@ -54,7 +56,7 @@ _estorajed() {
 		rescue) flags+=' -yes' next='' ;;
 		lock) flags+=' -ttl -wait -url -cacert' next='' ;;
 		load) flags+=' -url -cacert' next='' ;;
-		help) flags+='' next='health status explain ls watch export import verify delete plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version' ;;
+		help) flags+='' next='health status explain ls du watch export import verify delete expire plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version' ;;
 		version) flags+='' next='' ;;
 		*) continue ;;
 		esac

@@ -65,3 +65,29 @@ func mayReadPath(mayRead func(prefix string) bool, path string) bool {
 	prefix, err := url.PathUnescape(path)
 	return err == nil && mayRead(prefix)
 }
+
+// A RuleResult is the answer to PATCH /{key}?ttl=rule.
+type RuleResult struct {
+	Effect        RuleEffect `json:"effect"`
+	OwnTTL        bool       `json:"own_ttl,omitempty"`        // the key's deadline did not come from a rule
+	ExpireSeconds float64    `json:"expire_seconds,omitempty"` // of the rule that covers the key; 0 is never
+	Rules         string     `json:"rules"`                    // see Status.Rules
+}
+
+// A RuleEffect says what today's rule does to a key that exists.
+type RuleEffect string
+
+// The effects. Only the first three write the key.
+const (
+	DeadlineAdded    RuleEffect = "added"
+	DeadlineReplaced RuleEffect = "replaced"
+	DeadlineRemoved  RuleEffect = "removed"
+	KeptCurrent      RuleEffect = "current" // the key has today's rule already
+	KeptOwnTTL       RuleEffect = "own_ttl"
+	KeptLock         RuleEffect = "lock"
+)
+
+// Writes reports whether the effect changes the key.
+func (e RuleEffect) Writes() bool {
+	return e == DeadlineAdded || e == DeadlineReplaced || e == DeadlineRemoved
+}

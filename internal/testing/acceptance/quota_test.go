@@ -62,6 +62,9 @@ func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
 		}
 		return nil
 	})
+	o := operatorAt(t, c.Nodes[0])
+	o.env = append(o.env, "ESTORAJED_TOKEN="+other)
+	o.run(nil, 1, "differ between node_1 and node_3", "expire", "-prefix=g/", "-yes")
 	send(http.StatusNoContent, "DELETE", "/f/large", "")
 	metrics := c.node(0).scrape()
 	for result, want := range map[string]float64{"hit": 1, "miss": 1, "write": 3, "delete": 1, "refused": 4} {

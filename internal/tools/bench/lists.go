@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
 // The targets for lists and exports.
@@ -36,8 +37,8 @@ func (b *bench) measureLists(ctx context.Context) error {
 		return err
 	}
 	defer stop()
-	fmt.Printf("| keys | page of %d, ms: median, p99 | target | whole list, s | target | largest resident set, MiB: before, during the list |\n", pageKeys)
-	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Printf("| keys | page of %d, ms: median, p99 | target | whole list, s | target | largest resident set, MiB: before, during the list | list as JSON, s | du, s | its resident set, MiB |\n", pageKeys)
+	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	if err := r.printListRow(ctx); err != nil {
 		return err
 	}
@@ -98,9 +99,49 @@ func (r *refiller) printListRow(ctx context.Context) error {
 		return err
 	}
 	during, err := peakMemory(r.servers)
-	fmt.Printf("| %d | **%.1f**, %.1f | %.0f | **%.2f** | %.1f | %d, %d |\n", r.keys, millis(percentile(pages["page"], 0.5)), p99, millis(pageTarget),
-		whole.Seconds(), streamTarget.Seconds()*float64(r.keys)/1e6, before>>20, during>>20)
+	if err != nil {
+		return err
+	}
+	du, err := r.duCells(ctx, c)
+	fmt.Printf("| %d | **%.1f**, %.1f | %.0f | **%.2f** | %.1f | %d, %d | %s |\n", r.keys, millis(percentile(pages["page"], 0.5)), p99, millis(pageTarget),
+		whole.Seconds(), streamTarget.Seconds()*float64(r.keys)/1e6, before>>20, during>>20, du)
 	return err
+}
+
+// duCells times `estorajed du` beside the JSON list that it sums, which is only read here.
+func (r *refiller) duCells(ctx context.Context, c client.Client) (string, error) {
+	began := time.Now()
+	resp, err := c.OpenList(ctx, client.ListQuery{}, "application/json")
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	if _, err := io.Copy(io.Discard, resp.Body); err != nil {
+		return "", err
+	}
+	list := time.Since(began)
+	began = time.Now()
+	p, err := r.spawn(ctx, generatorCore, filepath.Join(r.dir, "du.log"), r.binary, "du", "-url", c.URL())
+	if err != nil {
+		return "", err
+	}
+	// The peak that wait(2) reports includes the memory of the parent, so it is sampled instead.
+	exited := make(chan error, 1)
+	go func() { exited <- p.cmd.Wait() }()
+	var peak int64
+	for ticks := time.Tick(10 * time.Millisecond); ; {
+		select {
+		case <-ticks:
+			if _, now, err := harness.MemoryOf(p.cmd.Process.Pid); err == nil {
+				peak = max(peak, now)
+			}
+		case err := <-exited:
+			if err != nil || !strings.Contains(string(p.logTail()), fmt.Sprintf(" %d  ", r.keys)) {
+				return "", fmt.Errorf("du has not counted %d keys (%v):\n%s", r.keys, err, p.logTail())
+			}
+			return fmt.Sprintf("%.2f | **%.2f** | %d", list.Seconds(), time.Since(began).Seconds(), peak>>20), nil
+		}
+	}
 }
 
 // timeList returns how long a list takes. The list must have the wanted number of keys.
