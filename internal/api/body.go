@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -24,6 +25,7 @@ type body struct {
 	size      int64            // declared length, or -1 if unknown
 	bytesRead int64            // bytes read so far
 	digests   digests          // the client's checksums, verified at the end of the body
+	atEnd     func() error     // a last check before the final bytes are returned; may be nil
 	err       error            // sticky error that every later Read returns; io.EOF after a complete body
 }
 
@@ -74,6 +76,9 @@ func (b *body) Read(p []byte) (int, error) {
 	}
 	if b.err = b.verify(); b.err == io.EOF && b.conn.HungUp() {
 		b.err = context.Canceled // see exchange.write
+	}
+	if b.err == io.EOF && b.atEnd != nil {
+		b.err = cmp.Or(b.atEnd(), io.EOF)
 	}
 	if b.err != io.EOF {
 		return 0, b.err

@@ -28,32 +28,42 @@ const (
 	noSerial     = -1
 )
 
-// A writer is a holder of the lock that has saved the state.
+// A writer is a run that has saved the state.
 type writer struct {
 	id     string // a hash, because an ID may be longer than a field of metadata
 	serial int64  // of its latest save
 }
 
-// writeFenced stores the value unless the run with this ID has lost its lock.
+// unlockedWriter stands for the runs that did not hold this lock: they took none, or theirs lives elsewhere.
+const unlockedWriter = "-"
+
+// writeFenced stores the value unless the run with this ID has lost its lock. The ID is "" for a run without a lock.
 func (x *exchange) writeFenced(id string, change register.Change, value io.Reader, size int64) (register.Outcome, error) {
 	head, err := io.ReadAll(io.LimitReader(value, register.InlineMax+1))
 	if err != nil {
 		return register.Outcome{}, err
 	}
+	serial, isLong := serialOf(head), len(head) > register.InlineMax
+	if id == "" && serial == noSerial { // no state
+		return x.writeWithinQuota(change, io.MultiReader(bytes.NewReader(head), value), size)
+	}
 	for range lockAttempts {
-		fenced, err := x.fence(id, serialOf(head), change)
+		fenced, isHolder, err := x.fence(id, serial, change)
 		if err != nil {
 			return register.Outcome{}, err
 		}
+		if isLong { // the lock may be lost during the upload
+			x.body.atEnd = func() error { _, _, err := x.fence(id, serial, change); return err }
+		}
 		write := x.writeWithinQuota
-		if len(fenced.Metadata) > len(change.Metadata) { // the lock's holder: a refusal would lose track of what it has built
+		if isHolder { // a refusal would lose track of what the run has built
 			write = x.write
 		}
 		outcome, err := write(fenced, io.MultiReader(bytes.NewReader(head), value), size)
 		if !isOvertaken(err) {
 			return outcome, err
 		}
-		if len(head) > register.InlineMax { // the rest of the body is used up
+		if isLong { // the rest of the body is used up
 			break
 		}
 	}
@@ -61,43 +71,61 @@ func (x *exchange) writeFenced(id string, change register.Change, value io.Reade
 }
 
 // fence returns the change with the condition and the metadata that the lock demands, or a refusal.
-func (x *exchange) fence(id string, serial int64, change register.Change) (register.Change, error) {
+func (x *exchange) fence(id string, serial int64, change register.Change) (_ register.Change, isHolder bool, err error) {
 	state, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
 	if value != nil {
 		value.Close()
 	}
-	if err != nil {
-		return change, err
-	}
-	if !change.Condition.Holds(&state) {
-		return change, register.ErrPrecondition
-	}
-	change.Condition = register.Unchanged(&state)
-	lockKey := x.key + lockSuffix
-	if len(lockKey) > key.Max {
-		return change, nil
-	}
-	held, err := x.readLock(lockKey)
-	if err != nil && !errors.Is(err, errNotALock) {
-		return change, err
-	}
 	writers := writersOf(&state)
 	switch {
-	case held.ID == "" && len(writers) == 0 && (!state.Present() || !state.Version.Less(held.version)):
-		return change, nil // the lock lives elsewhere: nobody has used it here since the last save
+	case id == "" && len(writers) == 0: // a plain write, which also cures a key that cannot be read
+		return change, false, nil
+	case err != nil:
+		return change, false, err
+	case !change.Condition.Holds(&state):
+		return change, false, register.ErrPrecondition
+	}
+	me := writer{unlockedWriter, serial}
+	if id != "" {
+		if me, err = x.checkHolder(id, serial, &state, writers); err != nil {
+			return change, false, err
+		}
+	}
+	change.Condition, isHolder = register.Unchanged(&state), me.id != unlockedWriter
+	if isHolder || len(writers) > 0 {
+		change.Metadata = append(slices.Clone(change.Metadata), me.before(writers))
+	}
+	return change, isHolder, nil
+}
+
+// checkHolder reads the lock. It returns the run as a writer, or a refusal.
+func (x *exchange) checkHolder(id string, serial int64, state *register.Record, writers []writer) (me writer, err error) {
+	var held heldLock
+	lockKey := x.key + lockSuffix
+	if len(lockKey) <= key.Max {
+		if held, err = x.readLock(lockKey); err != nil && !errors.Is(err, errNotALock) {
+			return me, err
+		}
+	}
+	me = writer{fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), serial}
+	lockIsHere := state.Version.Less(held.version) || len(writers) > 0 && writers[0].id != unlockedWriter || me.indexIn(writers) >= 0
+	switch {
+	case held.ID == "" && !lockIsHere:
+		return writer{unlockedWriter, serial}, nil
 	case held.ID == "":
-		return change, x.refuseSave("its lock KEY.lock is free, so this run has ended or its lock was forced open. If the lock has moved to another address, write the state once without ?ID=")
+		return me, x.refuseSave("its lock KEY.lock is free, so this run has ended or its lock was forced open. If the lock has moved to another address, write the state once without ?ID=")
 	case held.ID != id && readKeyNamed(x, lockKey) != nil:
-		return change, x.refuseSave("another run holds its lock")
+		return me, x.refuseSave("another run holds its lock")
 	case held.ID != id:
-		return change, x.refuseSave(fmt.Sprintf("another run holds its lock: ID %.100q of %.100q", held.ID, held.Who))
+		return me, x.refuseSave(fmt.Sprintf("another run holds its lock: ID %.100q of %.100q", held.ID, held.Who))
+	case me.isLate(writers, held.hasReadState()):
+		return me, x.refuseSave(fmt.Sprintf("the serial %d is outdated, because a later save is stored", serial))
 	}
-	me := writer{fmt.Sprintf("%.8x", sha256.Sum256([]byte(id))), serial}
-	if me.isLate(writers, held.hasReadState()) {
-		return change, x.refuseSave(fmt.Sprintf("the serial %d is outdated, because a later save is stored", serial))
-	}
-	change.Metadata = append(slices.Clone(change.Metadata), me.before(writers))
-	return change, nil
+	return me, nil
+}
+
+func (w writer) indexIn(writers []writer) int {
+	return slices.IndexFunc(writers, func(other writer) bool { return other.id == w.id })
 }
 
 // isLate reports whether a later save has followed this one. A new holder may lower the serial, as 'terraform state
@@ -106,7 +134,7 @@ func (w writer) isLate(writers []writer, buildsOnState bool) bool {
 	if w.serial == noSerial || len(writers) == 0 {
 		return false
 	}
-	switch i := slices.IndexFunc(writers, func(other writer) bool { return other.id == w.id }); {
+	switch i := w.indexIn(writers); {
 	case i == 0:
 		return w.serial < writers[0].serial
 	case i > 0 && w.serial <= writers[i].serial:

@@ -35,6 +35,8 @@ func playFence(t *testing.T, s *Server, keys *memKeys, script string) {
 			callHandler(s, verb, "/s.lock", nil, strings.NewReader(holder))
 		case "purge":
 			delete(keys.values, "s.lock")
+		case "unlocked":
+			callHandler(s, "POST", "/s", headers("Content-Type", "application/json", "Content-MD5", md5Of(stateJSON(serial))), strings.NewReader(stateJSON(serial)))
 		case "plain":
 			callHandler(s, "PUT", "/"+id, nil, strings.NewReader(stateJSON(serial)))
 		default:
@@ -62,7 +64,9 @@ func TestLockFencesTheState(t *testing.T) {
 		"an ID may be used again":               twoRuns + "UNLOCK b; LOCK a; save a 4 200",
 		"the lock lives elsewhere":              "save a 2 201; save b 1 200; save a 1 200",
 		"the lock's key holds another value":    "plain s.lock 1; save a 1 201; save b 2 200",
-		"the lock has moved":                    twoRuns + "UNLOCK b; save c 4 409; plain s 4; save c 5 200",
+		"the lock has moved":                    twoRuns + "UNLOCK b; save c 4 409; unlocked s 4; save c 5 200; save d 1 200",
+		"a run has saved without a lock":        twoRuns + "UNLOCK b; purge; unlocked s 4; save a 2 409; LOCK c; save c 5 200",
+		"the first run has lost its lock":       "LOCK a; UNLOCK a; save a 1 409",
 		"an earlier release took the last save": "LOCK a; UNLOCK a; LOCK b; plain s 2; UNLOCK b; save a 1 409",
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,8 +82,8 @@ func TestSaveThatStallsAfterItsCheckUndoesNothing(t *testing.T) {
 			keys := &memKeys{}
 			s := newTestServer(t, testConfig(keys, nil))
 			playFence(t, s, keys, before)
-			keys.beforeWrite = func(context.Context) error {
-				keys.beforeWrite = nil
+			keys.afterBody = func() error {
+				keys.afterBody = nil
 				playFence(t, s, keys, "UNLOCK a; LOCK b")
 				callHandler(s, "POST", "/s?ID=b", nil, strings.NewReader(stateJSON(2)))
 				return nil
@@ -90,6 +94,21 @@ func TestSaveThatStallsAfterItsCheckUndoesNothing(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestLockThatIsLostDuringAnUploadRefusesTheSave(t *testing.T) {
+	keys := &memKeys{}
+	s := newTestServer(t, testConfig(keys, nil))
+	playFence(t, s, keys, "LOCK a; save a 1 201")
+	keys.beforeWrite = func(context.Context) error {
+		keys.beforeWrite = nil
+		playFence(t, s, keys, "UNLOCK a; LOCK apply")
+		return nil
+	}
+	if r := callHandler(s, "POST", "/s?ID=a", nil, strings.NewReader(stateJSON(2)+strings.Repeat(" ", 2*register.InlineMax))); r.Code != 409 {
+		t.Errorf("the save = %d", r.Code)
+	}
+	playFence(t, s, keys, "save apply 2 200")
 }
 
 func TestFencedSaveKeepsConditionsAndLongValues(t *testing.T) {
@@ -141,10 +160,19 @@ func TestLockByAnotherMethodIsRefused(t *testing.T) {
 			t.Errorf("POST %s = %d, and stored %q", body, code, got)
 		}
 	}
-	for _, method := range []string{"POST", "PUT", "DELETE"} {
+	for _, method := range []string{"POST", "PUT"} {
 		code, text := send(method, lock)
 		if got, _ := keys.get("l"); code != 409 || !strings.Contains(lockInfoOf([]byte(text)).ID, "remove lock_method") || got != "text" {
 			t.Errorf("%s of a lock = %d %s, and left %q", method, code, text, got)
+		}
+	}
+	delete(keys.values, "l")
+	for holder, want := range map[string]int{bob: 423, lock: 200} {
+		callHandler(s, "UNLOCK", "/l", nil, nil)
+		callHandler(s, "LOCK", "/l", nil, strings.NewReader(holder))
+		code, _ := send(http.MethodDelete, lock)
+		if _, held := keys.get("l"); code != want || held != (want == 423) {
+			t.Errorf("DELETE with a lock's JSON = %d, want %d; the lock is held: %v", code, want, held)
 		}
 	}
 }

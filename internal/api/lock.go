@@ -74,6 +74,10 @@ func (x *exchange) unlock() error {
 	if err != nil {
 		return err
 	}
+	return x.unlockAs(body)
+}
+
+func (x *exchange) unlockAs(body []byte) error {
 	id, err := unlockID(body, x.request.URL.Query()[lockParameter])
 	if err != nil {
 		return err
@@ -149,22 +153,21 @@ func (l heldLock) requireID(id string) error {
 	return &refusal{status: http.StatusLocked, text: "the lock has another holder", body: l.holder}
 }
 
-// mayBeLockRequest reports whether a write or delete has the headers that Terraform sends with a lock.
-func (x *exchange) mayBeLockRequest() bool {
-	r := x.request
-	return 0 < r.ContentLength && r.ContentLength <= maxLockBytes && len(r.Header["Content-Md5"]) > 0 && r.Header.Get("Content-Type") == "application/json"
+// mayBeFromTerraform reports whether a request has the headers that Terraform sends with a state or a lock.
+func (x *exchange) mayBeFromTerraform() bool {
+	return len(x.request.Header["Content-Md5"]) > 0 && x.request.Header.Get("Content-Type") == "application/json"
 }
 
-// readUnlessLockRequest returns the body. It refuses the JSON with which Terraform locks and unlocks: as a plain write,
-// that would give the lock to every run.
-func (x *exchange) readUnlessLockRequest() ([]byte, error) {
-	body, err := x.readShortBody(maxLockBytes)
+// mayBeLockRequest reports whether a write or delete may come from lock_method or unlock_method.
+func (x *exchange) mayBeLockRequest() bool {
+	return 0 < x.request.ContentLength && x.request.ContentLength <= maxLockBytes && x.mayBeFromTerraform()
+}
+
+// isLockRequest reports whether a body is the JSON with which Terraform locks and unlocks.
+func isLockRequest(body []byte) bool {
 	var fields map[string]string
-	if err == nil && json.Unmarshal(body, &fields) == nil &&
-		slices.Equal(slices.Sorted(maps.Keys(fields)), []string{"Created", "ID", "Info", "Operation", "Path", "Version", "Who"}) {
-		err = x.refuseLock(x.request.Method + " does not lock or unlock here: remove lock_method and unlock_method, so that Terraform sends LOCK and UNLOCK")
-	}
-	return body, err
+	return json.Unmarshal(body, &fields) == nil &&
+		slices.Equal(slices.Sorted(maps.Keys(fields)), []string{"Created", "ID", "Info", "Operation", "Path", "Version", "Who"})
 }
 
 // refuseLock repeats its text in the field ID, because Terraform shows nothing else of a refusal.

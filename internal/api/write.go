@@ -57,16 +57,21 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 		}
 		value, size = f, -1
 	case x.mayBeLockRequest():
-		body, err := x.readUnlessLockRequest()
+		body, err := x.readShortBody(maxLockBytes)
+		if err == nil && isLockRequest(body) { // as a plain write, it would give the lock to every run
+			err = x.refuseLock(x.request.Method + " does not lock or unlock here: remove lock_method and unlock_method, so that Terraform sends LOCK and UNLOCK")
+		}
 		if err != nil {
 			return register.Outcome{}, err
 		}
 		value = bytes.NewReader(body)
 	}
+	var id string
 	if x.request.URL.RawQuery != "" {
-		if id := x.request.URL.Query().Get(lockParameter); id != "" {
-			return x.writeFenced(id, change, value, size)
-		}
+		id = x.request.URL.Query().Get(lockParameter)
+	}
+	if id != "" || x.mayBeFromTerraform() {
+		return x.writeFenced(id, change, value, size)
 	}
 	return x.writeWithinQuota(change, value, size)
 }
@@ -184,8 +189,12 @@ func (x *exchange) delete() error {
 		return err
 	}
 	if x.mayBeLockRequest() {
-		if _, err := x.readUnlessLockRequest(); err != nil {
+		body, err := x.readShortBody(maxLockBytes)
+		if err != nil {
 			return err
+		}
+		if isLockRequest(body) { // as a plain delete, it would free any holder's lock
+			return x.unlockAs(body)
 		}
 	}
 	if !condition.appliesToWrites() { // a condition is about one key

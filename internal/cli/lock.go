@@ -47,7 +47,14 @@ func lock(ctx context.Context, in *invocation) error {
 	if err := awaitLock(ctx, in, l, wait); err != nil {
 		return fmt.Errorf("cannot take the lock %s: %w; the command was not run", showKey(l.Key), err)
 	}
-	return runLocked(ctx, in, l)
+	held := *l             // attempts to take the lock may still use l
+	if l.Pool.Len() == 1 { // the node may have been away at the start, and could not name the others
+		asking, cancel := context.WithTimeout(ctx, step(l))
+		held.Pool = t.pool(asking)
+		cancel()
+		defer held.Pool.Close()
+	}
+	return runLocked(ctx, in, &held)
 }
 
 func lockTimes(args config.Args) (ttl, wait time.Duration, err error) {

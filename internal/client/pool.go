@@ -44,6 +44,9 @@ func NewPool(c PoolConfig) *Pool {
 	return &Pool{clients: c.Clients, cluster: c.Cluster, patience: c.Patience}
 }
 
+// Len returns how many servers the pool may use.
+func (p *Pool) Len() int { return len(p.clients) }
+
 // Retries returns how many attempts were repeated.
 func (p *Pool) Retries() int64 { return p.retries.Load() }
 

@@ -300,3 +300,25 @@ func TestLockOutlastsAHungNode(t *testing.T) {
 	l.awaitRenewals(3)
 	l.finish(holder)
 }
+
+func TestLockFindsTheOtherNodesAfterAFailedStart(t *testing.T) {
+	t.Parallel()
+	cluster := startTestCluster(t, 3, "-partitions=16")
+	l := newLocker(t, cluster.Nodes[1])
+	var started, broken atomic.Bool
+	pass := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: cluster.Nodes[0].Address()})
+	first := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !started.Swap(true) || broken.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		pass.ServeHTTP(w, r)
+	}))
+	defer first.Close()
+	l.url = first.URL
+	holder := l.hold("20s", untilEnd)
+	l.awaitWords("tokens", 1)
+	broken.Store(true)
+	l.awaitRenewals(1)
+	l.finish(holder)
+}

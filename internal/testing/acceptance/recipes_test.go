@@ -114,7 +114,7 @@ func (k kitchen) await(what string, done func() bool) {
 func testConfigWatcher(k kitchen) {
 	t, c := k.t, harness.NewClient(k.server, 1)
 	file := filepath.Join(k.dir, "local.conf")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
+	if err := os.WriteFile(file, nil, 0o400); err != nil {
 		t.Fatal(err)
 	}
 	k.start("LANG=C", "watch-config", "app.conf", "local.conf", "sh", "-c", "cat local.conf >> applied")
@@ -137,7 +137,7 @@ func testConfigWatcher(k kitchen) {
 		requireStatus(t, http.StatusOK)(c.Put(t.Context(), "app.conf", value))
 		k.await("the watcher has read it again", func() bool { return k.read(filepath.Base(copies[0])) == value })
 	}
-	if info, err := os.Stat(file); err != nil || info.Mode() != 0o600 {
+	if info, err := os.Stat(file); err != nil || info.Mode() != 0o400 {
 		t.Errorf("the file has lost its mode: %v %v", info, err)
 	}
 }

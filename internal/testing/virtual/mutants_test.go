@@ -70,8 +70,8 @@ var mutants = []mutant{
 
 // fenceMutants are for TestFencing.
 var fenceMutants = []mutant{
-	{"a fenced save has no condition", oneChange(fenceFile, "	change.Condition = register.Unchanged(&state)\n", "")},
-	{"a save passes while the lock is free", oneChange(fenceFile, `held.ID == "" && len(writers) == 0 && (!state.Present() || !state.Version.Less(held.version))`, `held.ID == ""`)},
+	{"a fenced save has no condition", oneChange(fenceFile, "change.Condition, isHolder = register.Unchanged(&state), ", "isHolder = ")},
+	{"a save passes while the lock is free", oneChange(fenceFile, "&& !lockIsHere:", "&& (lockIsHere || true):")},
 	{"a run's save may undo its later one", oneChange(fenceFile, "return w.serial < writers[0].serial", "return false")},
 }
 
