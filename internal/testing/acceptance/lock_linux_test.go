@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -312,7 +313,12 @@ func TestLockFindsTheOtherNodesAfterAFailedStart(t *testing.T) {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			return
 		}
-		pass.ServeHTTP(w, r)
+		got := httptest.NewRecorder()
+		pass.ServeHTTP(got, r)
+		maps.Copy(w.Header(), got.Header())
+		w.Header().Del("Content-Length")
+		w.WriteHeader(got.Code)
+		fmt.Fprint(w, strings.ReplaceAll(got.Body.String(), cluster.Nodes[0].Address(), r.Host)) // so it counts as that node, not as a tunnel
 	}))
 	defer first.Close()
 	l.url = first.URL
