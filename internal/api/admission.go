@@ -75,7 +75,12 @@ type semaphore chan struct{}
 // refused simultaneously. That burst would occupy the processor and delay heartbeats, until other nodes considered this
 // node dead. Each refused request therefore holds a slot in Server.refusals until its response is written. While a
 // request waits to be refused, a slot in sem may become free. The request is then admitted after all.
+//
+// Clients without a token get at most half of the slots that a client can hold for long.
 func (x *exchange) acquire(sem *semaphore) error {
+	if x.isStranger && sem != &x.server.requests && 2*len(*sem) >= cap(*sem) {
+		return register.ErrOverload
+	}
 	select {
 	case *sem <- struct{}{}:
 		x.setSlot(sem)

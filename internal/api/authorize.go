@@ -39,6 +39,7 @@ func readKeyNamed(x *exchange, k key.Key) error {
 func (x *exchange) reader(prefix string) (*security.Token, error) {
 	t, err := x.token()
 	if (t != nil || err != nil) && x.isPublic(prefix) {
+		x.isStranger = t == nil
 		return nil, nil
 	}
 	return t, err

@@ -38,6 +38,7 @@ type exchange struct {
 	listing      *listRequest              // set by the grants of /_keys and PROPFIND
 	watched      *listing.Query            // set by the grant of /_watch
 	tokenName    string                    // set once the client's token is found
+	isStranger   bool                      // the client has no valid token, and reads a public prefix
 	began        time.Time
 	body         body  // the request's body
 	status       int   // 0 until the response has started

@@ -56,7 +56,8 @@ func (x *exchange) writeFenced(id string, change register.Change, value io.Reade
 			x.body.atEnd = func() error { _, _, err := x.fence(id, serial, change); return err }
 		}
 		write := x.writeWithinQuota
-		if isHolder { // a refusal would lose track of what the run has built
+		// A refusal would lose track of what the run has built. A lock that lives elsewhere cannot be checked.
+		if isHolder || id != "" && serial != noSerial && fenced.Condition.IfMatch.Sent {
 			write = x.write
 		}
 		outcome, err := write(fenced, io.MultiReader(bytes.NewReader(head), value), size)

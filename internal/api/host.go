@@ -36,6 +36,7 @@ func isFromBrowser(h http.Header) bool {
 	if len(h["Sec-Fetch-Mode"]) > 0 {
 		return len(h["Sec-Fetch-Site"]) > 0
 	}
-	return h["Accept-Language"] != nil || h["Origin"] != nil || h["Sec-Fetch-Site"] != nil || h["Referer"] != nil ||
-		strings.Contains(h.Get("User-Agent"), "Gecko")
+	agent := h.Get("User-Agent")
+	return h["Accept-Language"] != nil || h["Origin"] != nil || h["Sec-Fetch-Site"] != nil ||
+		strings.HasPrefix(agent, "Mozilla/") && !strings.Contains(agent, "PowerShell")
 }

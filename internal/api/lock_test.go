@@ -81,9 +81,12 @@ func TestLocksLeaveOtherValuesAlone(t *testing.T) {
 
 func TestLockOutlivesTheExpiryOfItsPrefix(t *testing.T) {
 	keys := &memKeys{}
-	callHandler(newTestServer(t, ttlConfig(t, keys)), "LOCK", "/cache/l", nil, strings.NewReader(alice))
-	if record := keys.values["cache/l"].record; !record.Present() || record.Deadline() != 0 {
-		t.Errorf("the lock is %+v", record)
+	s := newTestServer(t, ttlConfig(t, keys))
+	for _, request := range [][2]string{{"LOCK", alice}, {"PATCH", ""}, {"PUT", alice}} {
+		callHandler(s, request[0], "/cache/l", headers("Content-Type", lockType), strings.NewReader(request[1]))
+		if record := keys.values["cache/l"].record; !record.Present() || record.Deadline() != 0 {
+			t.Errorf("after %s, the lock is %+v", request[0], record)
+		}
 	}
 }
 

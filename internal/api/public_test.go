@@ -64,6 +64,7 @@ func TestBrowserIsRefusedUnderAForeignName(t *testing.T) {
 		{"evil.test", browser + "X-Forwarded-For: 10.0.0.1\r\nX-Forwarded-Host: localhost\r\nForwarded: host=localhost\r\n", true},
 		{"localhost.evil.test", browser, true},
 		{"evil.test", "User-Agent: curl/8\r\n", false},
+		{"evil.test", "User-Agent: Wget/1.21\r\nReferer: http://evil.test/\r\n", false},
 		{"evil.test", "Accept-Language: *\r\nSec-Fetch-Mode: cors\r\n", false},
 		{"store.example.com", browser + "Via: 1.1 Caddy\r\n", false},
 		{"localhost:8000", browser, false},
@@ -76,5 +77,16 @@ func TestBrowserIsRefusedUnderAForeignName(t *testing.T) {
 		if (r.StatusCode == http.StatusForbidden) != tc.refused {
 			t.Errorf("%+v = %d %s", tc, r.StatusCode, r.body)
 		}
+	}
+}
+
+func TestStrangersLeaveRoomForClientsWithTokens(t *testing.T) {
+	c, bearer := configWithTokens(t, newEventRecorder(), security.Token{Name: "team", Read: security.Prefixes{"pub/"}})
+	c.Ledger, c.Limits.Lists = quota.New(quota.Config{}), 2
+	c.Ledger.SetRules(&rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}})
+	s := newTestServer(t, c)
+	s.lists <- struct{}{} // a slow list
+	if stranger, team := callHandler(s, "GET", "/_keys?prefix=pub/", nil, nil), callHandler(s, "GET", "/_keys?prefix=pub/", bearer["team"], nil); stranger.Code != 429 || team.Code != 200 {
+		t.Errorf("with half of the slots taken, a stranger got %d, and a token %d", stranger.Code, team.Code)
 	}
 }

@@ -3,22 +3,18 @@ package api
 import (
 	"io"
 	"net/http"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A create-only write that is this small and short-lived is the lease of a lock. Locks pass any quota.
-const (
-	leaseBytesMax = 512
-	leaseTTLMax   = 24 * time.Hour
-)
+// A create-only write that is this small, and has a ttl of its own, is the lease of a lock. Locks pass any quota.
+const leaseBytesMax = 512
 
 func isLease(change *register.Change, size int64) bool {
 	l := change.Lifetime
-	return change.Condition.IfNoneMatch.Any && 0 <= size && size <= leaseBytesMax && !l.ByRule && 0 < l.TTL && l.TTL <= leaseTTLMax
+	return change.Condition.IfNoneMatch.Any && 0 <= size && size <= leaseBytesMax && !l.ByRule && l.TTL != 0
 }
 
 // writeWithinQuota is write, unless the value does not fit into the quota of its prefix.

@@ -22,6 +22,9 @@ func (x *exchange) put() error {
 	if err != nil {
 		return err
 	}
+	if lifetime.ByRule && x.request.Header.Get("Content-Type") == lockType { // see exchange.lock
+		lifetime = register.Lifetime{}
+	}
 	change := register.Change{Kind: register.Data, Lifetime: lifetime}
 	if err := x.precheck(&change); err != nil {
 		return err

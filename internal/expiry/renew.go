@@ -98,7 +98,7 @@ func (e *Expirer) renew(ctx context.Context, r renewal) {
 	defer e.renewing.Delete(r)
 	lifetime := r.lifetime
 	if !lifetime.Renew { // the value only moves to the back of the order of eviction, and keeps its deadline
-		if lifetime.TTL, _ = e.config.Clock.Until(r.deadline); lifetime.TTL <= 0 {
+		if lifetime.Left, _ = e.config.Clock.Until(r.deadline); lifetime.Left <= 0 {
 			return
 		}
 	}

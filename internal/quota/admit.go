@@ -13,14 +13,15 @@ import (
 const (
 	evictionWait = 10 * time.Second       // how long a write waits for an eviction
 	recountWait  = 500 * time.Millisecond // how long it waits for a count that confirms its refusal, if counts are that quick
+	meteredShare = 6                      // a value of unknown size makes room for itself up to this fraction of the quota
 	roomPoll     = 5 * time.Millisecond
 )
 
 // An ExceededError says that a write does not fit into its prefix's quota. Nothing was written.
 type ExceededError struct {
-	Prefix     string
-	Quota      rules.Quota
-	Used, Cost int64
+	Prefix string
+	Quota  rules.Quota
+	Cost   int64
 }
 
 func (e *ExceededError) Error() string {
@@ -28,8 +29,8 @@ func (e *ExceededError) Error() string {
 	if e.Quota.Evict && e.Cost <= e.Quota.Bytes {
 		remedy = "too little could be evicted in time; keys with a ttl of their own or without a deadline are never evicted"
 	}
-	return fmt.Sprintf("the prefix %.200q has a quota of %s and uses %s, so there is no room for %s more: %s",
-		e.Prefix, rules.FormatSize(e.Quota.Bytes), rules.FormatBytes(e.Used), rules.FormatBytes(e.Cost), remedy)
+	return fmt.Sprintf("the prefix %.200q has a quota of %s, which leaves no room for %s more: %s",
+		e.Prefix, rules.FormatSize(e.Quota.Bytes), rules.FormatBytes(e.Cost), remedy)
 }
 
 // An Upload holds room for one write. A nil Upload has no quota.
@@ -96,7 +97,7 @@ func (u *Upload) reserve(cost int64) error {
 		}
 		refusal = u.try(cost)
 	}
-	if refusal != nil && cost <= refusal.Quota.Bytes {
+	if refusal != nil && u.mayWait(cost) {
 		if err := u.aside(func() { refusal = u.await(cost) }); err != nil {
 			return err
 		}
@@ -107,7 +108,23 @@ func (u *Upload) reserve(cost int64) error {
 	case u.ctx.Err() != nil:
 		return u.ctx.Err()
 	}
+	signal(u.account.wake) // the figures may be old
 	return refusal
+}
+
+// mayWait reports whether a count or an eviction could make room. A write that cannot fit must not empty the cache first.
+// Neither must one of unknown size, which may never fit.
+func (u *Upload) mayWait(cost int64) bool {
+	a := u.account
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	switch {
+	case !a.quota.Evict:
+		return cost <= a.quota.Bytes
+	case u.value != nil && cost > a.quota.Bytes/meteredShare:
+		return false
+	}
+	return cost <= a.quota.Bytes-a.last.fixedBytes+u.replaces
 }
 
 // try raises the reservation if there is room now. A value may always be replaced by one that is no larger.
@@ -117,7 +134,7 @@ func (u *Upload) try(cost int64) *ExceededError {
 	defer a.mu.Unlock()
 	others := a.used() + a.reserved - u.reserved
 	if a.quota.Bytes != 0 && growth > u.reserved && others+growth > a.quota.Bytes {
-		return &ExceededError{a.prefix, a.quota, others, cost}
+		return &ExceededError{a.prefix, a.quota, cost}
 	}
 	if growth > u.reserved {
 		a.reserved, u.reserved = a.reserved+growth-u.reserved, growth

@@ -31,6 +31,7 @@ type count struct {
 
 	keys, bytes int64 // see Status
 	quotaBytes  int64
+	fixedBytes  int64   // those of them that cannot be evicted
 	renewFrom   float64 // reads renew the entries with this wear, or more; 0 if there is no need
 }
 
@@ -85,7 +86,8 @@ func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entr
 		}
 		return nil
 	})
-	c.took, c.renewFrom = time.Since(c.beganAt), order.renewFrom(quota.Bytes-(c.quotaBytes-order.bytes))
+	c.took, c.fixedBytes = time.Since(c.beganAt), c.quotaBytes-order.bytes
+	c.renewFrom = order.renewFrom(quota.Bytes - c.fixedBytes)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if err != nil {

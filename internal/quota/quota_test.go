@@ -95,7 +95,7 @@ func TestCacheStaysNearItsQuotaAndKeepsWhatIsRead(t *testing.T) {
 				}
 			}
 			last, _, _ := r.Read(t.Context(), "c/hot", false)
-			if moved := last.Deadline().Time().Sub(first.Deadline().Time()) > time.Second; moved != first.RuleLifetime().Renew {
+			if moved := last.Deadline().Time().Sub(first.Deadline().Time()) > time.Second; moved != first.RuleLifetime().Renew || last.RuleLifetime() != first.RuleLifetime() {
 				t.Errorf("%+v: the deadline went from %v to %v", tc, first.Deadline(), last.Deadline())
 			}
 			if s := r.Status()[1]; s.Evictions == 0 || s.EvictionAge == 0 {
@@ -131,6 +131,24 @@ func TestOnlyEntriesOfARuleAreEvicted(t *testing.T) {
 		}
 		if !isExceeded(err) || time.Since(began) > time.Second {
 			t.Errorf("a cache full of keys without a deadline answers %v after %v", err, time.Since(began))
+		}
+	})
+}
+
+func TestWriteThatCannotFitLeavesTheCacheAlone(t *testing.T) {
+	runRig(t, "c/=30d", "c/=1MiB,evict", true, func(r *rig) {
+		_ = r.putFor("c/pinned", mib/2, register.Lifetime{})
+		for i := range 200 {
+			r.mustPut(fmt.Sprint("c/", i), small)
+		}
+		before := r.used("c/")
+		if err := r.put("c/large", mib*2/3); !isExceeded(err) || r.used("c/") < before*9/10 {
+			t.Errorf("a large value: %v, and %d of %d bytes are left", err, r.used("c/"), before)
+		}
+		upload, _ := r.admit("c/endless", -1)
+		defer upload.Release()
+		if _, err := io.Copy(io.Discard, upload.Metered(strings.NewReader(strings.Repeat("x", 2*mib)))); !isExceeded(err) || r.used("c/") < mib*6/10 {
+			t.Errorf("a value of unknown size: %v, and %d bytes are left", err, r.used("c/"))
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package register
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +29,8 @@ type Lifetime struct {
 	TTL    time.Duration
 	Renew  bool // a read in the second half of the TTL starts it anew
 	ByRule bool // a rule for its prefix gave it, not the client; only such a value may be evicted
+	// Left, if set, is what remains of the TTL. The value is written again, but keeps its deadline.
+	Left time.Duration
 }
 
 // The metadata fields of a value that expires. Their numbers are milliseconds.
@@ -69,7 +72,7 @@ func (r *Record) number(name string) int64 {
 // Begin returns a copy of a value's metadata in which the lifetime begins at now. The TTL must not be zero.
 func (l Lifetime) Begin(metadata []Field, now time.Time) []Field {
 	// Round up, so that no value ends early.
-	deadline := strconv.FormatInt(now.Add(l.TTL+time.Millisecond-1).UnixMilli(), 10)
+	deadline := strconv.FormatInt(now.Add(cmp.Or(l.Left, l.TTL)+time.Millisecond-1).UnixMilli(), 10)
 	fields := append(WithoutDeadline(metadata), Field{deadlineField, deadline})
 	switch {
 	case l.Renew:

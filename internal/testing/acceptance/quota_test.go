@@ -47,6 +47,8 @@ func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
 	send(http.StatusCreated, "PUT", "/f/lease?ttl=30s", "me", "If-None-Match", "*")
 	send(http.StatusOK, "LOCK", "/f/state.lock", `{"ID":"run"}`)
 	send(http.StatusCreated, "POST", "/f/state?ID=run", `{"serial":1}`)
+	send(http.StatusOK, "POST", "/f/state?ID=run", `{"serial":2}`+large)
+	send(http.StatusOK, "POST", "/f/state?ID=run", `{"serial":3}`)
 	send(http.StatusNotFound, "GET", "/f/small", "")
 	send(http.StatusNotFound, "HEAD", "/f/small", "")
 	send(http.StatusOK, "GET", "/f/state", "")
@@ -67,7 +69,7 @@ func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
 	o.run(nil, 1, "differ between node_1 and node_3", "expire", "-prefix=g/", "-yes")
 	send(http.StatusNoContent, "DELETE", "/f/large", "")
 	metrics := c.node(0).scrape()
-	for result, want := range map[string]float64{"hit": 1, "miss": 1, "write": 3, "delete": 1, "refused": 4} {
+	for result, want := range map[string]float64{"hit": 1, "miss": 1, "write": 5, "delete": 1, "refused": 4} {
 		if got := metrics.value(t, "estorajed_prefix_requests_total", "prefix", "f/", "result", result); got != want {
 			t.Errorf("%v requests count as %s, want %v", got, result, want)
 		}
