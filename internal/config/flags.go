@@ -141,7 +141,7 @@ func FlagGroups() []FlagGroup {
 			{
 				allowHostFlag, "NAME", "", "only localhost, -host and IP addresses",
 				"a further host name under which browsers may reach a node on loopback that has no tokens; may be repeated",
-				fieldSetter(parseHosts, func(c *Config) *[]string { return &c.AllowHosts }),
+				fieldSetter(optional(parseHosts), func(c *Config) *[]string { return &c.AllowHosts }),
 			},
 		}},
 		{"Store", []Flag{
