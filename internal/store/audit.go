@@ -68,6 +68,12 @@ func shareOf(hash uint64, prior journal.Prior, overridesFile bool) share {
 // audit starts an audit of the leaves for which wanted returns true. The caller must close the audit. This method lists
 // the partition's folders, but reads no file yet.
 func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
+	// List tombstones first: audit.next reads the list backwards, and must see values before tombstones.
+	return s.auditFolders(part, wanted, register.Tombstone, register.Data)
+}
+
+// auditFolders is audit, but lists only the folders of some kinds of record.
+func (s *Store) auditFolders(part int, wanted func(leaf int) bool, kinds ...register.Kind) (*audit, error) {
 	a := &audit{
 		s: s, part: part, wanted: wanted, inMemory: make(map[key.Key]inventory.Entry),
 		shares: make(map[uint64]share), hasNewer: make(map[uint64]bool), unreadable: make(map[uint64]bool),
@@ -82,15 +88,15 @@ func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 			a.inMemory[k] = inventory.Entry{Key: k, Ballot: m.prior.Ballot, Kind: m.prior.Kind, Length: m.prior.Length, Damaged: true}
 		}
 	}
-	for _, sl := range s.m.slots {
-		if it := sl.durable; it != nil && it.Kind != journal.MarkDamaged && it.Part == part && it.Gen == a.gen && wanted(leafOf(it.hash)) {
+	for sl := range s.m.slotsOf[part] {
+		if it := sl.durable; it != nil && it.Kind != journal.MarkDamaged && it.Gen == a.gen && wanted(leafOf(it.hash)) {
 			a.shares[it.hash] = shareOf(it.hash, journal.PriorOf(&it.Rec), true)
 			a.inMemory[it.Key] = s.inventoryEntry(it.Key, &it.Rec)
 		}
 	}
 	s.audits = append(s.audits, a)
 	s.mu.Unlock()
-	if err := a.listFiles(); err != nil {
+	if err := a.listFiles(kinds); err != nil {
 		a.close()
 		return nil, err
 	}
@@ -98,9 +104,8 @@ func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 }
 
 // listFiles collects the names of the files that may belong to the wanted leaves.
-func (a *audit) listFiles() error {
-	// List tombstones first: audit.next reads the list backwards, and must see values before tombstones.
-	for _, kind := range []register.Kind{register.Tombstone, register.Data} {
+func (a *audit) listFiles(kinds []register.Kind) error {
+	for _, kind := range kinds {
 		err := a.s.fs.Walk(parent(listedFile{kind: kind}.path(a.folder)), func(name string) error {
 			k, known, err := key.FromFileName(name)
 			if err == nil && known {

@@ -37,6 +37,7 @@ type checkpointer struct {
 	// normally writes only the key files that the checkpoint waits for. After a failure, the disk may be full. So the
 	// store also works on the other pending key files, because a deletion among them would free space.
 	fileFailed  bool
+	files       int              // how many phaseWriteback had to write when it began
 	nextSegment uint64           // ID of the segment being created
 	state       snapshot         // the state to save; copied when the journal switched to the new segment
 	droppedEnd  journal.Position // the end of the last segment that was dropped
@@ -175,7 +176,7 @@ func (s *Store) finishStep(st checkpointStep, err error) {
 	s.mu.Lock()
 	s.m.stepDone(st, err == nil)
 	s.updateStall(err)
-	if err == nil && (st.phase == phaseCreating || st.phase == phaseDropping) {
+	if err == nil {
 		s.wakeWriters()
 	}
 	if err == nil && st.phase == phaseSaving {
@@ -230,7 +231,19 @@ func (m *machine) switchSegment() {
 	c.state = m.state.clone()
 	c.state.firstSegment = c.nextSegment
 	m.index.freeze(&c.state)
-	c.phase, c.fileFailed = phaseWriteback, false
+	c.phase, c.fileFailed, c.files = phaseWriteback, false, m.checkpointBacklog()
+}
+
+// outrunsCheckpoint reports whether writers must wait for a checkpoint's key files. Otherwise they could fill the new
+// segment, and then all stand still until the checkpoint ends. So the segment fills only as the files are written. A
+// quarter is free at once, and another is left for the last phases.
+func (m *machine) outrunsCheckpoint() bool {
+	c, cur := &m.checkpoint, m.currentSegment()
+	if c.phase != phaseWriteback || c.fileFailed || c.files == 0 {
+		return false
+	}
+	filled := max(float64(cur.end)/float64(m.limits.segmentBytes), float64(cur.entries)/float64(m.limits.segmentEntries))
+	return filled > 0.75-0.5*float64(m.checkpointBacklog())/float64(c.files)
 }
 
 // dropOldSegments removes the old segments from the machine's state.

@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"slices"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -52,12 +51,11 @@ func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, 
 	if s.Tally(part).Tombstones == 0 {
 		return nil
 	}
-	a, err := s.audit(part, func(int) bool { return true })
+	a, err := s.auditFolders(part, func(int) bool { return true }, register.Tombstone)
 	if err != nil {
 		return err
 	}
 	defer a.close()
-	a.files = slices.DeleteFunc(a.files, func(f listedFile) bool { return f.kind != register.Tombstone })
 	return a.list(ctx, func(e inventory.Entry) error {
 		if e.Kind != register.Tombstone || e.Damaged {
 			return nil

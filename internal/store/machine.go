@@ -28,6 +28,7 @@ type machine struct {
 
 	// slots holds the keys whose newest record is not in its key file yet. The journal's size limits their number.
 	slots       map[key.Key]*slot
+	slotsOf     []map[*slot]bool // the same, by partition
 	queue       []*item          // items waiting for a batch (one write and sync of the journal)
 	queuedBytes int64            // estimated bytes of the queue and of the batch in flight
 	inFlight    *batch           // the batch that is being written and synced; one at a time
@@ -61,6 +62,7 @@ type limits struct {
 
 // A slot is the pending state of one key.
 type slot struct {
+	part     int
 	last     *item // the newest submitted item; nil once it is durable and its key file is written
 	unsynced int   // number of submitted items whose journal entry is not durable yet
 	durable  *item // the newest durable item, which serves reads; nil once its key file is written
@@ -116,12 +118,12 @@ func (b *batch) entries() iter.Seq[*journal.Entry] {
 }
 
 func newMachine(l limits, s snapshot) *machine {
-	m := &machine{limits: l, state: s, gens: make([]uint32, len(s.parts)), slots: make(map[key.Key]*slot)}
+	m := &machine{limits: l, state: s, gens: make([]uint32, len(s.parts)), slots: make(map[key.Key]*slot), slotsOf: make([]map[*slot]bool, len(s.parts))}
 	if m.state.trust.marks == nil {
 		m.state.trust = newTrustState()
 	}
 	for i := range s.parts {
-		m.gens[i] = s.parts[i].gen
+		m.gens[i], m.slotsOf[i] = s.parts[i].gen, map[*slot]bool{}
 	}
 	return m
 }
@@ -132,11 +134,7 @@ func newMachine(l limits, s snapshot) *machine {
 func (m *machine) submit(it *item) {
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.MarkDamaged:
-		s := m.slots[it.Key]
-		if s == nil {
-			s = &slot{}
-			m.slots[it.Key] = s
-		}
+		s := m.slotFor(it.Key, it.Part)
 		it.Gen = m.gens[it.Part]
 		switch {
 		case s.last != nil && s.last.Gen == it.Gen && s.last.Kind == journal.MarkDamaged:
@@ -269,10 +267,21 @@ func (m *machine) discard(part int, gen uint32) {
 	}
 }
 
+// slotFor returns a key's slot. It adds one if there is none.
+func (m *machine) slotFor(k key.Key, part int) *slot {
+	s := m.slots[k]
+	if s == nil {
+		s = &slot{part: part}
+		m.slots[k], m.slotsOf[part][s] = s, true
+	}
+	return s
+}
+
 // releaseSlot removes a slot that has nothing pending.
 func (m *machine) releaseSlot(k key.Key, s *slot) {
 	if s.unsynced == 0 && s.durable == nil && s.writing == nil {
 		delete(m.slots, k)
+		delete(m.slotsOf[s.part], s)
 	}
 }
 

@@ -162,11 +162,7 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 			// The check is a safeguard: such an entry would bring back discarded records.
 			return
 		}
-		s := m.slots[e.Key]
-		if s == nil {
-			s = &slot{}
-			m.slots[e.Key] = s
-		}
+		s := m.slotFor(e.Key, e.Part)
 		purge := e.Kind == journal.Purge
 		switch {
 		case s.durable == nil:

@@ -163,7 +163,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	if err := s.writable(); err != nil {
 		return nil, err
 	}
-	if !s.m.hasRoom() {
+	if !s.m.hasRoom() || s.stallErr == nil && it.HasKey() && s.m.outrunsCheckpoint() {
 		if s.stallErr != nil {
 			return nil, diskError("the journal is waiting for room on the disk", s.stallErr)
 		}

@@ -140,6 +140,9 @@ func (s *Store) finishFile(job fileJob, err error) {
 		s.updateStall(err)
 	}
 	checkpointWaits := s.m.checkpoint.phase == phaseWriteback
+	if s.writersWaiting && checkpointWaits && s.m.hasRoom() && (!s.m.outrunsCheckpoint() || s.m.checkpointBacklog() == 0) {
+		s.wakeWriters()
+	}
 	s.mu.Unlock()
 	if err != nil && !retryable(err) && !errors.Is(err, register.ErrFailed) {
 		_ = s.fail(fmt.Errorf("write a key file: %w", err))

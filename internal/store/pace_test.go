@@ -1,0 +1,59 @@
+package store
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/store/disktest"
+	"github.com/estorajed/estorajed/internal/store/vfs"
+)
+
+// slowCreates is a disk on which a new file takes far longer than a sync of the journal.
+type slowCreates struct{ *disktest.Disk }
+
+func (d slowCreates) Create(name string) (vfs.File, error) {
+	time.Sleep(10 * time.Millisecond)
+	return d.Disk.Create(name)
+}
+
+// Writers are faster than their key files. A checkpoint then takes seconds, but no write may wait for a whole one.
+func TestSlowKeyFilesSlowWritesDownWithoutStoppingThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, err := Open(Config{FS: slowCreates{disktest.New(rand.New(rand.NewPCG(1, 1)))}, Partitions: simPartitions, Locate: simLocate, SegmentEntries: 1000})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running, writers sync.WaitGroup
+		running.Go(func() { _ = s.Run(ctx) })
+		var longest [8]time.Duration
+		for w := range longest {
+			writers.Go(func() {
+				for i := range 600 {
+					b, began := register.Stamp{Time: 1, Node: 1}, time.Now()
+					if err := s.Put(ctx, key.Key(fmt.Sprint(w, "-", i)), 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data}); err != nil {
+						t.Error(err)
+						return
+					}
+					longest[w] = max(longest[w], time.Since(began))
+					time.Sleep(time.Millisecond)
+				}
+			})
+		}
+		writers.Wait()
+		cancel()
+		running.Wait()
+		for _, took := range longest {
+			if took > time.Second {
+				t.Fatalf("a write waited for %v", took)
+			}
+		}
+	})
+}
