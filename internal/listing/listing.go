@@ -49,6 +49,9 @@ type Query struct {
 	Within []string
 	// Unsettled admits Items that are Unsettled. Without it, such a key ends the list with an error.
 	Unsettled bool
+	// Estimate takes the newest of copies that differ, as an Unsettled item, without a read. After an outage those reads
+	// can be most of a list's time.
+	Estimate bool
 }
 
 // An Item is a key that has a value, or a folder with such a key. A folder and a damaged key have only a Key.
@@ -195,6 +198,8 @@ func (l *Lister) resolve(parent context.Context, cursor *Cursor, candidates []Ca
 					return nil
 				})
 			})
+		case cursor.query.Estimate && c.newest != nil:
+			c.takeNewest()
 		default:
 			g.Go(func() error {
 				if err := ctx.Err(); err != nil {
@@ -202,7 +207,7 @@ func (l *Lister) resolve(parent context.Context, cursor *Cursor, candidates []Ca
 				}
 				rec, err := l.config.Read(ctx, c.Key)
 				if cursor.query.Unsettled && c.newest != nil && errors.Is(err, register.ErrFull) {
-					c.Item, c.Undecided = Item{Summary: *c.newest, Unsettled: true}, false
+					c.takeNewest()
 					return nil
 				}
 				return c.Resolve(rec, err)

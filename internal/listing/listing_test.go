@@ -233,3 +233,12 @@ func TestFullDisksStopNoListThatAdmitsUnsettledKeys(t *testing.T) {
 		t.Errorf("a key has no quorum of votes, but the list is %s", describe(p, err))
 	}
 }
+
+func TestEstimateReadsNoKeyOnWhichAQuorumHasVoted(t *testing.T) {
+	c := newTestCluster("abc")
+	c.store("abc", value("agreed", 1), value("deleted", 1))
+	c.store("bc", value("new", 2), tombstone("deleted", 2), tombstone("purged", 2))
+	c.stop("b")
+	c.readErr = errors.New("a key was read")
+	c.expect(t, Query{Estimate: true}, "agreed new (unsettled 2)")
+}

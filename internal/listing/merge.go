@@ -177,6 +177,10 @@ func (c *Candidate) Resolve(rec register.Record, err error) error {
 	return nil
 }
 
+func (c *Candidate) takeNewest() {
+	c.Item, c.Undecided = Item{Summary: *c.newest, Unsettled: true}, false
+}
+
 // ResolveFolder takes each page of the folder's Cursor.FolderQuery.
 func (c *Candidate) ResolveFolder(p Page) {
 	c.Undecided, c.mayLackKeys = false, c.mayLackKeys || p.MayLackKeys

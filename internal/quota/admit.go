@@ -15,6 +15,7 @@ const (
 	recountWait  = 500 * time.Millisecond // how long it waits for a count that confirms its refusal, if counts are that quick
 	meteredShare = 6                      // a value of unknown size makes room for itself up to this fraction of the quota
 	roomPoll     = 5 * time.Millisecond
+	roomPollers  = 16 // further writes that wait lengthen the pause, or their polls would starve the eviction
 )
 
 // An ExceededError says that a write does not fit into its prefix's quota. Nothing was written.
@@ -160,8 +161,9 @@ func (u *Upload) await(cost int64) *ExceededError {
 		a.mu.Lock()
 		mayGetRoom := a.quota.Evict && !a.stuck && !a.last.outdated && time.Since(began) < evictionWait ||
 			a.last.beganAt.Before(began) && time.Since(began)+(1+busyRest)*a.last.took < recountWait
+		poll := roomPoll * time.Duration(1+a.waiting/roomPollers)
 		a.mu.Unlock()
-		if refusal := u.try(cost); refusal == nil || !mayGetRoom || !pause(u.ctx, roomPoll, nil) {
+		if refusal := u.try(cost); refusal == nil || !mayGetRoom || !pause(u.ctx, poll, nil) {
 			return refusal
 		}
 	}

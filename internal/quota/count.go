@@ -80,7 +80,7 @@ func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entr
 			order.add(entry{item.Key, item.Version, cost, wear(item.Version, item.Deadline, c.began)})
 		}
 	}
-	err = l.config.List(ctx, listing.Query{Prefix: a.prefix, Unsettled: true}, func(p listing.Page) error {
+	err = l.config.List(ctx, listing.Query{Prefix: a.prefix, Estimate: true}, func(p listing.Page) error {
 		for i := range p.Items {
 			add(&p.Items[i])
 		}

@@ -1,11 +1,14 @@
 package quota
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -165,6 +168,40 @@ func TestWriteThatRacesAnEvictionSurvives(t *testing.T) {
 		}
 		if !r.has("c/0") || r.has("c/1") {
 			t.Errorf("the rewritten key has a value: %v; its neighbour: %v", r.has("c/0"), r.has("c/1"))
+		}
+	})
+}
+
+// A pauseCounter counts the pauses of the writes that have it as their context.
+type pauseCounter struct {
+	context.Context
+	pauses atomic.Int64
+}
+
+func (c *pauseCounter) Done() <-chan struct{} {
+	c.pauses.Add(1)
+	return c.Context.Done()
+}
+
+func TestManyWritesThatWaitForRoomPollNoMoreThanAFew(t *testing.T) {
+	runRig(t, "c/=30d", "c/=40KiB,evict", true, func(r *rig) {
+		r.beforeDelete = func(key.Key) { pause(r.t.Context(), time.Second, nil) }
+		for i := range 10 {
+			r.mustPut(fmt.Sprint("c/", i), small)
+		}
+		ctx := &pauseCounter{Context: r.t.Context()}
+		var wg sync.WaitGroup
+		for i := range 1000 {
+			wg.Go(func() {
+				upload, err := r.Admit(ctx, key.Key(fmt.Sprint("c/new/", i)), small, func(wait func()) error { wait(); return nil })
+				if upload.Release(); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		if n := ctx.pauses.Load(); n < 1000 || n > 10_000 {
+			t.Errorf("1000 writes polled %d times in a second", n)
 		}
 	})
 }
