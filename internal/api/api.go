@@ -65,7 +65,7 @@ type Keys interface {
 type Config struct {
 	Keys         Keys
 	MaxValueSize int64 // bytes; longer bodies get 413
-	// Writable returns register.ErrFull, ErrFailed or ErrStopped if a value of this size would be refused now. A size
+	// Writable returns register.ErrFull, ErrFailed, ErrOverload or ErrStopped if a value of this size would be refused now. A size
 	// of -1 means unknown. The server calls Writable before it reads a request body. If Writable is nil, the check is
 	// skipped.
 	Writable func(size int64) error

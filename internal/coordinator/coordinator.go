@@ -124,17 +124,15 @@ type Coordinator struct {
 	timeout       time.Duration
 	events        Events
 
-	running      atomic.Int64 // operations under way; at most maxOperations
-	uploads      atomic.Int64 // those of them that are receiving a client's value
-	acceptTime   atomic.Int64 // how long the latest accept phase took, in nanoseconds
-	turns        turns
-	lineage      Lineage
-	slow         slowNodes
-	latency      latencyEstimator
-	readLatency  latencyHistogram
-	writeLatency latencyHistogram
-	stragglers   sync.WaitGroup // counts the messages and goroutines that may outlive their operation
-	pool         stack.Pool     // runs the requests to this node's replica that may have to wait
+	running    atomic.Int64 // operations under way; at most maxOperations
+	acceptTime atomic.Int64 // how long the latest accept phase took, in nanoseconds
+	turns      turns
+	lineage    Lineage
+	slow       slowNodes
+	latency    latencyEstimator
+	latencies  latencyCounts
+	stragglers sync.WaitGroup // counts the messages and goroutines that may outlive their operation
+	pool       stack.Pool     // runs the requests to this node's replica that may have to wait
 }
 
 // New makes a coordinator; it starts nothing.
@@ -314,7 +312,7 @@ func (c *Coordinator) canCoordinate(node ring.NodeID) bool {
 // Status reports how many operations are running, and how many writes are waiting for their turn.
 func (c *Coordinator) Status() Status {
 	keys, waiting := c.turns.status()
-	return Status{Operations: int(c.running.Load()), Uploads: int(c.uploads.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
+	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
 }
 
 // Wait waits for messages that are still in flight after their operation has ended. Each message times out after

@@ -63,7 +63,6 @@ type Status struct {
 	// Operations counts the operations in progress, including those that are waiting or staging a value. A read no
 	// longer counts while its value is being streamed.
 	Operations int
-	Uploads    int // the operations that are receiving a value, at the pace of their clients
 	Limit      int // upper limit for Operations
 	Turns      int // keys that are being written
 	Waiting    int // writes that are queued behind another write of the same key

@@ -25,7 +25,7 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 		return register.Record{}, nil, err
 	}
 	defer c.running.Add(-1)
-	defer c.readLatency.observeSince(time.Now())
+	defer c.latencies.observeSince(time.Now())
 	if rec, body, ok, err := c.readSoleCopy(ctx, k); ok {
 		return rec, body, err
 	}

@@ -41,7 +41,7 @@ func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) 
 	}
 	defer c.running.Add(-1)
 	began := time.Now()
-	defer c.writeLatency.observeSince(began)
+	defer c.latencies.observeSince(began)
 	deadline := began.Add(c.timeout)
 	if o.Assignment.MaxBallot.IsZero() {
 		return c.coordinate(ctx, k, o, c.timeout, deadline)
@@ -75,7 +75,7 @@ func (c *Coordinator) Get(ctx context.Context, k key.Key) (register.Record, io.R
 		return register.Record{}, nil, err
 	}
 	defer c.running.Add(-1)
-	defer c.readLatency.observeSince(time.Now())
+	defer c.latencies.observeSince(time.Now())
 	if rec, body, ok, err := c.readSoleCopy(ctx, k); ok {
 		return rec, body, err
 	}

@@ -35,9 +35,7 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	}
 	defer c.running.Add(-1)
 	_, set := c.locate(k)
-	c.uploads.Add(1)
 	value, err := c.stage(ctx, k, set, body, size)
-	c.uploads.Add(-1)
 	if err != nil {
 		return register.Outcome{}, err
 	}
@@ -57,7 +55,7 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	} else {
 		report = c.delegate(ctx, k, set, change, value)
 	}
-	c.writeLatency.observeSince(began)
+	c.latencies.observeSince(began)
 	unknownErr, outcomeUnknown := errors.AsType[*register.UnknownError](report.Err)
 	if outcomeUnknown && c.events.Unknown != nil {
 		c.events.Unknown(ctx, unknownErr)

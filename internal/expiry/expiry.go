@@ -38,8 +38,6 @@ type Config struct {
 	Sweeps func(key.Key) bool
 	// Scan reads this node's index.
 	Scan func(inventory.ScanRequest) (inventory.Scan, error)
-	// OnExpired is called for each key that this node has deleted. It must be quick.
-	OnExpired func()
 	// NearEviction reports whether a value that was read needs a renewal to stay.
 	NearEviction func(key.Key, *register.Record) bool
 }
@@ -167,7 +165,6 @@ func (e *Expirer) expire(ctx context.Context, k key.Key, version register.Stamp,
 		switch {
 		case err == nil:
 			expired.Add(1)
-			e.config.OnExpired()
 		case !errors.Is(err, register.ErrPrecondition) && ctx.Err() == nil:
 			e.counts.failed.Add(1)
 		}

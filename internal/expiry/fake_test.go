@@ -52,7 +52,7 @@ func pass(d time.Duration) {
 
 // restart replaces the Expirer by one that remembers nothing.
 func (r *rig) restart() {
-	r.Expirer = New(Config{Keys: store{r}, Clock: r.clock, Scan: r.scanIndex, OnExpired: func() {}, Sweeps: func(key.Key) bool { return !r.standsBy.Load() }})
+	r.Expirer = New(Config{Keys: store{r}, Clock: r.clock, Scan: r.scanIndex, Sweeps: func(key.Key) bool { return !r.standsBy.Load() }})
 }
 
 func (r *rig) run() { go r.Run(r.t.Context()) }

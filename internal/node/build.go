@@ -42,13 +42,6 @@ type parts struct {
 	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 
-// busy reports whether client operations are in progress, in which case repair slows down. An upload does not count
-// until its value has arrived: one slow client would hold up the repair of the whole cluster.
-func (p *parts) busy() bool {
-	s := p.coord.Status()
-	return s.Operations > s.Uploads
-}
-
 // instrumentation adds metrics, traces and logs to calls between components. The build tag 'unobserved' disables this
 // instrumentation.
 type instrumentation struct{ *observe.Observer }
@@ -119,7 +112,8 @@ func (n *Node) build(view *cluster.View) (err error) {
 	})
 	p.repair = repair.New(repair.Config{
 		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerFor, Coordinator: p.coord, Clock: p.replica,
-		Table: n.table, Hash: n.hash, Busy: p.busy, P99: p.coord.P99, Events: o.RepairEvents(), Rate: n.repairRate.Load,
+		Table: n.table, Hash: n.hash, Slow: p.coord.Slow, Events: o.RepairEvents(), Rate: n.repairRate.Load,
+		Tombstones: func() int64 { return p.store.Status().Tombstones },
 		Records: func(part int) int64 {
 			tally := p.store.Tally(part)
 			return tally.Keys + tally.Tombstones

@@ -91,7 +91,7 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 		t.Errorf("forecast %+v; want copies 4, minCopies 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
 	}
 	text := f.text(func(n ring.NodeID) string { return fmt.Sprint("node_", uint32(n)) })
-	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 2s when idle and up to 1m40s under load; each key keeps 2 or more reachable copies"; !strings.HasPrefix(text, want) {
+	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 2s when idle and up to 9s under load; each key keeps 2 or more reachable copies"; !strings.HasPrefix(text, want) {
 		t.Errorf("%s\nwant %s", text, want)
 	}
 	if f = newForecast(current, current, 1, newVerdict(nil, 3, testReports("++++")).conditions, sizeOf); f.text(nil) != "make no copies, and each key keeps 3 or more reachable copies" {

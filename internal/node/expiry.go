@@ -23,8 +23,7 @@ func (n *Node) initExpiry() {
 	}
 	n.expirer = expiry.New(expiry.Config{
 		Keys: readiness{n}, Clock: n.clock, Sweeps: n.sweeps, NearEviction: n.ledger.NearEviction,
-		Scan:      func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
-		OnExpired: func() { n.parts.Load().repair.Expired() },
+		Scan: func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
 	})
 }
 

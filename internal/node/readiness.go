@@ -65,6 +65,9 @@ func (n *Node) writable(size int64) error {
 	if err := parts.replica.Unfit(); err != nil {
 		return err
 	}
+	if parts.repair.PurgesBehind() {
+		return register.ErrOverload
+	}
 	disk := n.disk
 	if size <= register.InlineMax {
 		disk = nil // only the check of a long value asks the disk

@@ -134,7 +134,11 @@ func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 func (o *Observer) scrapeRepair(s *telemetry.Scrape, status repair.Status) {
 	m := o.metrics
 	s.Flag(m.RepairCatching, status.CatchingUp)
-	s.Gauge(m.RepairSpeed, status.Speed)
+	speed := 1.0
+	if status.Rests {
+		speed = 0.5
+	}
+	s.Gauge(m.RepairSpeed, speed)
 	for i, obstacle := range RepairObstacles.Values {
 		s.Gauge(m.RepairBlockedKeys, float64(status.Blocked[repair.Obstacle(obstacle)]), i)
 	}

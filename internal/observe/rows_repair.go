@@ -30,7 +30,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_value_bytes_total", Unit: "bytes", Target: &f.RepairBytes,
 			Help: "Value bytes transferred to update lagging copies.",
-			Use:  "The rate is the bandwidth used by repair. Repair is rate-limited, and slows down while clients are being served.",
+			Use:  "The rate is the bandwidth used by repair. -repair-rate limits it.",
 		},
 		{
 			Name: "repair_rounds_total", Unit: "rounds", Labels: []telemetry.Label{RepairRounds}, Target: &f.RepairRounds,
@@ -84,8 +84,8 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_speed_ratio", Unit: "ratio", Target: &f.RepairSpeed,
-			Help: "Repair's rate limit under client load, as a multiple of the base rate (90 keys or 4 MiB per second).",
-			Use:  "Ranges from 1 to 128, and grows while the clients' p99 latency stays near normal. It stays 1 if repair already slows clients down, or if there are too few requests to measure their latency.",
+			Help: "Share of the time in which repair and moves may copy.",
+			Use:  "Normally 1. It is 0.5 while the clients' p99 latency is above 250 ms, on this node or on a peer.",
 		},
 	}
 }

@@ -51,7 +51,7 @@ func runRig(t *testing.T, expire, quota string, leads bool, test func(r *rig)) {
 		})
 		r.expirer = expiry.New(expiry.Config{
 			Keys: r, Clock: &expiry.Clock{Own: time.Now, Standalone: func() bool { return true }}, Sweeps: func(key.Key) bool { return false },
-			Scan: func(inventory.ScanRequest) (inventory.Scan, error) { return inventory.Scan{}, nil }, OnExpired: func() {}, NearEviction: r.NearEviction,
+			Scan: func(inventory.ScanRequest) (inventory.Scan, error) { return inventory.Scan{}, nil }, NearEviction: r.NearEviction,
 		})
 		r.reload(expire, quota)
 		ctx, cancel := context.WithCancel(t.Context())

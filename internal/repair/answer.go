@@ -22,8 +22,7 @@ func (r *Repairer) Digests(from ring.NodeID, i inventory.DigestRequest) inventor
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.CatchingUpFor = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
-	d.Load = r.latency.load()
-	r.latency.disturb() // a node that repairs asks several times in each window
+	d.Load = r.load
 	if len(i.Indexes) == 0 {
 		d.Moves, d.Obstacle = r.filler.moves.list(), r.filler.obstacle()
 	}

@@ -49,7 +49,7 @@ type node struct {
 	id             ring.NodeID
 	cluster        *cluster
 	down           atomic.Bool
-	busy           atomic.Bool
+	slow           atomic.Bool  // its clients are served slowly
 	rate           atomic.Int64 // the operator's limit
 	noHints        atomic.Bool  // this node's repairer gets no hints (notices of missed writes)
 	noPurges       atomic.Bool  // purges do not reach this node
@@ -111,7 +111,7 @@ func (c *cluster) newNode(id ring.NodeID) *node {
 	}
 	n.events.HintsReplayed = n.recordReplay
 	n.Repairer = repair.New(repair.Config{
-		Node: id, Store: n.disk, Replica: n.Replica, Coordinator: n, Clock: n.Replica, Table: table, Hash: hash, Busy: n.busy.Load, Rate: n.rate.Load,
+		Node: id, Store: n.disk, Replica: n.Replica, Coordinator: n, Clock: n.Replica, Table: table, Hash: hash, Slow: n.slow.Load, Rate: n.rate.Load,
 		Records: func(part int) int64 { return int64(len(n.entries(part))) },
 		Peer:    func(to ring.NodeID) repair.Peer { return link{c.nodes[to-1], n} },
 		Events:  n.events, Jitter: func(limit time.Duration) time.Duration { return limit / 2 },

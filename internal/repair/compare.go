@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -200,9 +201,30 @@ func (r *Repairer) peerDigests(ctx context.Context, node ring.NodeID, i inventor
 	defer cancel()
 	d, err := peer.Digests(ctx, i)
 	if err == nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.governor.report(time.Now(), node, d.Load)
+		r.noteLoad(d.Load)
 	}
 	return d, err
+}
+
+// askPeers sends a request to those of the nodes that are up. It returns the answers that come within lookGrace.
+func (r *Repairer) askPeers(ctx context.Context, nodes []ring.NodeID, req inventory.DigestRequest) map[ring.NodeID]inventory.Digests {
+	ctx, cancel := context.WithTimeout(ctx, lookGrace)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	answers := map[ring.NodeID]inventory.Digests{}
+	for _, node := range nodes {
+		if !r.isUp(node) {
+			continue
+		}
+		wg.Go(func() {
+			if d, err := r.peerDigests(ctx, node, req); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[node] = d
+			}
+		})
+	}
+	wg.Wait()
+	return answers
 }

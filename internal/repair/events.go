@@ -108,7 +108,7 @@ type Round struct {
 type Status struct {
 	CatchingUp bool             // this node has not caught up yet after a restart or disconnection
 	Blocked    map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by obstacle
-	Speed      float64          // multiplies the rate limits for repair while clients keep nodes busy; at least 1
+	Rests      bool             // clients are served slowly, so copying rests for half of the time
 	Peers      []PeerStatus
 }
 

@@ -71,7 +71,10 @@ func TestPaceOfAFill(t *testing.T) {
 	}{
 		{"idle nodes have no limit", func(*cluster) {}, 0, time.Second},
 		{"the operator sets a limit", func(c *cluster) { c.nodes[2].rate.Store(100 * 4 << 10) }, 10 * time.Second, 12 * time.Second},
-		{"only a source is busy", func(c *cluster) { c.nodes[0].busy.Store(true) }, 10 * time.Second, 15 * time.Second},
+		{"it rests for half of the time while a source's clients suffer", func(c *cluster) {
+			c.nodes[2].rate.Store(100 * 4 << 10)
+			c.nodes[0].slow.Store(true)
+		}, 17 * time.Second, 23 * time.Second},
 	} {
 		withClusterSetup(t, 3, func(c *cluster) {
 			c.preload(keys, 100)

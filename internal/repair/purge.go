@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -15,31 +16,22 @@ const (
 	purgeInterval     = 30 * time.Second // interval between purge passes over a partition
 	purgeRetryTimeout = 2 * time.Second  // time limit for one pass over the purge retries
 	purgePassMax      = 1 << 15          // tombstones of one partition in one pass
-
-	// Keys may expire faster than the rate limit grants purges. So each expiry earns purges that bypass the limit: its
-	// own, and one that works off a backlog.
-	creditPerExpiry = 2
-	purgeCreditMax  = 1 << 19 // purges; more than the tombstones that wait for their age at 5,000 expiries a second
-	// A purge takes twice the round trips of a delete. On a saturated node it keeps up only if more run at once.
-	earnedConcurrency = 128
+	// A purge takes twice the round trips of a delete. On a saturated node it keeps up only if many run at once.
+	purgeConcurrency = 128
 )
 
-// Expired notes that this node has deleted a key whose time was up.
-func (r *Repairer) Expired() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.purgeCredit = min(r.purgeCredit+creditPerExpiry, purgeCreditMax)
+// A purgePass visits the partitions whose turn has come. It takes a moment, unless purges are behind.
+type purgePass struct {
+	began          time.Time
+	tombstones     int64 // on this node when the pass began
+	proven, failed atomic.Int64
 }
 
-// spendPurgeCredit reports whether expiries have earned one more purge.
-func (r *Repairer) spendPurgeCredit() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.purgeCredit == 0 {
-		return false
-	}
-	r.purgeCredit--
-	return true
+// PurgesBehind reports whether tombstones come faster than they can be purged, so that the node should refuse writes. A
+// backlog that shrinks does not count. Neither do tombstones that some replica cannot confirm.
+func (r *Repairer) PurgesBehind() bool {
+	p := r.purgePass.Load()
+	return p != nil && time.Since(p.began) > purgeInterval && p.proven.Load() > 20*p.failed.Load() && r.config.Tombstones() > p.tombstones
 }
 
 // purgeLoop purges the tombstones that every replica holds: it tells the replicas to remove them from their disks. For
@@ -47,18 +39,30 @@ func (r *Repairer) spendPurgeCredit() bool {
 func (r *Repairer) purgeLoop(ctx context.Context) {
 	visited := map[int]time.Time{} // the interval in which each partition was last scanned for tombstones
 	for sleep(ctx, pollInterval) {
-		sets := r.config.Table().Sets
-		var earned errgroup.Group // spans partitions, because each has only a few tombstones
-		earned.SetLimit(earnedConcurrency)
+		sets, pass := r.config.Table().Sets, &purgePass{began: time.Now(), tombstones: r.config.Tombstones()}
+		r.purgePass.Store(pass)
+		var g errgroup.Group // spans partitions, because each has only a few tombstones
+		g.SetLimit(purgeConcurrency)
 		for part, set := range sets {
 			// The partitions' intervals are staggered, so that purges come as a steady stream.
 			interval := time.Now().Add(-purgeInterval / time.Duration(len(sets)) * time.Duration(part)).Truncate(purgeInterval)
-			if ctx.Err() == nil && !interval.Equal(visited[part]) && r.mayPurge(set) {
-				visited[part] = interval
-				r.purgePartition(ctx, part, set, &earned)
+			if ctx.Err() != nil || interval.Equal(visited[part]) || !r.mayPurge(set) {
+				continue
+			}
+			visited[part] = interval
+			for _, k := range r.oldTombstones(ctx, part) {
+				g.Go(func() error {
+					if r.proveAndPurge(ctx, k, set) {
+						pass.proven.Add(1)
+					} else {
+						pass.failed.Add(1)
+					}
+					return nil
+				})
 			}
 		}
-		_ = earned.Wait()
+		_ = g.Wait()
+		r.purgePass.Store(nil)
 		r.retryPurges(ctx)
 	}
 }
@@ -75,30 +79,6 @@ func (r *Repairer) mayPurge(set ring.Set) bool {
 		}
 	}
 	return true
-}
-
-// purgePartition tries to purge those tombstones of one partition that are old enough. It does not wait for the
-// purges that expiries have earned, which run in the given group.
-func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set, earned *errgroup.Group) {
-	tombstones := r.oldTombstones(ctx, part)
-	var limited errgroup.Group
-	limited.SetLimit(purgeConcurrency)
-	for _, k := range tombstones {
-		if r.spendPurgeCredit() {
-			earned.Go(func() error {
-				r.proveAndPurge(ctx, k, set)
-				return nil
-			})
-			continue
-		}
-		limited.Go(func() error {
-			if r.acquirePurgeToken(ctx) {
-				r.proveAndPurge(ctx, k, set)
-			}
-			return nil
-		})
-	}
-	_ = limited.Wait()
 }
 
 // oldTombstones returns up to purgePassMax keys whose tombstones are old enough to purge. Any others are left for the
@@ -119,10 +99,10 @@ func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key)
 
 // proveAndPurge asks every replica for its copy of k. If all hold the same tombstone, it tells each replica that the
 // tombstone may be purged.
-func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) {
+func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) (proven bool) {
 	began, err := r.config.Clock.Stamp(ctx, 0)
 	if err != nil {
-		return
+		return false
 	}
 	s := register.NewSurvey(set, began.Time)
 	r.askReplicas(ctx, k, s.Outbox(), func(from ring.NodeID, a register.Answer) (enough bool) {
@@ -131,7 +111,7 @@ func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) {
 	})
 	proof := s.Proof()
 	if proof == nil || ctx.Err() != nil {
-		return // the key was written meanwhile, or a replica did not answer or is lagging
+		return false // the key was written meanwhile, or a replica did not answer or is lagging
 	}
 	var sendErr error
 	for _, m := range proof {
@@ -145,6 +125,7 @@ func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) {
 	if r.config.Events.Purging != nil && ctx.Err() == nil {
 		r.config.Events.Purging(ctx, k, sendErr)
 	}
+	return true
 }
 
 // sendPurge sends a purge message to one replica. It returns nil even if the replica refuses, because the message was
@@ -169,7 +150,7 @@ func (r *Repairer) retryPurges(ctx context.Context) {
 	g.SetLimit(purgeConcurrency)
 	for _, retry := range due {
 		g.Go(func() error {
-			if !r.isUp(retry.Message.To) || !r.acquirePurgeToken(ctx) {
+			if !r.isUp(retry.Message.To) || ctx.Err() != nil {
 				return nil
 			}
 			err := r.sendPurge(ctx, retry.Key, retry.Message)

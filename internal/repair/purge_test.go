@@ -176,73 +176,16 @@ func TestMovingPartitionPurgesNothing(t *testing.T) {
 	})
 }
 
-// On busy nodes, a backlog of tombstones must not delay repairs. This holds whether the keys to repair come from hints
-// (notices of missed writes) or from rounds. Purging continues meanwhile.
-func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
-	const missed, tombstones = 1200, 2400
-	for _, tc := range []struct {
-		name     string
-		downNode int  // index of the node that misses the writes; the first node purges
-		noHints  bool // there are no hints for the missed writes
-	}{
-		{"the purging node replays hints", 2, false},
-		{"the purging node catches up by rounds", 0, true},
-	} {
-		t.Run(tc.name, func(t *testing.T) {
-			took := map[bool]time.Duration{}
-			for _, due := range []bool{false, true} {
-				withCluster(t, 3, func(t *testing.T, c *cluster) {
-					for i := range tombstones {
-						c.nodes[1].put(t, testKey(missed+i), []byte("value"))
-						if due {
-							c.nodes[1].remove(t, testKey(missed+i))
-						}
-					}
-					c.nodes[tc.downNode].down.Store(true) // so that no tombstone can be purged
-					c.sleep(2 * repair.TombstoneAge)
-					for _, m := range c.nodes {
-						m.noHints.Store(tc.noHints)
-					}
-					for i := range missed {
-						c.nodes[1].put(t, testKey(i), []byte("value"))
-					}
-					for _, m := range c.nodes {
-						m.busy.Store(true)
-					}
-					c.sleep(3 * time.Second) // a node counts as busy only after some samples
-					c.nodes[tc.downNode].down.Store(false)
-					took[due] = c.waitUntil(2*time.Minute, "all keys are repaired", func() bool {
-						for i := range missed {
-							if c.nodes[tc.downNode].localValue(t, testKey(i)) == nil {
-								return false
-							}
-						}
-						return true
-					})
-					if due && c.tombstones() < tombstones {
-						t.Errorf("only %d tombstones are left after the repairs; the backlog was too small for this test", c.tombstones())
-					}
-				})
-			}
-			t.Logf("repairing %d keys took %v; with a backlog of %d tombstones it took %v", missed, took[false], tombstones, took[true])
-			if took[true] > took[false]*5/4 {
-				t.Errorf("repairing %d keys took %v; with a backlog of %d tombstones it took %v, want at most a quarter longer", missed, took[false], tombstones, took[true])
-			}
-		})
-	}
-}
-
-// The rate limit grants far fewer purges than keys can expire.
-func TestPurgesKeepUpWithExpiries(t *testing.T) {
+func TestNothingHoldsPurgesBack(t *testing.T) {
 	const keys = 2000
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, m := range c.nodes {
 			m.rate.Store(4 << 10) // one key a second
+			m.slow.Store(true)
 		}
 		for i := range keys {
 			c.nodes[0].put(t, testKey(i), []byte("value"))
 			c.nodes[0].remove(t, testKey(i))
-			c.nodes[0].Expired()
 		}
 		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 	})

@@ -7,19 +7,15 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Repair has no rate limit on idle nodes, unless the operator sets one.
+// Repair has no rate limit, unless the operator sets one.
 const (
-	// The base rates apply while clients keep a node busy. The governor (governor.go) multiplies them as long as client
-	// latency stays normal.
-	keysPerSecondBusy  = 90
-	bytesPerSecondBusy = 4 << 20
 	// Typical rates of idle nodes. They serve only for estimates.
 	keysPerSecondIdle  = 5000
 	bytesPerSecondIdle = 100 << 20
+	busySlowdown       = 5 // how much longer copying may take beside many clients
 
 	keyBytes       = 4 << 10                // for the operator's limit, each key counts as at least this many bytes
 	burstWindow    = 50 * time.Millisecond  // unused time that the bucket saves up
-	groupInterval  = 50 * time.Millisecond  // time between two groups of keys while the rate is limited
 	installmentMax = 250 * time.Millisecond // a longer wait is split, so that it follows changes of the rate
 	batchKeysMax   = 128                    // keys in one batch of a BulkCopy
 
@@ -43,12 +39,11 @@ func extraBytes(length int64) int64 { return max(length-keyBytes, 0) }
 
 // rateLimits are the limits at one moment. The zero value limits nothing.
 type rateLimits struct {
-	speed float64 // multiplies the base rates; 0 if no node is busy
-	bytes int64   // the operator's limit, per second; 0 if there is none
-	peers int     // nodes that share a partition with this one
+	bytes int64 // the operator's limit, per second; 0 if there is none
+	peers int   // nodes that share a partition with this one
 }
 
-// cost returns the time that an amount takes under the strictest limit.
+// cost returns the time that an amount takes under the limit.
 func (l rateLimits) cost(a amount) time.Duration {
 	seconds := 0.0
 	if l.bytes > 0 {
@@ -57,18 +52,16 @@ func (l rateLimits) cost(a amount) time.Duration {
 	if a.push {
 		seconds *= float64(max(l.peers, 1))
 	}
-	if l.speed > 0 {
-		seconds = max(seconds, a.keys/keysPerSecondBusy/l.speed, float64(a.bytes)/bytesPerSecondBusy/l.speed)
-	}
 	return time.Duration(seconds * float64(time.Second))
 }
 
 // EstimateCopyTime estimates the time to copy keys and bytes to one node. limit is that node's limit in bytes per
-// second, or 0. It returns the time for an idle cluster, and the upper bound for a cluster under load.
+// second, or 0. It returns the time for an idle cluster, and for a cluster under load.
 func EstimateCopyTime(keys, bytes, limit int64) (idle, busy time.Duration) {
 	a := amount{keys: float64(keys), bytes: max(bytes-keys*keyBytes, 0)}
 	unlimited := time.Duration(max(float64(keys)/keysPerSecondIdle, float64(bytes)/bytesPerSecondIdle) * float64(time.Second))
-	return max(unlimited, rateLimits{bytes: limit}.cost(a)), rateLimits{speed: 1, bytes: limit}.cost(a)
+	limited := rateLimits{bytes: limit}.cost(a)
+	return max(unlimited, limited), max(busySlowdown*unlimited, limited)
 }
 
 // A bucket is a token bucket whose tokens are time, so one bucket serves all limits. It is not safe for concurrent use.
@@ -110,27 +103,20 @@ func (r *Repairer) acquireTokens(ctx context.Context, a amount) bool {
 }
 
 // reserve pays an installment for the unpaid fraction of an amount. It returns how long to wait, what it has paid,
-// and the fraction that is still unpaid. While the governor has paused repair, it pays nothing.
+// and the fraction that is still unpaid. While copying rests, it pays nothing.
 func (r *Repairer) reserve(a amount, unpaid float64) (wait, paid time.Duration, left float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 	r.workedAt = now
-	r.latency.disturb()
-	l := r.limits(now)
-	if pause := pauseLeft(now); l.speed > 0 && pause > 0 {
-		return pause, 0, unpaid
+	if rest := r.restLeft(now); rest > 0 {
+		return rest, 0, unpaid
 	}
-	cost := time.Duration(unpaid * float64(l.cost(a)))
+	cost := time.Duration(unpaid * float64(r.limits().cost(a)))
 	if cost > installmentMax {
 		cost, left = installmentMax, unpaid*(1-float64(installmentMax)/float64(cost))
 	}
-	wait = r.bucket.take(now, cost)
-	// A higher speed would not help work that the operator's limit holds back.
-	if wait > 0 && l.cost(a) > (rateLimits{bytes: l.bytes, peers: l.peers}).cost(a) {
-		r.governor.throttled = true
-	}
-	return wait, cost, left
+	return r.bucket.take(now, cost), cost, left
 }
 
 // refund takes back the installment of a caller that has given up, so that later callers do not wait for it.
@@ -141,41 +127,16 @@ func (r *Repairer) refund(paid time.Duration) {
 }
 
 // limits returns the current limits. The caller holds r.mu.
-func (r *Repairer) limits(now time.Time) rateLimits {
-	return rateLimits{speed: r.governor.currentSpeed(now), bytes: r.config.Rate(), peers: len(r.schedule.peers)}
+func (r *Repairer) limits() rateLimits {
+	return rateLimits{bytes: r.config.Rate(), peers: len(r.schedule.peers)}
 }
 
-// batchSize returns how many keys may be copied at once: as many as the rate limit grants per groupInterval.
+// batchSize returns how many keys may be copied at once: as many as the rate limit grants per burstWindow.
 func (r *Repairer) batchSize() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	perKey := r.limits(time.Now()).cost(amount{keys: 1})
-	return int(min(max(groupInterval/max(perKey, 1), 1), batchKeysMax))
-}
-
-// waitForGroup batches repairs while the rate is limited. It waits for the next multiple of groupInterval, so that the
-// keys waiting by then start as one group. Repairing a key on its own costs several times as much CPU time as repairing
-// it in a group. The keys of a group share messages, wake-ups and journal syncs, here and at the other nodes. Groups
-// are small, so they delay client requests only briefly. waitForGroup returns false if ctx ends first.
-func (r *Repairer) waitForGroup(ctx context.Context) bool {
-	if r.batchSize() >= copyConcurrency { // the keys that can wait at once would not use up the rate
-		return true
-	}
-	now := time.Now()
-	return sleep(ctx, now.Truncate(groupInterval).Add(groupInterval).Sub(now))
-}
-
-// acquirePurgeToken works like r.acquireTokens, but for a purge. Purges wait for tokens one at a time, whereas many
-// repairs may wait at once. Both draw from the same bucket, so repairs get most of the tokens. While there is nothing
-// to repair, purges get them all.
-func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
-	select {
-	case r.purgeSemaphore <- struct{}{}:
-		defer func() { <-r.purgeSemaphore }()
-	case <-ctx.Done():
-		return false
-	}
-	return r.acquireTokens(ctx, amount{keys: 1})
+	perKey := r.limits().cost(amount{keys: 1})
+	return int(min(max(burstWindow/max(perKey, 1), 1), batchKeysMax))
 }
 
 // admit waits until the given bytes of short values may be in flight, or until ctx ends. The caller calls release when

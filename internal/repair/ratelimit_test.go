@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -11,14 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 )
 
-// newLimitedRepairer returns a Repairer that does not run. It has the given limit, and is at the base rates if busy.
-// Call it in a synctest bubble.
-func newLimitedRepairer(busy bool, limit *atomic.Int64) *Repairer {
-	r := New(Config{Rate: limit.Load})
-	r.governor.report(time.Now().Add(time.Hour), 2, inventory.Load{Busy: busy}) // the report does not expire
-	time.Sleep(pauseDuration)                                                   // skip the pause at the start of virtual time
-	return r
-}
+// newLimitedRepairer returns a Repairer that does not run.
+func newLimitedRepairer(limit *atomic.Int64) *Repairer { return New(Config{Rate: limit.Load}) }
 
 func limitOf(bytes int64) *atomic.Int64 {
 	var limit atomic.Int64
@@ -26,7 +19,7 @@ func limitOf(bytes int64) *atomic.Int64 {
 	return &limit
 }
 
-func TestStrictestLimitDecides(t *testing.T) {
+func TestLimitCountsKeysAndBytes(t *testing.T) {
 	value := amount{keys: 1, bytes: extraBytes(1 << 20)}
 	for _, tc := range []struct {
 		name      string
@@ -34,13 +27,8 @@ func TestStrictestLimitDecides(t *testing.T) {
 		limits    rateLimits
 		perSecond float64
 	}{
-		{"keys while busy", amount{keys: 1}, rateLimits{speed: 1}, keysPerSecondBusy},
-		{"bytes while busy", value, rateLimits{speed: 1}, bytesPerSecondBusy >> 20},
-		{"the speed multiplies the base rates", amount{keys: 1}, rateLimits{speed: 4}, 4 * keysPerSecondBusy},
 		{"a short value counts as keyBytes", amount{keys: 1, bytes: extraBytes(10)}, rateLimits{bytes: 1 << 20}, 1 << 20 / keyBytes},
 		{"a long value counts as its length", value, rateLimits{bytes: 8 << 20}, 8},
-		{"the speed does not lift the operator's limit", value, rateLimits{speed: speedMax, bytes: 8 << 20}, 8},
-		{"the operator's limit does not lift the speed", value, rateLimits{speed: 1, bytes: 1 << 30}, bytesPerSecondBusy >> 20},
 		{"senders share a receiver's limit", amount{keys: 1, push: true}, rateLimits{bytes: 100 * keyBytes, peers: 2}, 50},
 	} {
 		if got := 1 / tc.limits.cost(tc.amount).Seconds(); got < 0.99*tc.perSecond || got > 1.01*tc.perSecond {
@@ -48,14 +36,14 @@ func TestStrictestLimitDecides(t *testing.T) {
 		}
 	}
 	if cost := (rateLimits{}).cost(value); cost != 0 {
-		t.Errorf("a value costs %v on idle nodes without a limit, want nothing", cost)
+		t.Errorf("a value costs %v without a limit, want nothing", cost)
 	}
 }
 
 func TestEstimateFollowsTheLimit(t *testing.T) {
 	const keys = 900_000
-	if idle, busy := EstimateCopyTime(keys, keys<<10, 0); idle != keys/keysPerSecondIdle*time.Second || busy != keys/keysPerSecondBusy*time.Second {
-		t.Errorf("without a limit: %v when idle and %v under load; want the typical rate and the base rate", idle, busy)
+	if idle, busy := EstimateCopyTime(keys, keys<<10, 0); idle != keys/keysPerSecondIdle*time.Second || busy != busySlowdown*idle {
+		t.Errorf("without a limit: %v when idle and %v under load; want the typical rates", idle, busy)
 	}
 	if idle, busy := EstimateCopyTime(keys, keys<<10, 10*keyBytes); idle != keys/10*time.Second || busy != idle {
 		t.Errorf("at ten keys a second: %v when idle and %v under load; want 25h for both", idle, busy)
@@ -77,7 +65,7 @@ func TestBucketAllowsOnlyAShortBurstAfterAPause(t *testing.T) {
 // A caller that stops waiting leaves no debt that would delay later callers for long.
 func TestCancelledWaitLeavesNoDebt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := newLimitedRepairer(true, limitOf(0))
+		r := newLimitedRepairer(limitOf(4 << 20))
 		for range 16 {
 			go func() {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -89,7 +77,7 @@ func TestCancelledWaitLeavesNoDebt(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		began := time.Now()
-		if !r.acquireTokens(t.Context(), amount{bytes: bytesPerSecondBusy}) || time.Since(began) > time.Second+installmentMax {
+		if !r.acquireTokens(t.Context(), amount{bytes: 4 << 20}) || time.Since(began) > time.Second+installmentMax {
 			t.Errorf("acquireTokens for one second's byte budget took %v, want success after about 1s", time.Since(began))
 		}
 	})
@@ -99,7 +87,7 @@ func TestCancelledWaitLeavesNoDebt(t *testing.T) {
 func TestLongWaitFollowsTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit := limitOf(10 * keyBytes)
-		r := newLimitedRepairer(false, limit)
+		r := newLimitedRepairer(limit)
 		granted := make(chan bool)
 		go func() { granted <- r.acquireTokens(t.Context(), amount{bytes: 64 << 20}) }()
 		time.Sleep(time.Minute)
@@ -113,94 +101,47 @@ func TestLongWaitFollowsTheLimit(t *testing.T) {
 }
 
 func TestBatchesShrinkWithTheRate(t *testing.T) {
-	for _, tc := range []struct {
-		busy  bool
-		limit int64
-		want  int
-	}{{false, 0, batchKeysMax}, {false, 1 << 20, 12}, {false, keyBytes, 1}, {true, 0, 4}} {
+	for limit, want := range map[int64]int{0: batchKeysMax, 1 << 20: 12, keyBytes: 1} {
+		if got := newLimitedRepairer(limitOf(limit)).batchSize(); got != want {
+			t.Errorf("limit %d: %d keys in a batch, want %d", limit, got, want)
+		}
+	}
+}
+
+func TestCopyingRestsOnlyForSlowClients(t *testing.T) {
+	for load, want := range map[inventory.Load]time.Duration{{}: 0, {Busy: true, Slowdown: 3}: 0, slowLoad: restPeriod / 2} {
 		synctest.Test(t, func(t *testing.T) {
-			if got := newLimitedRepairer(tc.busy, limitOf(tc.limit)).batchSize(); got != tc.want {
-				t.Errorf("busy %v, limit %d: %d keys in a batch, want %d", tc.busy, tc.limit, got, tc.want)
+			r, began := newLimitedRepairer(limitOf(0)), time.Now()
+			r.noteLoad(load)
+			if r.acquireTokens(t.Context(), amount{keys: 1}); time.Since(began) != want {
+				t.Errorf("after the report %+v, a key waited for %v, want %v", load, time.Since(began), want)
+			}
+			time.Sleep(restAfter)
+			if r.Status().Rests && want == 0 || r.restLeft(time.Now()) != 0 {
+				t.Errorf("the report %+v still counts", load)
 			}
 		})
 	}
 }
 
-// While thousands of tombstones wait to be purged, repairs still get nearly all of the rate limit. Purges get all of it
-// when there is nothing else to do. Both together never exceed the limit.
-func TestPurgesYieldToRepairs(t *testing.T) {
-	const seconds, keysPerSecond = 20, 1500
+func TestOnlyTombstonesThatOutrunTheirPurgesRefuseWrites(t *testing.T) {
 	for _, tc := range []struct {
-		name             string
-		busy             bool
-		repairers        int
-		repaired, purged float64 // minimum shares of the rate limit that repairs and purges must get
+		name           string
+		took           time.Duration
+		growth, failed int64
+		behind         bool
 	}{
-		{"repairs and purges, while idle", false, purgeConcurrency, 0.9, 0.03},
-		{"repairs and purges, while busy", true, purgeConcurrency, 0.9, 0.03},
-		{"purges alone, while idle", false, 0, 0, 0.95},
-		{"purges alone, while busy", true, 0, 0, 0.95},
+		{"purges are saturated, and tombstones grow", 2 * purgeInterval, 1, 0, true},
+		{"the backlog of a replica's absence shrinks", time.Hour, -1, 0, false},
+		{"tombstones wait for an absent replica, so passes are short", time.Second, 1e6, 0, false},
+		{"a replica is up, but confirms nothing", 2 * purgeInterval, 1, 500, false},
 	} {
-		t.Run(tc.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				r := newLimitedRepairer(tc.busy, limitOf(keysPerSecond*keyBytes))
-				ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
-				defer cancel()
-				var wg sync.WaitGroup
-				count := func(workers int, acquire func(ctx context.Context) bool) *atomic.Int64 {
-					var acquired atomic.Int64
-					for range workers {
-						wg.Go(func() {
-							for acquire(ctx) {
-								acquired.Add(1)
-							}
-						})
-					}
-					return &acquired
-				}
-				repaired := count(tc.repairers, func(ctx context.Context) bool { return r.acquireTokens(ctx, amount{keys: 1}) })
-				purged := count(purgeConcurrency, r.acquirePurgeToken)
-				wg.Wait()
-				budget := float64(keysPerSecond * seconds)
-				if tc.busy {
-					budget = keysPerSecondBusy * seconds
-				}
-				m, p := float64(repaired.Load())/budget, float64(purged.Load())/budget
-				if m < tc.repaired || p < tc.purged || m+p > 1.01 {
-					t.Errorf("repairs got %.2f of the rate limit and purges %.2f; want at least %.2f and %.2f, and at most 1 in total", m, p, tc.repaired, tc.purged)
-				}
-			})
-		})
+		r := New(Config{Tombstones: func() int64 { return 1e6 + tc.growth }})
+		pass := &purgePass{began: time.Now().Add(-tc.took), tombstones: 1e6}
+		pass.proven.Store(1000)
+		pass.failed.Store(tc.failed)
+		if r.purgePass.Store(pass); r.PurgesBehind() != tc.behind {
+			t.Errorf("%s: behind is %v", tc.name, !tc.behind)
+		}
 	}
-}
-
-func TestBusyNodeRepairsKeysInGroups(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		const seconds = 10
-		r := newLimitedRepairer(true, limitOf(0))
-		ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
-		defer cancel()
-		var mu sync.Mutex
-		groups, keys := map[time.Time]int{}, 0
-		var wg sync.WaitGroup
-		for range copyConcurrency {
-			wg.Go(func() {
-				for r.runKeyRepair(ctx, "k", CauseHint, func(context.Context) (Result, int64, error) {
-					mu.Lock()
-					defer mu.Unlock()
-					groups[time.Now()]++
-					keys++
-					return Updated, 0, nil
-				}) == nil {
-				}
-			})
-		}
-		wg.Wait()
-		if budget := keysPerSecondBusy * seconds; keys < budget*8/10 || keys > budget*101/100 {
-			t.Errorf("%d keys in %d s, want nearly %d", keys, seconds, budget)
-		}
-		if len(groups) > int(seconds*time.Second/groupInterval)+1 {
-			t.Errorf("%d keys were repaired in %d groups, want at most one group per groupInterval", keys, len(groups))
-		}
-	})
 }

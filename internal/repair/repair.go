@@ -30,12 +30,11 @@
 // then tells them to remove it. An undelivered purge is retried. Losing or abandoning the retries is safe: a later
 // repair round notices that the copies differ, and settles the key again.
 //
-// On idle nodes, repair runs as fast as it can, unless the operator limits its rate (ratelimit.go). Client requests
-// take priority. While this node or a peer is busy, the rate follows the clients' latency (latency.go, governor.go).
-// Purges have the lowest priority of all, except that they keep up with keys that expire.
+// Repair runs as fast as it can, unless the operator limits its rate (ratelimit.go), or clients suffer (rest.go). Purges
+// are never held back. If they fall behind all the same, the node refuses writes (PurgesBehind).
 //
-// The decision logic is in these types: hints, schedule, Filler, Comparison, BulkCopy, CopyRepair, LeafRepair,
-// PurgeRetries and governor. They start no goroutine and read no clock, so package simulation can run them too. The
+// The decision logic is in these types: hints, schedule, Filler, Comparison, BulkCopy, CopyRepair, LeafRepair
+// and PurgeRetries. They start no goroutine and read no clock, so package simulation can run them too. The
 // rest of the package carries the decisions out. Start reading at Repairer.Run.
 package repair
 
@@ -45,21 +44,22 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // Limits of a repairer.
 const (
-	copyConcurrency  = 64      // keys copied one by one, but concurrently, in each hint replay, round or fill
-	purgeConcurrency = 16      // keys processed concurrently in a purge pass
-	listConcurrency  = 4       // concurrent listings served to other nodes
-	slicesMax        = 1 << 16 // a leaf with too many keys for one listing is split into at most this many pieces
+	copyConcurrency = 64      // keys copied one by one, but concurrently, in each hint replay, round or fill
+	listConcurrency = 4       // concurrent listings served to other nodes
+	slicesMax       = 1 << 16 // a leaf with too many keys for one listing is split into at most this many pieces
 
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
@@ -82,14 +82,15 @@ type Config struct {
 	Clock       Clock
 	Table       func() *ring.Table
 	Hash        func(k key.Key) uint64 // hashes a key with the cluster's seed
-	Busy        func() bool            // reports whether a client request is in progress
 	// Records returns the number of keys and tombstones in a partition, to size listings. Records may be nil.
 	Records func(partition int) int64
 	// Rate returns the operator's limit on the bytes that this node receives per second, or 0 if there is none. The
 	// result may change at any time. Rate may be nil.
 	Rate func() int64
-	// P99 returns the p99 latencies of client requests since the previous call, or 0 if unknown. P99 may be nil.
-	P99 func() (reads, writes time.Duration)
+	// Slow reports whether this node's clients were served slowly since the previous call. Slow may be nil.
+	Slow func() bool
+	// Tombstones returns how many this node has. It may be nil.
+	Tombstones func() int64
 	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
 	Jitter       func(limit time.Duration) time.Duration
 	TombstoneAge time.Duration // minimum age for purging a tombstone; defaults to TombstoneAge
@@ -101,22 +102,21 @@ type Repairer struct {
 	config        Config
 	listSemaphore chan struct{} // limits the concurrent listings served to other nodes
 
-	bytesSemaphore chan struct{}       // semaphore of 1, held while a caller waits for the byte rate limit
-	purgeSemaphore chan struct{}       // semaphore of 1, held while a purge waits for the rate limit
-	inFlight       *semaphore.Weighted // bytes of values that are being copied
+	bytesSemaphore chan struct{}             // semaphore of 1, held while a caller waits for the byte rate limit
+	inFlight       *semaphore.Weighted       // bytes of values that are being copied
+	purgePass      atomic.Pointer[purgePass] // the one under way, or nil
 
 	mu           sync.Mutex // guards the fields below
 	hints        hints
 	replaying    map[ring.NodeID]bool // nodes to which hints are being replayed
 	schedule     schedule
 	bucket       bucket
-	workedAt     time.Time // when repair last asked for tokens
-	latency      latencyMonitor
-	governor     governor
+	workedAt     time.Time      // when repair last asked for tokens
+	load         inventory.Load // how this node's clients fare
+	restsUntil   time.Time      // see rest.go
 	filler       *Filler
 	fellBehind   bool // FellBehind was called since the last poll of fillLoop
 	purgeRetries PurgeRetries
-	purgeCredit  int              // purges that may bypass the rate limit; see Expired
 	blocked      map[Obstacle]int // damaged keys that sweepLoop could not repair in its latest pass, by obstacle
 }
 
@@ -128,8 +128,11 @@ func New(c Config) *Repairer {
 	if c.TombstoneAge == 0 {
 		c.TombstoneAge = TombstoneAge
 	}
-	if c.P99 == nil {
-		c.P99 = func() (reads, writes time.Duration) { return 0, 0 }
+	if c.Slow == nil {
+		c.Slow = func() bool { return false }
+	}
+	if c.Tombstones == nil {
+		c.Tombstones = func() int64 { return 0 }
 	}
 	if c.Records == nil {
 		c.Records = func(int) int64 { return 0 }
@@ -139,16 +142,16 @@ func New(c Config) *Repairer {
 	}
 	return &Repairer{
 		config: c, listSemaphore: make(chan struct{}, listConcurrency),
-		bytesSemaphore: make(chan struct{}, 1), purgeSemaphore: make(chan struct{}, 1), inFlight: semaphore.NewWeighted(bytesInFlightMax),
+		bytesSemaphore: make(chan struct{}, 1), inFlight: semaphore.NewWeighted(bytesInFlightMax),
 		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter),
-		latency: latencyMonitor{p99: c.P99}, filler: NewFiller(c.Node), purgeRetries: PurgeRetries{},
+		filler: NewFiller(c.Node), purgeRetries: PurgeRetries{},
 	}
 }
 
 // Run repairs until ctx ends. It returns when all its work has ended.
 func (r *Repairer) Run(ctx context.Context) error {
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.fillLoop, r.sweepLoop, r.purgeLoop, r.governLoop, r.loadLoop} {
+	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.fillLoop, r.sweepLoop, r.purgeLoop, r.restLoop} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil
@@ -175,7 +178,7 @@ func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 func (r *Repairer) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := Status{CatchingUp: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Speed: max(r.governor.speed, 1)}
+	s := Status{CatchingUp: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Rests: time.Now().Before(r.restsUntil)}
 	for node, ps := range r.schedule.peers {
 		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: ps.differing, AgreedAt: ps.agreedAt})
 	}

@@ -339,29 +339,6 @@ func TestOnlyCopyIsNotMended(t *testing.T) {
 	})
 }
 
-// Repair slows down, but continues, while the nodes serve client requests.
-func TestRepairYieldsToRequests(t *testing.T) {
-	const n = 600
-	times := map[bool]time.Duration{}
-	for _, busy := range []bool{false, true} {
-		withCluster(t, 3, func(t *testing.T, c *cluster) {
-			c.nodes[2].down.Store(true)
-			for i := range n {
-				c.nodes[0].put(t, testKey(i), []byte("value"))
-			}
-			for _, m := range c.nodes {
-				m.busy.Store(busy)
-			}
-			c.sleep(time.Second) // until the nodes have noticed
-			c.nodes[2].down.Store(false)
-			times[busy] = c.waitUntil(time.Minute, "the copies are equal", c.converged)
-		})
-	}
-	if times[false] > 2*time.Second || times[true] < 5*times[false] {
-		t.Errorf("%d keys took %v on idle nodes and %v on busy nodes; want at most 2s when idle, and at least 5 times as long when busy", n, times[false], times[true])
-	}
-}
-
 // A key that a replica refuses does not delay others, and its hint is not kept for ever.
 func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {

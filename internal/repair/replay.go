@@ -103,7 +103,7 @@ func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (
 
 // runKeyRepair waits for the rate limit, calls fn to repair one key, and reports the result to Events.
 func (r *Repairer) runKeyRepair(ctx context.Context, k key.Key, cause Cause, fn func(context.Context) (Result, int64, error)) error {
-	if !r.acquireTokens(ctx, amount{keys: 1, push: cause == CauseHint}) || !r.waitForGroup(ctx) {
+	if !r.acquireTokens(ctx, amount{keys: 1, push: cause == CauseHint}) {
 		return ctx.Err()
 	}
 	keyCtx, end := r.reportBegin(ctx, cause)

@@ -49,7 +49,7 @@ func TestEndOfHintsIsReportedOnce(t *testing.T) {
 		for i := range 300 {
 			first.put(t, testKey(i), []byte("value"))
 		}
-		first.busy.Store(true)
+		first.rate.Store(2 * 100 * 4 << 10) // a hundred keys a second for each peer
 		c.sleep(time.Second)
 		last.down.Store(false)
 		c.sleep(time.Second)

@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// makeLastNodeLag writes the given values while the last node is down. It then makes all nodes busy, brings the last
+// makeLastNodeLag writes the given values while the last node is down. It then limits all nodes' rates, brings the last
 // node back up, and returns it.
 func (c *cluster) makeLastNodeLag(values map[key.Key][]byte) *node {
 	last := c.nodes[len(c.nodes)-1]
@@ -19,16 +19,16 @@ func (c *cluster) makeLastNodeLag(values map[key.Key][]byte) *node {
 		c.nodes[0].put(c, k, v)
 	}
 	for _, m := range c.nodes {
-		m.busy.Store(true)
+		m.rate.Store(8 << 20)
 	}
-	c.sleep(time.Second) // until the nodes have noticed
+	c.sleep(time.Second)
 	last.down.Store(false)
 	return last
 }
 
 // Before repair sends a value, it surveys the replicas, and the survey's result expires after a while. A long value may
 // wait for the rate limit beyond that expiry. It must still be delivered at the first attempt.
-func TestBusyNodeStillSendsLongValues(t *testing.T) {
+func TestLimitedNodeStillSendsLongValues(t *testing.T) {
 	for _, tc := range []struct {
 		name       string
 		keys, size int

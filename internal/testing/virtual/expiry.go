@@ -38,11 +38,16 @@ func leaseProfile(seed uint64) profile {
 func (in *incarnation) newExpirer() *expiry.Expirer {
 	return expiry.New(expiry.Config{
 		Keys: in.coord, Clock: in.median, Sweeps: in.sweeps, Scan: in.store.Scan,
-		OnExpired: func() {
-			in.counts.inc("keys expired")
-			in.repair.Expired()
-		},
 	})
+}
+
+func (in *incarnation) runExpirer(ctx context.Context) error {
+	err := in.expirer.Run(ctx)
+	s := in.expirer.Status()
+	for range s.ExpiredByReads + s.ExpiredBySweep {
+		in.counts.inc("keys expired")
+	}
+	return err
 }
 
 func (in *incarnation) sweeps(k key.Key) bool {

@@ -94,7 +94,7 @@ func (r *race) run(rng *rng, k string) {
 	if lock.Body.String() != holder {
 		return
 	}
-	version, _ := register.ParseStamp(strings.Trim(lock.Header()["ETag"][0], `"`))
+	version, _ := register.ParseStamp(strings.Trim(map[string][]string(lock.Header())["ETag"][0], `"`))
 	for serial := range 1 + rng.intN(4) {
 		done, delay := make(chan struct{}), rng.duration(pick(rng, 0, 0, 60*ms, time.Second))
 		r.attempts.Go(func() {

@@ -158,7 +158,7 @@ func (in *incarnation) build(restart bool) (err error) {
 	})
 	in.repair = repair.New(repair.Config{
 		Node: in.id, Store: in.store, Replica: in.replica, Coordinator: in.coord, Clock: clock{in.replica, in}, Table: table, Hash: hash,
-		Peer: func(to ring.NodeID) repair.Peer { return in.linkTo(to) }, Busy: func() bool { return in.coord.Status().Operations > 0 }, P99: in.coord.P99,
+		Peer: func(to ring.NodeID) repair.Peer { return in.linkTo(to) }, Slow: in.coord.Slow,
 		Jitter: in.rng.duration, TombstoneAge: in.profile.tombstoneAge, Events: in.repairEvents(),
 	})
 	in.expirer = in.newExpirer()
@@ -167,7 +167,7 @@ func (in *incarnation) build(restart bool) (err error) {
 
 // serve starts the store, the replica, the repairer and the expirer. They run until the process ends.
 func (in *incarnation) serve() {
-	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run, in.expirer.Run} {
+	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run, in.runExpirer} {
 		in.wg.Go(func() { _ = run(in.ctx) })
 	}
 	in.coordinators = append(in.coordinators, in.coord)

@@ -39,8 +39,8 @@ func repairBoard() board {
 				graph(12, "Repair traffic", units.BytesPerSecondIEC,
 					"Bytes transferred to update outdated copies. Repair is rate-limited, and the limit is lower while clients are being served. Normal: 0 while all copies agree. If the rate is 0 although partitions differ, repair is stuck. See EstorajedCopiesDiffer in the runbook.",
 					query(byNode, rate("estorajed_repair_value_bytes_total", "$nodes", "instance"))).Span(quarter),
-				graph(13, "Repair rate limit multiplier", units.Short,
-					"Repair's rate limit, as a multiple of the base limit (90 keys or 4 MiB per second). Normal: 1. During a long repair the multiplier can rise to 128, provided that the clients' p99 latency stays normal. It stays at 1 if repair already slows clients down, or if there are too few requests to measure their latency. No action is needed while the backlog shrinks.",
+				graph(13, "Share of time for copying", units.PercentUnit,
+					"Copying rests for half of the time while the clients' p99 latency is above 250 ms. Normal: 100 %. If not, the dashboard on latency shows why clients wait.",
 					query(byNode, `max by (instance) (estorajed_repair_speed_ratio{$nodes})`)).Span(quarter),
 			}},
 			{title: "Repair activity", panels: panels{
