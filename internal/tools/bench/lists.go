@@ -25,9 +25,10 @@ const (
 )
 
 const (
-	pageKeys       = 1000
-	pagesMeasured  = 200
-	exportedValues = 500 // keys with large values
+	pageKeys             = 1000
+	exportP99RatioTarget = 2 // highest ratio of the clients' p99 during exports to the usual one
+	pagesMeasured        = 200
+	exportedValues       = 500 // keys with large values
 )
 
 // measureLists measures lists in a cluster of two sizes, and exports of small and of large values.
@@ -226,7 +227,7 @@ func (r *refiller) exportLatencyRows(ctx context.Context) (rows []string, err er
 		return nil, err
 	}
 	for method := range strings.FieldsSeq(loadMethods) {
-		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | **%.2f** | %d |", method, usual.p99(method), during.p99(method), during.p99(method)/usual.p99(method), moveP99RatioTarget))
+		rows = append(rows, fmt.Sprintf("| %s | %.1f | %.1f | **%.2f** | %d |", method, usual.p99(method), during.p99(method), during.p99(method)/usual.p99(method), exportP99RatioTarget))
 	}
 	return rows, nil
 }

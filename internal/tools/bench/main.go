@@ -81,6 +81,8 @@ type bench struct {
 	valueSize         int           // value size in bytes
 	manyKeysValueSize int           // value size in bytes for the 'keys' benchmark
 	waiters           int           // number of long polls for the 'waiters' benchmark
+	steadyTime        time.Duration // length of the long run of the 'steady' benchmark
+	steadyRate        int           // its requests a second; 0 means half of the limit
 	rebuildCases      []rebuildCase
 	dir               string
 	binary            string // path of the daemon
@@ -102,6 +104,7 @@ func parts() []part {
 		{"lists", "Lists and exports", (*bench).measureLists},
 		{"expiry", "Keys that expire", (*bench).measureExpiry},
 		{"quotas", "Quotas and eviction", (*bench).measureQuotas},
+		{"steady", "A mixed load at a fixed rate", (*bench).measureSteady},
 		{"waiters", "Clients that wait for changes", (*bench).measureWaiters},
 		{"page", "An open page", (*bench).measurePage},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
@@ -121,9 +124,9 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, quotas, waiters, page, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, quotas, steady, waiters, page, moves, overload, telemetry, tls, baseline, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
-	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, many; small=20000 also sets the number of keys (default all)")
+	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, load-large, many; small=20000 also sets the number of keys (default all)")
 	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster', 'telemetry' and 'repair' benchmarks, in place of -rounds")
@@ -131,6 +134,8 @@ func parseFlags(args []string) (*bench, error) {
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
 	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
 	flags.IntVar(&b.waiters, "waiters", 10_000, "number of long polls for the 'waiters' benchmark")
+	flags.DurationVar(&b.steadyTime, "steady-time", time.Hour, "length of the long run of the 'steady' benchmark; 0 only finds the limit")
+	flags.IntVar(&b.steadyRate, "steady-rate", 0, "requests a second of that run (default: find the limit, and take half)")
 	flags.IntVar(&b.valueSize, "value", 1<<10, "value size in bytes")
 	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys', 'lists' and 'page' benchmarks")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")

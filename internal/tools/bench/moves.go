@@ -19,10 +19,9 @@ import (
 
 // This benchmark measures latency while partitions move, in a large cluster (many keys) and a small one (few keys).
 const (
-	hotKeys            = 200    // keys that receive requests; the small cluster has only these
-	largeClusterKeys   = 10_000 // keys in the large cluster
-	moveTimeout        = 10 * time.Minute
-	moveP99RatioTarget = 2 // highest acceptable ratio of the large cluster's p99 to the small cluster's
+	hotKeys          = 200    // keys that receive requests; the small cluster has only these
+	largeClusterKeys = 10_000 // keys in the large cluster
+	moveTimeout      = 10 * time.Minute
 )
 
 // loadMethods lists the methods of a mixed load, in order. Reads come last, so the copies can be compared afterwards.
@@ -64,8 +63,8 @@ func (b *bench) measureMoves(ctx context.Context) error {
 		movers = append(movers, m)
 	}
 	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. The small cluster has %d keys, and the large one has %d. Each event in the table happens to a fourth node. The load on the large cluster lasts until the event is over. The load on the small one lasts at least as long.\n\n", lightConns, hotKeys, largeClusterKeys)
-	fmt.Println("| event | operation | p99 with nothing to move, ms | p99, ms | ratio | target | time, s |")
-	fmt.Println("| --- | --- | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Println("| event | operation | p99 with nothing to move, ms | p99, ms | ratio | time, s |")
+	fmt.Println("| --- | --- | ---: | ---: | ---: | ---: |")
 	type row struct{ small, large, ratios, took []float64 }
 	rows := map[string]*row{}
 	for range b.rounds {
@@ -92,7 +91,7 @@ func (b *bench) measureMoves(ctx context.Context) error {
 		for method := range strings.FieldsSeq(loadMethods) {
 			name := e.title + " | " + method
 			r := rows[name]
-			fmt.Printf("| %s | %.1f | %.1f | **%.2f** | %d | %.0f |\n", name, median(r.small), median(r.large), median(r.ratios), moveP99RatioTarget, median(r.took))
+			fmt.Printf("| %s | %.1f | %.1f | %.2f | %.0f |\n", name, median(r.small), median(r.large), median(r.ratios), median(r.took))
 		}
 	}
 	return nil

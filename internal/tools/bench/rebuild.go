@@ -15,16 +15,13 @@ import (
 
 // The targets for refilling an empty disk.
 const (
-	refillToWritesTarget = 1   // lowest ratio of the refill's rate to the rate at which clients wrote the keys
-	refillToTarTarget    = 0.4 // lowest ratio of the refill's rate to that of tar, for large values
+	refillToWritesTarget = 1                     // lowest ratio of the refill's rate to the rate at which clients wrote the keys
+	refillToTarTarget    = 0.4                   // lowest ratio of the refill's rate to that of tar, for large values
+	loadedP99Target      = 50 * time.Millisecond // at the lowest of loadedRates
 	fewKeysTarget        = 20 * time.Second
 )
 
-const (
-	largeValueSize = 1 << 20
-	// maxLoadedRefill is how long a refill stays under load. At its lowest pace, it would not end for many minutes.
-	maxLoadedRefill = time.Minute
-)
+const largeValueSize = 1 << 20
 
 // A rebuildCase is one measurement of the part 'rebuild'. Each case has a cluster of its own.
 type rebuildCase struct {
@@ -40,7 +37,8 @@ func rebuildCases() []rebuildCase {
 		{"few", 3000, 0, (*refiller).measureTime},
 		{"small", 200_000, 0, (*refiller).measureRate},
 		{"large", 2000, largeValueSize, (*refiller).measureAgainstTar},
-		{"load", 50_000, 0, (*refiller).measureUnderLoad},
+		{"load", 60_000, 0, (*refiller).measureUnderLoad},
+		{"load-large", 2000, largeValueSize, (*refiller).measureUnderLoad},
 		{"many", 1_000_000, 0, (*refiller).measureRate},
 	}
 }
@@ -92,8 +90,7 @@ func (b *bench) measureRebuild(ctx context.Context) error {
 		fmt.Println(strings.Join(report.verdicts, "\n"))
 	}
 	if len(report.latencies) > 0 {
-		fmt.Printf("\n| %d connections to | operation | usual p99, ms | p99 during the refill, ms | ratio | target | refill under load, keys/s |\n", lightConns)
-		fmt.Println("| --- | --- | ---: | ---: | ---: | ---: | ---: |")
+		fmt.Println("\n| case | requests a second | refill, to that of an idle cluster | target | p99, ms | target | failed |\n| --- | ---: | ---: | ---: | ---: | ---: | ---: |")
 		fmt.Println(strings.Join(report.latencies, "\n"))
 	}
 	return nil
@@ -160,66 +157,56 @@ func (r *refiller) timeTar(ctx context.Context) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// measureUnderLoad compares the clients' p99 during a refill with their p99 just before it. A node sees only its own
-// clients, so a load that spares the new node is measured too.
+// loadedRates are the clients' requests a second, each with the lowest ratio of a refill's rate to that without them.
+var loadedRates = []struct {
+	perSecond int
+	target    float64
+}{{300, 0.6}, {2000, 0.3}}
+
+// measureUnderLoad compares refills beside clients with one on an idle cluster. The clients read and write small values
+// at the two sources, at a fixed rate. Each refill counts from its first key.
 func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) error {
-	for _, target := range []struct {
-		title string
-		hosts int
-	}{{"all nodes", numNodes}, {"the sources", numNodes - 1}} {
-		usual, during := latencies{}, &loadedRefill{latencies: latencies{}}
-		for range r.rounds {
-			if err := r.runMethods(ctx, r.lightLoad(target.hosts), usual); err != nil {
-				return err
-			}
-		}
+	clients := newFixedLoad(r.targetSettings.Port, newNode)
+	defer clients.close()
+	if err := clients.writeEverydayKeys(ctx); err != nil {
+		return err
+	}
+	r.keys += everydayKeys
+	if err := r.awaitIdle(ctx); err != nil {
+		return err
+	}
+	if _, err := r.refill(ctx, r.name+", idle", pause); err != nil {
+		return err
+	}
+	idle := r.copiedFor
+	for i, rate := range loadedRates {
 		if err := r.awaitIdle(ctx); err != nil {
 			return err
 		}
-		_, err := r.refill(ctx, r.name+" on "+target.title, func(ctx context.Context) error { return r.loadDuringRefill(ctx, target.hosts, during) })
-		if err != nil {
-			return err
-		}
-		for method := range strings.FieldsSeq(loadMethods) {
-			if len(during.latencies[method]) == 0 {
-				return fmt.Errorf("the refill was too short to measure %s; use more keys", method)
+		var during tally
+		stop := clients.start(ctx, rate.perSecond, readsAndWrites)
+		_, err := r.refill(ctx, fmt.Sprint(r.name, ", ", rate.perSecond, " a second"), func(ctx context.Context) error {
+			switch c, _ := r.fetchCopies(newNode); {
+			case c.keys == 0:
+				clients.take() // the wait for the first key would make the p99 look better than it is
+			case c.keys == r.keys && during.sent == 0:
+				stop() // under writes, the digests are never equal
+				during = clients.take()
 			}
-			report.latencies = append(report.latencies, fmt.Sprintf("| %s | %s | %.1f | %.1f | **%.2f** | %d | %.0f |",
-				target.title, method, usual.p99(method), during.p99(method), during.p99(method)/usual.p99(method), moveP99RatioTarget,
-				float64(during.keys)/during.took.Seconds()))
-		}
-	}
-	return nil
-}
-
-// A loadedRefill sums up the loads during which the new node gained keys. The other loads, such as those before the
-// first key, would make the p99 look better than it is.
-type loadedRefill struct {
-	latencies
-	keys int // gained by the new node
-	took time.Duration
-}
-
-// loadDuringRefill runs a short load of each method. After maxLoadedRefill, it leaves the cluster idle.
-func (r *refiller) loadDuringRefill(ctx context.Context, hosts int, into *loadedRefill) error {
-	if into.took >= maxLoadedRefill {
-		return pause(ctx)
-	}
-	for method := range strings.FieldsSeq(loadMethods) {
-		began := time.Now()
-		before, _ := r.fetchCopies(newNode) // a node that does not answer yet has no keys, and is not ready
-		l := r.lightLoad(hosts)
-		if l.Method = method; !before.ready {
-			l.Hosts = numNodes - 1
-		}
-		result, err := r.runLoad(ctx, l)
-		if err != nil {
+			return pause(ctx)
+		})
+		if stop(); err != nil {
 			return err
 		}
-		if after, _ := r.fetchCopies(newNode); after.keys > before.keys {
-			into.latencies[method] = append(into.latencies[method], result.All...)
-			into.keys, into.took = into.keys+after.keys-before.keys, into.took+time.Since(began)
+		if during.sent == 0 {
+			during = clients.take()
 		}
+		p99Target := "-"
+		if i == 0 {
+			p99Target = fmt.Sprint(loadedP99Target.Milliseconds())
+		}
+		report.latencies = append(report.latencies, fmt.Sprintf("| %s | %d | **%.2f** | %.1f | **%.0f** | %s | %d |",
+			r.name, rate.perSecond, idle.Seconds()/r.copiedFor.Seconds(), rate.target, millis(during.p99()), p99Target, during.sent-len(during.served)))
 	}
 	return nil
 }

@@ -27,12 +27,13 @@ const (
 type refiller struct {
 	*bench // a copy, with the folder and the value size of this cluster
 	*side
-	keys    int
-	written result // the clients' writes of all keys
+	keys      int
+	copiedFor time.Duration // of the latest refill, from its first key on
+	written   result        // the clients' writes of all keys
 }
 
 // startRefiller starts an idle cluster with the keys of a case. The returned function stops it and removes its files.
-func (b *bench) startRefiller(ctx context.Context, c rebuildCase) (r *refiller, stop func(), err error) {
+func (b *bench) startRefiller(ctx context.Context, c rebuildCase, flags ...string) (r *refiller, stop func(), err error) {
 	own := *b
 	own.valueSize = cmp.Or(c.valueSize, b.valueSize)
 	if own.dir, err = b.makeFolder("rebuild"); err != nil {
@@ -53,7 +54,7 @@ func (b *bench) startRefiller(ctx context.Context, c rebuildCase) (r *refiller, 
 		_ = os.RemoveAll(own.dir) // the end of the run tries again, and reports a failure
 	}
 	r = &refiller{bench: &own, side: s, keys: c.keys}
-	err = r.startServers(ctx, s, "/_ready", r.defaultCommand(ports, collector.url, fmt.Sprint("-partitions=", refillPartitions)))
+	err = r.startServers(ctx, s, "/_ready", r.defaultCommand(ports, collector.url, append(flags, fmt.Sprint("-partitions=", refillPartitions))...))
 	if err == nil {
 		err = r.writeKeys(ctx)
 	}
@@ -113,6 +114,7 @@ func (r *refiller) refill(ctx context.Context, title string, meanwhile func(cont
 		return 0, fmt.Errorf("%w\n%s", err, r.servers[newNode].logTail())
 	}
 	took, keys := time.Since(began), float64(r.keys)
+	r.copiedFor = time.Since(firstKeyAt)
 	bytes, bytesErr := sumMetric(r.servers, repairBytesMetric, "") // a copy counts at the node that repairs it
 	syncs, syncsErr := sumMetric(r.servers[newNode:], "estorajed_journal_syncs_total", `result="ok"`)
 	newPeak, newErr := peakMemory(r.servers[newNode:])

@@ -13,8 +13,7 @@ const (
 	missedShare   = 10 // the node misses writes to one key in this many
 	lightConns    = 8  // connections that keep the servers busy without making requests queue
 	catchUpTarget = 2 * time.Minute
-	// Under load, repair may slow down to 90 keys a second, and it pauses twice a minute. It then barely meets the target.
-	// A miss should show in the table, so the timeout is much longer.
+	// A miss of the target should show in the table, so the timeout is much longer.
 	catchUpTimeout = 5 * time.Minute
 )
 
@@ -33,8 +32,8 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 	}
 	fmt.Printf("The cluster has %d keys. The third node is killed, %d keys are overwritten, and the node is restarted. %d connections send requests throughout. The p99 latency is measured for each period of %v. The table shows the median of these values. "+
 		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", max(b.catchUpKeys, sharedKeys), b.missedWrites(), lightConns, 2*b.duration)
-	fmt.Println("| operation | p99 before, ms | p99 after a restart without missed writes, ms | p99 during repair, ms | p99 during repair, relative to before | target | ratio to a restart without missed writes | time until copies are equal, s | target |")
-	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
+	fmt.Println("| operation | p99 before, ms | p99 after a restart without missed writes, ms | p99 during repair, ms | p99 during repair, relative to before | ratio to a restart without missed writes | time until copies are equal, s | target |")
+	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		if err := b.measureRejoin(ctx, s, method); err != nil {
 			return fmt.Errorf("%s: %w", method, err)
@@ -89,7 +88,7 @@ func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error
 		baselineP99s, restartP99s, repairP99s = append(baselineP99s, millis(baseline.P99)), append(restartP99s, millis(afterRestart.P99)), append(repairP99s, repairP99)
 		ratiosToBaseline, ratiosToRestart = append(ratiosToBaseline, repairP99/millis(baseline.P99)), append(ratiosToRestart, repairP99/millis(afterRestart.P99))
 	}
-	fmt.Printf("| %s | %.1f | %.1f | %.1f | **%.2f** | 2 | **%.2f** | **%.1f** | %.0f |\n", method,
+	fmt.Printf("| %s | %.1f | %.1f | %.1f | %.2f | %.2f | **%.1f** | %.0f |\n", method,
 		median(baselineP99s), median(restartP99s), median(repairP99s), median(ratiosToBaseline), median(ratiosToRestart), median(took), catchUpTarget.Seconds())
 	return nil
 }
