@@ -76,11 +76,11 @@ func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record
 		if _, err := condition.checkWrite(current); err != nil {
 			return err
 		}
-		if lifetime.ByRule && current.MediaType() == lockType { // see exchange.lock
-			return refuse(http.StatusConflict, ReasonBadRequest, "the rules of -expire do not apply to a lock; nothing was changed")
-		}
 		if err := check(current); err != nil {
 			return err
+		}
+		if lifetime.ByRule && current.MediaType() == lockType { // see exchange.lock
+			return refuse(http.StatusConflict, ReasonBadRequest, "the rules of -expire do not apply to a lock; nothing was changed")
 		}
 		err := x.acquireTransfer(current.Value.Length)
 		if err == nil && x.conn.HungUp() {
