@@ -36,14 +36,17 @@ func (l load) runEtcd() (result, error) {
 	}
 	value := strings.Repeat("v", l.ValueSize)
 	return l.runCallers(ctx, func(i int) func(context.Context, string) error {
-		client := clients[i%len(clients)]
-		return func(ctx context.Context, key string) error { return l.sendEtcdRequest(ctx, client, key, value) }
+		client, n := clients[i%len(clients)], i
+		return func(ctx context.Context, key string) error {
+			n++
+			return l.sendEtcdRequest(ctx, client, l.methodOf(n), key, value)
+		}
 	})
 }
 
 // sendEtcdRequest puts or gets one key.
-func (l load) sendEtcdRequest(ctx context.Context, client *clientv3.Client, key, value string) error {
-	if l.Method == "POST" {
+func (l load) sendEtcdRequest(ctx context.Context, client *clientv3.Client, method, key, value string) error {
+	if method == "POST" {
 		_, err := client.Put(ctx, key, value)
 		return err
 	}

@@ -69,8 +69,8 @@ func (b *bench) writeExpiring(ctx context.Context, node string, began time.Time,
 }
 
 func (b *bench) printExpiryRows(ctx context.Context, s *side, began time.Time, failed *atomic.Int64) error {
-	fmt.Println("| time, s | expiries a second | oldest due key, s | keys | tombstones | files | failed writes |\n| ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
-	lastExpired, lastAt := 0.0, began
+	fmt.Println("| time, s | expiries a second | oldest due key, s | keys | tombstones | files | failed writes | processor ms a key |\n| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
+	lastExpired, lastUsed, lastAt := 0.0, 0.0, began
 	for row := 1; row <= expiryRows; row++ {
 		select {
 		case <-ctx.Done():
@@ -90,10 +90,14 @@ func (b *bench) printExpiryRows(ctx context.Context, s *side, began time.Time, f
 			expired, overdue = expired+value("expiry_keys_total"), max(overdue, value("expiry_overdue_seconds"))
 			keys, tombstones = max(keys, value("store_keys")), max(tombstones, value("store_tombstones"))
 		}
+		used, err := s.cpuMillis()
+		if err != nil {
+			return err
+		}
 		now := time.Now()
-		fmt.Printf("| %.0f | %.0f | %.1f | %.0f | **%.0f** | **%d** | %d |\n", now.Sub(began).Seconds(), (expired-lastExpired)/now.Sub(lastAt).Seconds(),
-			overdue, keys, tombstones, countKeyFiles(b.nodeDir(s, 0)), failed.Swap(0))
-		lastExpired, lastAt = expired, now
+		fmt.Printf("| %.0f | %.0f | %.1f | %.0f | **%.0f** | **%d** | %d | %.2f |\n", now.Sub(began).Seconds(), (expired-lastExpired)/now.Sub(lastAt).Seconds(),
+			overdue, keys, tombstones, countKeyFiles(b.nodeDir(s, 0)), failed.Swap(0), (used-lastUsed)/(expired-lastExpired))
+		lastExpired, lastUsed, lastAt = expired, used, now
 	}
 	return nil
 }

@@ -75,19 +75,10 @@ func (b *bench) measureLists(ctx context.Context) error {
 func (r *refiller) printListRow(ctx context.Context) error {
 	c := clientFor(nodeURL(0, r.targetSettings.Port))
 	defer c.CloseIdleConnections()
-	pages := latencies{}
-	for range pagesMeasured {
-		query := url.Values{"limit": {strconv.Itoa(pageKeys)}}
-		if skipped := rand.IntN(r.keys - pageKeys + 1); skipped > 0 {
-			query.Set("after", keyName(skipped-1))
-		}
-		took, err := timeList(ctx, c, query, pageKeys)
-		if err != nil {
-			return err
-		}
-		pages["page"] = append(pages["page"], took)
+	pages, err := timePages(ctx, c, r.keys)
+	if err != nil {
+		return err
 	}
-	p99 := pages.p99("page") // it sorts the latencies
 	if err := resetPeakMemory(r.servers); err != nil {
 		return err
 	}
@@ -103,14 +94,31 @@ func (r *refiller) printListRow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	du, err := r.duCells(ctx, c)
-	fmt.Printf("| %d | **%.1f**, %.1f | %.0f | **%.2f** | %.1f | %d, %d | %s |\n", r.keys, millis(percentile(pages["page"], 0.5)), p99, millis(pageTarget),
+	du, err := r.duCells(ctx, c, r.keys)
+	fmt.Printf("| %d | **%.1f**, %.1f | %.0f | **%.2f** | %.1f | %d, %d | %s |\n", r.keys, millis(pages.P50), millis(pages.P99), millis(pageTarget),
 		whole.Seconds(), streamTarget.Seconds()*float64(r.keys)/1e6, before>>20, during>>20, du)
 	return err
 }
 
+// timePages reads pages that begin at random keys.
+func timePages(ctx context.Context, c client.Client, keys int) (result, error) {
+	var pages []time.Duration
+	for range pagesMeasured {
+		query := url.Values{"limit": {strconv.Itoa(pageKeys)}}
+		if skipped := rand.IntN(max(keys-pageKeys, 0) + 1); skipped > 0 {
+			query.Set("after", keyName(skipped-1))
+		}
+		took, err := timeList(ctx, c, query, min(pageKeys, keys))
+		if err != nil {
+			return result{}, err
+		}
+		pages = append(pages, took)
+	}
+	return summarize(pages, time.Second, 0), nil
+}
+
 // duCells times `estorajed du` beside the JSON list that it sums, which is only read here.
-func (r *refiller) duCells(ctx context.Context, c client.Client) (string, error) {
+func (b *bench) duCells(ctx context.Context, c client.Client, keys int) (string, error) {
 	began := time.Now()
 	resp, err := c.OpenList(ctx, client.ListQuery{}, "application/json")
 	if err != nil {
@@ -122,7 +130,7 @@ func (r *refiller) duCells(ctx context.Context, c client.Client) (string, error)
 	}
 	list := time.Since(began)
 	began = time.Now()
-	p, err := r.spawn(ctx, generatorCore, filepath.Join(r.dir, "du.log"), r.binary, "du", "-url", c.URL())
+	p, err := b.spawn(ctx, generatorCore, filepath.Join(b.dir, "du.log"), b.binary, "du", "-url", c.URL())
 	if err != nil {
 		return "", err
 	}
@@ -137,8 +145,8 @@ func (r *refiller) duCells(ctx context.Context, c client.Client) (string, error)
 				peak = max(peak, now)
 			}
 		case err := <-exited:
-			if err != nil || !strings.Contains(string(p.logTail()), fmt.Sprintf(" %d  ", r.keys)) {
-				return "", fmt.Errorf("du has not counted %d keys (%v):\n%s", r.keys, err, p.logTail())
+			if err != nil || !strings.Contains(string(p.logTail()), fmt.Sprintf(" %d  ", keys)) {
+				return "", fmt.Errorf("du has not counted %d keys (%v):\n%s", keys, err, p.logTail())
 			}
 			return fmt.Sprintf("%.2f | **%.2f** | %d", list.Seconds(), time.Since(began).Seconds(), peak>>20), nil
 		}

@@ -27,7 +27,8 @@ type load struct {
 	SeparateConns bool          // with Etcd: open Conns connections, instead of one per member
 	Plain         bool          // use Go's HTTP client without TLS, instead of raw sockets
 	CA            string        // path of a CA certificate; if set, use Go's HTTP client with TLS
-	Method        string        // GET or POST
+	Method        string        // GET, POST or PUT
+	Mixed         bool          // with GET: every fifth request is a POST
 	Eventual      bool          // GETs are eventually consistent
 	Conns         int           // concurrent connections; with Etcd, concurrent callers
 	Keys          int           // if set, key numbers are drawn at random from [First, First+Keys)
@@ -56,12 +57,20 @@ func (r result) rate() float64 { return float64(r.Requests) / r.Elapsed.Seconds(
 // hostOf returns the index of the server for the i-th connection.
 func (l load) hostOf(i int) int { return (l.FirstHost + i) % max(l.Hosts, 1) }
 
+// methodOf returns the method of the n-th request.
+func (l load) methodOf(n int) string {
+	if l.Mixed && n%5 == 0 {
+		return "POST"
+	}
+	return l.Method
+}
+
 // args returns l as the command line of 'bench load'.
 func (l load) args() []string {
 	return []string{
 		"load", "-port", strconv.Itoa(l.Port), "-hosts", strconv.Itoa(l.Hosts), "-first-host", strconv.Itoa(l.FirstHost), fmt.Sprintf("-etcd=%v", l.Etcd), fmt.Sprintf("-apart=%v", l.SeparateConns),
 		"-method", l.Method, fmt.Sprintf("-eventual=%v", l.Eventual), "-conns", strconv.Itoa(l.Conns), "-keys", strconv.Itoa(l.Keys),
-		"-first", strconv.Itoa(l.First), "-count", strconv.Itoa(l.Count), "-length", l.Duration.String(), "-value", strconv.Itoa(l.ValueSize), fmt.Sprintf("-shed=%v", l.Shed), fmt.Sprintf("-list=%v", l.AllLatencies), fmt.Sprintf("-plain=%v", l.Plain), "-ca=" + l.CA,
+		"-first", strconv.Itoa(l.First), "-count", strconv.Itoa(l.Count), "-length", l.Duration.String(), "-value", strconv.Itoa(l.ValueSize), fmt.Sprintf("-shed=%v", l.Shed), fmt.Sprintf("-list=%v", l.AllLatencies), fmt.Sprintf("-plain=%v", l.Plain), fmt.Sprintf("-mixed=%v", l.Mixed), "-ca=" + l.CA,
 	}
 }
 
@@ -75,6 +84,7 @@ func runGenerator(args []string) error {
 	flags.BoolVar(&l.Etcd, "etcd", false, "")
 	flags.BoolVar(&l.SeparateConns, "apart", false, "")
 	flags.StringVar(&l.Method, "method", "GET", "")
+	flags.BoolVar(&l.Mixed, "mixed", false, "")
 	flags.BoolVar(&l.Eventual, "eventual", false, "")
 	flags.IntVar(&l.Conns, "conns", 1, "")
 	flags.IntVar(&l.Keys, "keys", 1, "")
@@ -118,20 +128,20 @@ func keyName(n int) string { return fmt.Sprintf("k%0*d", keyDigits, n) }
 // that it uses less CPU time than the servers that it measures.
 type generator struct {
 	load
-	request      []byte // template; generator.send fills in the key's digits
-	digitsOffset int    // offset of the key's digits in the template
-	rng          *rand.Rand
-	sent         int
-	shed         int
-	latencies    []time.Duration
-	start        time.Time
-	conns        map[int32]*connection // by file descriptor
-	epollFD      int
+	requests  map[string][]byte // templates by method; generator.send fills in the key's digits
+	rng       *rand.Rand
+	sent      int
+	shed      int
+	latencies []time.Duration
+	start     time.Time
+	conns     map[int32]*connection // by file descriptor
+	epollFD   int
 }
 
 // A connection has at most one request in flight.
 type connection struct {
 	fd       int
+	method   string
 	sentAt   time.Time
 	buf      []byte
 	received int // number of response bytes received so far
@@ -141,7 +151,7 @@ type connection struct {
 func (l load) run() (result, error) {
 	runtime.LockOSThread()
 	g := &generator{load: l, rng: rand.New(rand.NewPCG(1, 2)), latencies: make([]time.Duration, 0, initialLatencyCap), conns: make(map[int32]*connection)}
-	g.buildRequest()
+	g.requests = map[string][]byte{"POST": g.buildRequest("POST"), l.Method: g.buildRequest(l.Method)}
 	if err := g.connect(); err != nil {
 		return result{}, err
 	}
@@ -174,24 +184,19 @@ func processCPUTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// buildRequest builds the request. Only the key changes from one request to the next.
-func (g *generator) buildRequest() {
+// buildRequest builds a request. Only the key changes from one request to the next.
+func (g *generator) buildRequest(method string) []byte {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "%s /k", g.Method)
-	g.digitsOffset = b.Len()
-	fmt.Fprintf(&b, "%0*d", keyDigits, 0)
+	fmt.Fprintf(&b, "%s /%s", method, keyName(0))
 	if g.Eventual {
 		b.WriteString("?consistency=eventual")
 	}
-	b.WriteString(" HTTP/1.1\r\nHost: bench\r\n")
-	if g.Method == "POST" {
-		fmt.Fprintf(&b, "Content-Type: application/octet-stream\r\nContent-Length: %d\r\n", g.ValueSize)
+	b.WriteString(" HTTP/1.1\r\nHost: localhost\r\n")
+	if method == "GET" {
+		return append(b.Bytes(), "\r\n"...)
 	}
-	b.WriteString("\r\n")
-	if g.Method == "POST" {
-		b.Write(bytes.Repeat([]byte{'v'}, g.ValueSize))
-	}
-	g.request = b.Bytes()
+	fmt.Fprintf(&b, "Content-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n", g.ValueSize)
+	return append(b.Bytes(), bytes.Repeat([]byte{'v'}, g.ValueSize)...)
 }
 
 func (g *generator) connect() (err error) {
@@ -269,13 +274,15 @@ func (g *generator) send(c *connection, now time.Time) error {
 	if g.Keys > 0 {
 		n = g.First + g.rng.IntN(g.Keys)
 	}
-	for i := g.digitsOffset + keyDigits - 1; i >= g.digitsOffset; i-- {
-		g.request[i] = byte('0' + n%10)
+	c.method = g.methodOf(g.sent)
+	request, digits := g.requests[c.method], len(c.method)+len(" /k")
+	for i := digits + keyDigits - 1; i >= digits; i-- {
+		request[i] = byte('0' + n%10)
 		n /= 10
 	}
 	g.sent++
 	c.sentAt = now
-	for rest := g.request; len(rest) > 0; { // a signal may interrupt the write of a large value
+	for rest := request; len(rest) > 0; { // a signal may interrupt the write of a large value
 		written, err := unix.Write(c.fd, rest)
 		if err != nil && !errors.Is(err, unix.EINTR) {
 			return err
@@ -296,7 +303,7 @@ func (g *generator) receive(c *connection) error {
 	}
 	c.received += n
 	shed := g.Shed && isOverloadResponse(c.buf[:c.received])
-	method := g.Method
+	method := c.method
 	if shed {
 		method = anyMethod
 	}

@@ -112,6 +112,7 @@ func parts() []part {
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
 		{"tls", "What TLS costs", (*bench).measureTLS},
 		{"baseline", "Writes against another build", (*bench).measureAgainstBaseline},
+		{"nginx", "One node against nginx with WebDAV", (*bench).measureAgainstNginx},
 		{"cluster", "Three nodes against three members of etcd", (*bench).measureCluster},
 	}
 }
@@ -124,9 +125,9 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, quotas, steady, waiters, page, moves, overload, telemetry, tls, baseline, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, quotas, steady, waiters, page, moves, overload, telemetry, tls, baseline, nginx, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
-	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, load-large, many; small=20000 also sets the number of keys (default all)")
+	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, load-large, away, many; small=20000 also sets the number of keys (default all)")
 	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster', 'telemetry' and 'repair' benchmarks, in place of -rounds")

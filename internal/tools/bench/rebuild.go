@@ -39,6 +39,7 @@ func rebuildCases() []rebuildCase {
 		{"large", 2000, largeValueSize, (*refiller).measureAgainstTar},
 		{"load", 60_000, 0, (*refiller).measureUnderLoad},
 		{"load-large", 2000, largeValueSize, (*refiller).measureUnderLoad},
+		{"away", 60_000, 0, (*refiller).measureReturn},
 		{"many", 1_000_000, 0, (*refiller).measureRate},
 	}
 }
@@ -187,7 +188,7 @@ func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) 
 		stop := clients.start(ctx, rate.perSecond, readsAndWrites)
 		_, err := r.refill(ctx, fmt.Sprint(r.name, ", ", rate.perSecond, " a second"), func(ctx context.Context) error {
 			switch c, _ := r.fetchCopies(newNode); {
-			case c.keys == 0:
+			case c.keys <= r.keptKeys():
 				clients.take() // the wait for the first key would make the p99 look better than it is
 			case c.keys == r.keys && during.sent == 0:
 				stop() // under writes, the digests are never equal
@@ -209,6 +210,15 @@ func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) 
 			r.name, rate.perSecond, idle.Seconds()/r.copiedFor.Seconds(), rate.target, millis(during.p99()), p99Target, during.sent-len(during.served)))
 	}
 	return nil
+}
+
+// missedWrites is what a node misses in ten minutes at the lowest of loadedRates.
+const missedWrites = 600 * 300 / 5
+
+// measureReturn is like measureUnderLoad, but the node keeps its disk, and has missed new keys.
+func (r *refiller) measureReturn(ctx context.Context, report *rebuildReport) error {
+	r.missed = missedWrites
+	return r.measureUnderLoad(ctx, report)
 }
 
 // lightLoad returns a short load on the first hosts nodes. It writes only keys that exist already.

@@ -28,6 +28,7 @@ type refiller struct {
 	*bench // a copy, with the folder and the value size of this cluster
 	*side
 	keys      int
+	missed    int           // if not 0, the node keeps its disk, and misses this many new keys
 	copiedFor time.Duration // of the latest refill, from its first key on
 	written   result        // the clients' writes of all keys
 }
@@ -102,7 +103,7 @@ func (r *refiller) refill(ctx context.Context, title string, meanwhile func(cont
 	if err != nil {
 		return 0, err
 	}
-	if err := errors.Join(r.loseDisk(), resetPeakMemory(sources)); err != nil {
+	if err := errors.Join(r.takeAway(ctx), resetPeakMemory(sources)); err != nil {
 		return 0, err
 	}
 	began := time.Now()
@@ -113,7 +114,7 @@ func (r *refiller) refill(ctx context.Context, title string, meanwhile func(cont
 	if err != nil {
 		return 0, fmt.Errorf("%w\n%s", err, r.servers[newNode].logTail())
 	}
-	took, keys := time.Since(began), float64(r.keys)
+	took, keys := time.Since(began), float64(r.keys-r.keptKeys())
 	r.copiedFor = time.Since(firstKeyAt)
 	bytes, bytesErr := sumMetric(r.servers, repairBytesMetric, "") // a copy counts at the node that repairs it
 	syncs, syncsErr := sumMetric(r.servers[newNode:], "estorajed_journal_syncs_total", `result="ok"`)
@@ -128,6 +129,26 @@ func (r *refiller) refill(ctx context.Context, title string, meanwhile func(cont
 }
 
 const repairBytesMetric = "estorajed_repair_value_bytes_total"
+
+// takeAway kills the third node, and makes it lack keys.
+func (r *refiller) takeAway(ctx context.Context) error {
+	if r.missed == 0 {
+		return r.loseDisk()
+	}
+	r.servers[newNode].stop()
+	l := r.withTarget(load{Method: http.MethodPost, Conns: manyKeysConns, First: r.keys, Count: r.missed, ValueSize: r.valueSize})
+	l.Hosts, r.keys = newNode, r.keys+r.missed
+	_, err := r.runLoad(ctx, l)
+	return err
+}
+
+// keptKeys returns how many keys the third node has when it starts again.
+func (r *refiller) keptKeys() int {
+	if r.missed == 0 {
+		return 0
+	}
+	return r.keys - r.missed
+}
 
 // loseDisk kills the third node and takes its directory away. The files are deleted later. Deleting them now would
 // take a time that depends on their number, and would slow down the creation of files on some file systems.
@@ -155,7 +176,7 @@ func (r *refiller) awaitRefilled(ctx context.Context, meanwhile func(context.Con
 		} else if time.Since(answeredAt) > readyTimeout {
 			return firstKeyAt, fmt.Errorf("the new node does not serve: %w", err)
 		}
-		if c.keys > 0 && firstKeyAt.IsZero() {
+		if c.keys > r.keptKeys() && firstKeyAt.IsZero() {
 			firstKeyAt = time.Now()
 		}
 		if c.keys == r.keys && r.checkConverged() == nil {

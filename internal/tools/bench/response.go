@@ -38,7 +38,7 @@ func responseComplete(buf []byte, method string, valueSize int) (bool, error) {
 		return false, fmt.Errorf("%s: %.500q", method, buf)
 	}
 	length, ok := contentLength(buf[:headerEnd+2])
-	if !ok {
+	if !ok && !bytes.HasPrefix(buf[statusOffset:], []byte("204")) {
 		return false, fmt.Errorf("%s: no Content-Length in %q", method, buf[:headerEnd])
 	}
 	if method == "GET" && length != valueSize {

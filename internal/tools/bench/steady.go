@@ -22,8 +22,8 @@ const (
 	overloadTarget   = 0.8 // of the peak
 )
 
-// everydayMix has 58 reads in a hundred requests, 10 new keys that expire, 5 that are written and 5 that are deleted,
-// 10 reads and 8 writes of a cache that evicts, 2 lists and 2 waiters.
+// everydayMix has 58 plain reads in a hundred requests, 2 lists and 2 waiters. It writes 10 keys that expire, and 5 that
+// it later deletes. A cache that evicts gets 10 reads and 8 writes.
 func everydayMix(n int64) client.Request {
 	switch slot := n % 100; {
 	case slot%10 == 0:

@@ -186,6 +186,7 @@ func (v *versus) prepare(ctx context.Context, s *side, w workload) error {
 			return err
 		}
 	}
+	w.mixed = false
 	_, err := v.runWorkload(ctx, s, w, v.duration/8)
 	return err
 }
@@ -197,7 +198,7 @@ const cycleFactor = 5
 // runToCompletion measures a workload. After writes, it waits until the servers are idle. Deferred work counts as time
 // of the load, because a short load would otherwise end before the daemon has written any key file.
 func (v *versus) runToCompletion(ctx context.Context, s *side, w workload) (result, error) {
-	if w.method == http.MethodGet {
+	if w.method == http.MethodGet && !w.mixed {
 		return v.runWorkload(ctx, s, w, v.duration/2)
 	}
 	duration := v.duration

@@ -12,6 +12,7 @@ type workload struct {
 	valueSize int
 	keys      int  // number of keys that the requests are spread over; 0 means a new key for each request
 	firstKey  int  // number of the first of those keys
+	mixed     bool // every fifth request is a write
 	usual     bool // the row belongs to the first table, which includes the bare server
 }
 
@@ -19,6 +20,7 @@ const (
 	largeKeys    = 32 // keys of each large size; few, because etcd keeps every version
 	largeCallers = 8
 	hotCallers   = 32
+	mixedKeys    = 60_000 // more than a node's cache of values holds
 	// keysPerRange is the distance between ranges of key numbers. No load writes that many keys.
 	keysPerRange = 1_000_000
 	keyRanges    = 999 // ranges for new keys that fit into keyDigits
@@ -48,6 +50,7 @@ func (b *bench) workloads() (list []workload) {
 	for _, op := range []operation{get, post} {
 		add(op, "", workload{callers: 1, valueSize: b.valueSize, keys: sharedKeys})
 	}
+	add(operation{"1 POST to 4 GET", http.MethodGet, false, get.etcdRoundTrips}, "", workload{callers: hotCallers, valueSize: b.valueSize, keys: mixedKeys, firstKey: keysPerRange - mixedKeys, mixed: true})
 	add(post, ", one hot key", workload{callers: hotCallers, valueSize: b.valueSize, keys: 1})
 	for _, callers := range crowds {
 		add(post, ", new keys", workload{callers: callers, valueSize: b.valueSize})
@@ -68,7 +71,7 @@ func (w workload) String() string { return fmt.Sprintf("%s (callers: %d)", w.tit
 // load returns the workload as a load without a target or a duration.
 func (w workload) load() load {
 	return load{
-		Method: w.method, Eventual: w.eventual, Conns: w.callers, Keys: w.keys, First: w.firstKey, ValueSize: w.valueSize,
+		Method: w.method, Mixed: w.mixed, Eventual: w.eventual, Conns: w.callers, Keys: w.keys, First: w.firstKey, ValueSize: w.valueSize,
 		Shed: w.keys == 1, // a node may refuse writes that queue for one key; they do not count as served
 	}
 }
@@ -76,5 +79,5 @@ func (w workload) load() load {
 // defersWork reports whether a daemon under this workload puts off a large part of its work: the writing of key files.
 // A hot key has only one file, large values are written at once, and one caller leaves the daemon time.
 func (w workload) defersWork() bool {
-	return w.method == http.MethodPost && w.callers > 1 && (w.keys == 0 || w.keys == sharedKeys)
+	return w.mixed || w.method == http.MethodPost && w.callers > 1 && (w.keys == 0 || w.keys == sharedKeys)
 }
