@@ -33,7 +33,7 @@ const (
 // the window back.
 type spread struct {
 	id       register.Stamp
-	window   [windowChunks]*[chunkSize]byte // each chunk is allocated when it is first needed
+	window   [windowChunks]*[chunkSize]byte // each chunk is taken from chunks when it is first needed
 	progress chan struct{}                  // signals that a replica has read a chunk or is done; capacity 1
 
 	mu      sync.Mutex        // guards the fields below, window's filled chunks and each bodyReader's fields
@@ -44,6 +44,8 @@ type spread struct {
 	readers []*bodyReader     // one for each replica
 	votes   ring.Votes        // which replicas have staged the value, and which have failed
 }
+
+var chunks = sync.Pool{New: func() any { return new([chunkSize]byte) }}
 
 // spread stages the body at all live replicas while the body is read. It returns when a majority has staged the whole
 // body.
@@ -71,6 +73,11 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 	}
 	cancel() // abort staging at the replicas that have not finished
 	s.detachAll(err)
+	for _, chunk := range s.window { // a detached reader no longer looks at the window
+		if chunk != nil {
+			chunks.Put(chunk)
+		}
+	}
 	if err == nil {
 		return value, nil
 	}
@@ -91,7 +98,7 @@ func (s *spread) pump(ctx context.Context, body io.Reader, size int64) (register
 		}
 		slot := s.written % windowChunks // only this goroutine writes s.written
 		if s.window[slot] == nil {
-			s.window[slot] = new([chunkSize]byte)
+			s.window[slot] = chunks.Get().(*[chunkSize]byte)
 		}
 		var n int
 		var err error

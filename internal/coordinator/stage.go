@@ -25,8 +25,7 @@ const maxStageUseTime = majorityStallTimeout + stragglerGrace + 3*DefaultTimeout
 const _ = uint64(register.StageTTL - 2*maxStageUseTime)
 
 // stage reads the body before the write takes the key's lock, so that a slow upload delays no other write. A value that
-// fits into its record is returned inline. A longer value is on stable storage at a majority of the replicas when stage
-// returns.
+// fits into its record is returned inline. A longer value is staged at a majority of the replicas when stage returns.
 func (c *Coordinator) stage(ctx context.Context, k key.Key, set ring.Set, body io.Reader, size int64) (register.Value, error) {
 	if body == nil {
 		return register.Value{}, nil

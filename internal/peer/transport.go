@@ -10,10 +10,17 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/experimental"
 	"google.golang.org/grpc/mem"
 
 	"github.com/estorajed/estorajed/internal/socket"
 )
+
+// gRPC clears a pooled buffer to its end before each use, and its own pool has no size between 32 KiB and 1 MiB. Each
+// piece of a value would clear 1 MiB twice. The codec uses only the default pool, which must be set before any use.
+func init() {
+	experimental.SetDefaultBufferPool(mem.NewTieredBufferPool(256, 4<<10, 16<<10, 32<<10, pieceBytes+4<<10, 256<<10, 1<<20))
+}
 
 // noCredentials turns gRPC's own TLS off. If nodes use TLS, Config.Dial and Serve's listener provide it.
 func noCredentials() credentials.TransportCredentials { return insecure.NewCredentials() }

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A cacheEntry is a cached record with its value inline.
+// A cacheEntry is a cached record. In Store.cache it has its value inline, and in Store.heads it lacks it.
 type cacheEntry struct {
 	rec register.Record
 	gen uint32 // the partition's generation when rec was cached; reads ignore the entry once the partition is discarded
@@ -47,12 +47,14 @@ func (s *Store) cachedHead(v *view) (register.Record, bool) {
 	if v.head != nil {
 		return *v.head, true
 	}
-	if s.cache != nil {
-		if c, ok := s.cache.GetEntryQuietly(v.key); ok && c.Value.gen == v.gen {
-			return c.Value.rec, true
-		}
+	if s.cache == nil {
+		return register.Record{}, false
 	}
-	return register.Record{}, false
+	if c, ok := s.cache.GetEntryQuietly(v.key); ok && c.Value.gen == v.gen {
+		return c.Value.rec, true
+	}
+	c, ok := s.heads.GetIfPresent(v.key)
+	return c.rec, ok && c.gen == v.gen
 }
 
 // cachedValue returns the key's record if both the record and its value are in memory.
@@ -82,6 +84,9 @@ func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) (raced 
 	}
 	if cacheable {
 		st.lastHead = &headEntry{v.key, *rec}
+	}
+	if cacheable && s.heads != nil && rec.Present() {
+		s.heads.Set(v.key, cacheEntry{*rec, v.gen})
 	}
 	return false
 }
@@ -126,6 +131,9 @@ func (s *Store) Peek(k key.Key, withValue bool) (ballot register.Stamp, noDisk b
 	if s.cache != nil {
 		if c, ok := s.cache.GetEntryQuietly(k); ok && c.Value.gen == v.gen {
 			return c.Value.rec.Ballot, true
+		}
+		if c, ok := s.heads.GetEntryQuietly(k); ok && c.Value.gen == v.gen {
+			return c.Value.rec.Ballot, !withValue
 		}
 	}
 	if v.head != nil {

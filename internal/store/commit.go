@@ -168,6 +168,7 @@ func (s *Store) invalidate(it *item) {
 		// a key can then share one cache update.
 		if s.cache != nil {
 			s.cache.Invalidate(it.Key)
+			s.heads.Invalidate(it.Key)
 		}
 	case journal.Discard, journal.ClearSuspect:
 		for i := range s.stripes {
@@ -178,6 +179,7 @@ func (s *Store) invalidate(it *item) {
 		// reads ignore cached records of older generations.
 		if s.cache != nil && it.Kind == journal.ClearSuspect {
 			s.cache.InvalidateAll()
+			s.heads.InvalidateAll()
 		}
 	}
 }

@@ -34,7 +34,7 @@ type Config struct {
 	SegmentBytes   int64
 	SegmentEntries int64         // a checkpoint also begins when a segment holds this many entries
 	BatchBytes     int64         // size limit of a journal batch; the last entry may exceed it
-	CacheBytes     int64         // size of the cache of small values; negative disables it
+	CacheBytes     int64         // size of the cache of small values, and twice that of versions; negative disables both
 	FileWriters    int           // number of goroutines that write key files
 	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 

@@ -19,7 +19,7 @@ func (s *Store) installInline(job fileJob, target string) error {
 	defer s.blocks.Put(buf)
 	b := append(buf[:0], value...)
 	b = keyfile.AppendTrailer(b, job.key, rec, keyfile.Checksums(value))
-	if job.item.Prior.Kind == register.None && s.createInPlace(target, b) {
+	if job.item.Prior.Kind != rec.Kind && s.createInPlace(target, b) {
 		return nil
 	}
 	if done, err := s.overwrite(target, b); done {
@@ -28,9 +28,9 @@ func (s *Store) installInline(job fileJob, target string) error {
 	return s.replaceKeyFile(target, b)
 }
 
-// createInPlace creates the file of a new key under its final name, which saves a rename. It is safe for the same
-// reasons as overwrite, and also refuses a name that is only a hash. It returns false if the caller must write the file
-// in another way. With Config.SyncEach it always returns false, because a failed sync must not lead to a second try.
+// createInPlace creates the file of a new key or tombstone under its final name, which saves a rename. It is safe for
+// the same reasons as overwrite, and also refuses a name that is only a hash. It returns false if the caller must write
+// the file in another way. With Config.SyncEach it always does, because a failed sync must not lead to a second try.
 func (s *Store) createInPlace(target string, b []byte) (created bool) {
 	if s.cfg.SyncEach || !namesKey(target) {
 		return false

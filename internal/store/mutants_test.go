@@ -39,6 +39,7 @@ var mutants = []mutant{
 	{name: "overwritten file not truncated", file: "keyfile_inline.go", old: "err == nil && size > int64(len(b)) {", new: "err != nil {", caughtBy: "TestSmallRecordOverwritesExistingFile"},
 	{name: "read caches a stale record", file: "cache.go", old: "if s.stripe(v.hash).seq == v.seq {", new: "if true {", caughtBy: "TestStaleRecordIsNotCached"},
 	{name: "stale result of Head kept in memory", file: "cache.go", old: "	if st.seq != v.seq {", new: "	if false {", caughtBy: "TestStaleRecordIsNotCached"},
+	{name: "write leaves the key's old version in the cache", file: "commit.go", old: "			s.heads.Invalidate(it.Key)", new: "			_ = 0", caughtBy: "TestVersionIsReadFromItsFileOnlyOnce"},
 	{name: "write leaves the key's old value in the cache", file: "commit.go", old: "			s.cache.Invalidate(it.Key)", new: "			_ = 0", caughtBy: "TestLargeValueEvictsCachedSmallOne"},
 	{name: "failed sync retried", file: "commit.go", old: "err = f.Sync()\n", new: "if err = f.Sync(); err != nil {\n			err = f.Sync()\n		}\n", caughtBy: "TestFailedSyncStopsAllLaterWrites"},
 	{name: "queued writes get no answer after the store fails", file: "run.go", old: "	s.failQueued(err)\n", new: "", caughtBy: "TestFailureAnswersAllQueuedWrites"},

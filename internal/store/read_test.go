@@ -187,6 +187,7 @@ func TestStaleRecordIsNotCached(t *testing.T) {
 		s.mustPut("k", b, []byte("old"))
 		waitFor(t, "the old value is written to its file", writtenBack)
 		s.cache.InvalidateAll()
+		s.heads.InvalidateAll()
 		s.mu.Lock()
 		clear(s.stripes[:])
 		s.mu.Unlock()
@@ -215,6 +216,26 @@ func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
 	}
 	if rec, _, err := s.get("k"); err != nil || rec.Kind != register.Tombstone {
 		t.Errorf("after the delete: got kind %v, error %v; want a tombstone", rec.Kind, err)
+	}
+}
+
+func TestVersionIsReadFromItsFileOnlyOnce(t *testing.T) {
+	fs := &hookedFS{FS: newSimDisk(t)}
+	s := startStore(t, Config{FS: fs})
+	for ballot := uint64(1); ballot <= 2; ballot++ {
+		s.mustPut("k", ballot, pattern(200_000)) // too large for the cache of values
+		waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+		for _, cached := range []bool{false, true} {
+			s.mu.Lock()
+			clear(s.stripes[:])
+			s.mu.Unlock()
+			opened := false
+			fs.once("open", "/k-k", func() { opened = true })
+			if rec, err := s.Head(t.Context(), "k"); err != nil || rec.Ballot.Time != register.Time(ballot) || opened == cached {
+				t.Errorf("Head returned ballot %v, %v, and opened the file: %v; want %d and %v", rec.Ballot, err, opened, ballot, !cached)
+			}
+			fs.hook.Store(nil)
+		}
 	}
 }
 

@@ -28,7 +28,7 @@ type stagedValue struct {
 }
 
 // Stage reads a value's bytes from body before any record refers to them. Values of up to register.InlineMax bytes are
-// returned inline. Longer ones are written to the disk under id and synced. The size argument is only a hint: the
+// returned inline. Longer ones are written to the disk under id. The size argument is only a hint: the
 // expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, or an error from reading body. After
 // an error, no file is left behind.
 func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
@@ -84,6 +84,10 @@ func fillFromBody(r io.Reader, b []byte) (n int, last bool, err error) {
 	return n, last, err
 }
 
+// syncEarlyBytes is the length above which a value is synced while it is staged. seal syncs every value, but it runs
+// within the time limit of a write.
+const syncEarlyBytes = 1 << 20
+
 // stageFile writes a value's bytes into a file of the staging folder.
 func (s *Store) stageFile(ctx context.Context, id register.Stamp, body io.Reader) (register.Value, error) {
 	name := uploadPath(id)
@@ -92,7 +96,7 @@ func (s *Store) stageFile(ctx context.Context, id register.Stamp, body io.Reader
 		return register.Value{}, diskError("stage a value", err)
 	}
 	v, err := s.writeBlocks(ctx, f, body)
-	if err == nil {
+	if err == nil && v.length > syncEarlyBytes {
 		err = s.syncFile(f, name)
 	}
 	if err != nil {

@@ -96,7 +96,8 @@ type Store struct {
 	// The cache never holds outdated records. Writers update it under the write lock of mu. Readers add a record under
 	// the read lock, and only if the sequence number of the key's stripe is unchanged.
 	cache            *otter.Cache[key.Key, cacheEntry]
-	recent           recentWrites // key files written since the last sync of the whole file system
+	heads            *otter.Cache[key.Key, cacheEntry] // for the reads that need only a version; the same rules apply
+	recent           recentWrites                      // key files written since the last sync of the whole file system
 	staged           map[register.Stamp]*stagedValue
 	segmentFiles     map[uint64]vfs.File     // the open segment files that this process created, by segment ID
 	damagedFiles     map[string]*damagedFile // damage that reads found and that is not journalled yet, by path
@@ -124,7 +125,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	s.resultChans.New = func() any { return make(chan error, 1) }
 	s.m = newMachine(s.limits(), snapshot{})
-	s.cache = newCache(cfg.CacheBytes, &s.evictions)
+	s.cache, s.heads = newCache(cfg.CacheBytes, &s.evictions), newCache(cfg.CacheBytes>>1, new(atomic.Int64))
 	s.dirty.enabled = cfg.SyncEach
 	start := time.Now()
 	stats, err := s.load()

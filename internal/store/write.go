@@ -336,7 +336,9 @@ func (s *Store) unlink(job fileJob) error {
 		}
 		s.dirty.add(parent(name))
 	}
-	s.removeIfEmpty(job.folder + "/" + deletedDir)
+	if s.Tally(it.Part).Tombstones <= 0 { // to try costs as much as the purge itself
+		s.removeIfEmpty(job.folder + "/" + deletedDir)
+	}
 	return nil
 }
 
