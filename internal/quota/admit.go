@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
@@ -147,11 +148,12 @@ func (u *Upload) try(cost int64) *ExceededError {
 func (u *Upload) await(cost int64) *ExceededError {
 	a, began := u.account, time.Now()
 	a.mu.Lock()
-	a.waiting, a.wanted = a.waiting+1, max(a.wanted, cost)
+	a.waiting, a.wanted, a.queued = a.waiting+1, max(a.wanted, cost), a.queued+cost
 	a.mu.Unlock()
 	defer func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
+		a.queued -= cost
 		if a.waiting--; a.waiting == 0 {
 			a.wanted = 0
 		}
@@ -163,6 +165,7 @@ func (u *Upload) await(cost int64) *ExceededError {
 			a.last.beganAt.Before(began) && time.Since(began)+(1+busyRest)*a.last.took < recountWait
 		poll := roomPoll * time.Duration(1+a.waiting/roomPollers)
 		a.mu.Unlock()
+		poll = poll/2 + rand.N(poll) // or the same writes would always come last
 		if refusal := u.try(cost); refusal == nil || !mayGetRoom || !pause(u.ctx, poll, nil) {
 			return refusal
 		}

@@ -21,14 +21,14 @@ const (
 	// A read renews an entry once newer ones fill this share. So an entry stays if it is read while the rest is written.
 	// A smaller share comes closer to an exact LRU, but rewrites more values.
 	renewBehind = 0.33
-	// Writes under way get room up to this share. Beyond it they wait for each other, and leave the cache its entries.
-	reservedMax = 0.2
+	// Writes that wait or are under way get room up to this share. Beyond it they wait for each other, and leave the cache its entries.
+	reservedMax = 0.3
 )
 
 const (
 	victimsMax       = 1 << 16 // entries that one count keeps for eviction
 	sampleMax        = 1 << 12 // entries from which it estimates the order of the others
-	evictConcurrency = 32
+	evictConcurrency = 128
 )
 
 // An entry is a value with a deadline.
@@ -120,10 +120,11 @@ func (a *account) isUrgent() bool {
 	return a.mustEvict() && !a.stuck && a.excess() > 0
 }
 
-// excess returns how many bytes an eviction should free. The caller holds a.mu.
+// excess returns how many bytes an eviction should free. It makes room for all writes that wait: a count takes so long
+// on a busy node that they would otherwise pile up. The caller holds a.mu.
 func (a *account) excess() int64 {
 	limit := float64(a.quota.Bytes)
-	return a.used() - int64(min(evictDown*limit, limit-float64(a.wanted)-min(float64(a.reserved), reservedMax*limit)))
+	return a.used() - int64(min(evictDown*limit, limit-float64(a.wanted)-min(float64(a.reserved+max(a.queued-a.wanted, 0)), reservedMax*limit)))
 }
 
 // evict deletes victims in their order, until there is room. Nodes that do so at once choose the same victims.

@@ -69,6 +69,7 @@ type account struct {
 	reserved int64   // bytes of the writes under way at this node
 	waiting  int     // writes that wait for room
 	wanted   int64   // the most bytes that one of them needs
+	queued   int64   // the bytes that they need together
 	stuck    bool    // the latest eviction could not make enough room
 
 	evictions, evictedBytes uint64

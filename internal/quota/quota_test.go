@@ -206,6 +206,25 @@ func TestManyWritesThatWaitForRoomPollNoMoreThanAFew(t *testing.T) {
 	})
 }
 
+func TestEvictionKeepsUpOnABusyCluster(t *testing.T) {
+	runRig(t, "c/=30d", "c/=4000KiB,evict", true, func(r *rig) {
+		r.beforeDelete = func(key.Key) { pause(r.t.Context(), 500*time.Millisecond, nil) }
+		var wg sync.WaitGroup
+		var refused atomic.Int64
+		for i := range 6000 { // 150 a second, so the cache turns over in seven
+			pause(r.t.Context(), time.Second/150, nil)
+			wg.Go(func() {
+				if r.put(fmt.Sprint("c/", i), small) != nil {
+					refused.Add(1)
+				}
+			})
+		}
+		if wg.Wait(); refused.Load() > 0 {
+			t.Errorf("%d writes were refused", refused.Load())
+		}
+	})
+}
+
 func TestNoActionOfBazelOutlivesItsFile(t *testing.T) {
 	runRig(t, "b/ac/=14d b/cas/=30d,renew", "b/=400KiB,evict", true, func(r *rig) {
 		for i := range 300 {
