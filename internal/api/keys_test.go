@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
 )
 
 // The Allow headers of keys and of most endpoints.
@@ -267,6 +268,17 @@ func TestOptionsListsAllowedMethods(t *testing.T) {
 	for target, status := range map[string]int{"/": 503, "*": 503, "/k": 200} {
 		if r := sendRaw(t, addr, "OPTIONS", "OPTIONS "+target+" HTTP/1.0\r\n\r\n"); r.StatusCode != status {
 			t.Errorf("OPTIONS %s on a draining node = %d, want %d", target, r.StatusCode, status)
+		}
+	}
+}
+
+func TestWritesAndDeletesWaitForPurgesButDeletesNeedNoRoom(t *testing.T) {
+	for cause, want := range map[error][2]int{register.ErrPurgesBehind: {429, 429}, register.ErrFull: {507, 204}} {
+		c := testConfig(&memKeys{}, nil)
+		c.Writable = func(int64) error { return cause }
+		s := newTestServer(t, c)
+		if got := [2]int{callHandler(s, "PUT", "/k", nil, nil).Code, callHandler(s, "DELETE", "/k", nil, nil).Code}; got != want {
+			t.Errorf("%v: PUT and DELETE get %v, want %v", cause, got, want)
 		}
 	}
 }

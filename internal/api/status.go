@@ -110,6 +110,11 @@ func responseFor(err error) errorResponse {
 			status: http.StatusServiceUnavailable, retryAfter: retryLater, reason: ReasonNotReady,
 			text: strings.TrimSuffix(err.Error(), "; nothing was written") + "; nothing was written; try another node",
 		}
+	case errors.Is(err, register.ErrPurgesBehind):
+		return errorResponse{
+			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
+			text: "keys are deleted, or expire, faster than this node can purge their tombstones; nothing was begun; try again in 1s",
+		}
 	case errors.Is(err, register.ErrOverload):
 		return errorResponse{
 			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,

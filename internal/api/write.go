@@ -200,6 +200,9 @@ func (x *exchange) delete() error {
 			return x.unlockAs(body)
 		}
 	}
+	if writable := x.server.config.Writable; writable != nil && errors.Is(writable(0), register.ErrPurgesBehind) {
+		return register.ErrPurgesBehind // or one client's deletes would keep all writers out
+	}
 	if !condition.appliesToWrites() { // a condition is about one key
 		if err := x.checkNotAFolder(); err != nil {
 			return err

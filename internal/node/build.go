@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -100,8 +101,9 @@ func (n *Node) build(view *cluster.View) (err error) {
 	if err := n.config.Directory.MarkInitialized(); err != nil {
 		return err
 	}
+	copiedTombstones := new(atomic.Int64)
 	p.replica = replica.New(replica.Config{
-		Node: n.identity.Node, Store: notifyingStore{o.Store(p.store), n.expirer, p.feed}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
+		Node: n.identity.Node, Store: notifyingStore{o.Store(p.store), n.expirer, p.feed, copiedTombstones}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
@@ -113,7 +115,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	p.repair = repair.New(repair.Config{
 		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerFor, Coordinator: p.coord, Clock: p.replica,
 		Table: n.table, Hash: n.hash, Slow: p.coord.Slow, Events: o.RepairEvents(), Rate: n.repairRate.Load,
-		Tombstones: func() int64 { return p.store.Status().Tombstones },
+		Tombstones: func() int64 { return p.store.Status().Tombstones - copiedTombstones.Load() }, // a backlog is no overload
 		Records: func(part int) int64 {
 			tally := p.store.Tally(part)
 			return tally.Keys + tally.Tombstones

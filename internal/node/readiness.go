@@ -66,7 +66,7 @@ func (n *Node) writable(size int64) error {
 		return err
 	}
 	if parts.repair.PurgesBehind() {
-		return register.ErrOverload
+		return register.ErrPurgesBehind
 	}
 	disk := n.disk
 	if size <= register.InlineMax {

@@ -2,7 +2,10 @@ package node
 
 import (
 	"context"
+	"sync/atomic"
+	"time"
 
+	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -76,6 +79,8 @@ type notifyingStore struct {
 	replica.Store
 	expirer *expiry.Expirer
 	feed    *watch.Feed
+	// copiedTombstones counts those that are too old to come from a delete under way. Repair or a move has brought them.
+	copiedTombstones *atomic.Int64
 }
 
 func (s notifyingStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
@@ -83,6 +88,9 @@ func (s notifyingStore) Put(ctx context.Context, k key.Key, epoch uint64, rec re
 	if err == nil {
 		s.expirer.Stored(k, &rec)
 		s.feed.Add(k, &rec)
+		if rec.Kind == register.Tombstone && time.Since(rec.Version.Time.Wall()) > coordinator.DefaultTimeout {
+			s.copiedTombstones.Add(1)
+		}
 	}
 	return err
 }

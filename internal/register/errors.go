@@ -98,3 +98,6 @@ type NotWrittenError struct {
 func (e *NotWrittenError) Error() string { return e.Cause.Error() + "; nothing was written" }
 
 func (e *NotWrittenError) Unwrap() error { return e.Cause }
+
+// ErrPurgesBehind is the ErrOverload of a node whose tombstones come faster than they are purged.
+var ErrPurgesBehind = fmt.Errorf("%w: keys are deleted faster than their tombstones can be purged", ErrOverload)

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	purgePassMax      = 1 << 15          // tombstones of one partition in one pass
 	// A purge takes twice the round trips of a delete. On a saturated node it keeps up only if many run at once.
 	purgeConcurrency = 128
+	// After so many failures in a row, a partition waits for its next turn. A replica is probably still catching up.
+	purgeFailuresMax = 32
 )
 
 // A purgePass visits the partitions whose turn has come. It takes a moment, unless purges are behind.
@@ -50,12 +53,19 @@ func (r *Repairer) purgeLoop(ctx context.Context) {
 				continue
 			}
 			visited[part] = interval
-			for _, k := range r.oldTombstones(ctx, part) {
+			keys, failures := r.oldTombstones(ctx, part), new(atomic.Int32)
+			rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] }) // so that keys that always fail hold up no others
+			for _, k := range keys {
+				if failures.Load() >= purgeFailuresMax {
+					break
+				}
 				g.Go(func() error {
 					if r.proveAndPurge(ctx, k, set) {
 						pass.proven.Add(1)
+						failures.Store(0)
 					} else {
 						pass.failed.Add(1)
+						failures.Add(1)
 					}
 					return nil
 				})
@@ -98,7 +108,7 @@ func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key)
 }
 
 // proveAndPurge asks every replica for its copy of k. If all hold the same tombstone, it tells each replica that the
-// tombstone may be purged.
+// tombstone may be purged. It reports whether all have heard that.
 func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) (proven bool) {
 	began, err := r.config.Clock.Stamp(ctx, 0)
 	if err != nil {
@@ -125,7 +135,7 @@ func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) (
 	if r.config.Events.Purging != nil && ctx.Err() == nil {
 		r.config.Events.Purging(ctx, k, sendErr)
 	}
-	return true
+	return sendErr == nil
 }
 
 // sendPurge sends a purge message to one replica. It returns nil even if the replica refuses, because the message was

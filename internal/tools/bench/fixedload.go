@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -119,7 +120,7 @@ func (l *fixedLoad) send(ctx context.Context, m mix, due time.Time) {
 		node = (node + 1) % len(l.nodes)
 	}
 	err := callAndDiscard(ctx, l.nodes[node], request)
-	if status := client.StatusOf(err); status == http.StatusNotFound {
+	if status := client.StatusOf(err); status == http.StatusNotFound && !strings.HasPrefix(request.Path, "/hot/") {
 		err = nil
 	}
 	took := time.Since(due)

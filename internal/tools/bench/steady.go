@@ -105,9 +105,12 @@ var steadyLevels = []struct {
 	{"goroutines", "go_goroutines", 1, func(rate float64) float64 { return 1000 + rate }},
 	{"open files", "process_open_fds", 1, func(float64) float64 { return outstandingMax }},
 	{"keys", "estorajed_store_keys", 1, func(rate float64) float64 { return everydayKeys + 2500 + rate*steadyTTL.Seconds()/5 }},
-	{"tombstones", "estorajed_store_tombstones", 1, func(rate float64) float64 { return rate / 4 * 150 }}, // a quarter of the requests leave one
+	{"tombstones", "estorajed_store_tombstones", 1, tombstonesLimit},
 	{"values, MiB", "estorajed_store_value_bytes", 1 << 20, func(float64) float64 { return 4 + 1.1*steadyCacheQuota/(1<<20) }},
 }
+
+// tombstonesLimit allows two minutes' worth: 18 requests in a hundred leave one for good, and the jobs up to 1,000.
+func tombstonesLimit(rate float64) float64 { return 0.18*rate*120 + 1500 }
 
 // runSteadily kills a node after a quarter of the time, and replaces its disk after a third.
 func (r *refiller) runSteadily(ctx context.Context, clients *fixedLoad, rate int) error {
@@ -134,7 +137,11 @@ func (r *refiller) runSteadily(ctx context.Context, clients *fixedLoad, rate int
 		if failed := t.sent - len(t.served); 100*failed > t.sent {
 			problems = append(problems, fmt.Errorf("%d of %d requests failed: %w", failed, t.sent, t.lastErr))
 		}
-		fmt.Printf("| %.1f | %s | %.0f | %d | %.0f | %d |", time.Since(began).Minutes(), event, float64(len(t.served))/length.Seconds(), t.sent-len(t.served), millis(t.p99()), countKeyFiles(r.nodeDir(r.side, 0)))
+		files := countKeyFiles(r.nodeDir(r.side, 0))
+		if limit := 1.5 * (everydayKeys + 2500 + tombstonesLimit(float64(rate))); float64(files) > limit { // files lag behind by a checkpoint
+			problems = append(problems, fmt.Errorf("%d files at the end, want at most %.0f", files, limit))
+		}
+		fmt.Printf("| %.1f | %s | %.0f | %d | %.0f | %d |", time.Since(began).Minutes(), event, float64(len(t.served))/length.Seconds(), t.sent-len(t.served), millis(t.p99()), files)
 		var scrapes []string
 		for _, s := range r.servers {
 			text, err := scrape(s.metricsURL)
@@ -146,7 +153,10 @@ func (r *refiller) runSteadily(ctx context.Context, clients *fixedLoad, rate int
 		for _, level := range steadyLevels {
 			largest := 0.0
 			for _, text := range scrapes {
-				v, _, _ := sumSeries(text, level.metric, "")
+				v, found, err := sumSeries(text, level.metric, "")
+				if !found {
+					problems = append(problems, errors.Join(err, fmt.Errorf("a node lacks the metric %s", level.metric)))
+				}
 				largest = max(largest, v/level.unit)
 			}
 			if fmt.Printf(" %.0f |", largest); largest > level.limit(float64(rate)) {
