@@ -22,7 +22,8 @@
 //
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys, list.go lists them, and wait.go and watch.go wait for them to change.
-// lock.go, fence.go and propfind.go serve Terraform and rclone. origin.go, host.go and sandbox.go keep browsers safe.
+// lock.go, fence.go and propfind.go serve Terraform and rclone, and versions.go serves earlier values.
+// origin.go, host.go and sandbox.go keep browsers safe.
 // Package httpconn handles the connections.
 package api
 
@@ -81,6 +82,8 @@ type Config struct {
 	Ledger *quota.Ledger
 	// Outdated returns the names of the members whose release lacks expiry and waiting. It may be nil.
 	Outdated func() []string
+	// ShowingVersions returns the names of the members whose release would list earlier versions as keys. It may be nil.
+	ShowingVersions func() []string
 
 	// TLS is the TLS configuration for Serve. It must offer h2 and http/1.1. If it is nil, Serve uses plain HTTP.
 	TLS       *tls.Config

@@ -45,10 +45,8 @@ func (x *exchange) reader(prefix string) (*security.Token, error) {
 	return t, err
 }
 
-func (x *exchange) isPublic(prefix string) (public bool) {
-	if ledger := x.server.config.Ledger; ledger != nil {
-		_, public = ledger.Rules().Public.For(key.Key(prefix))
-	}
+func (x *exchange) isPublic(prefix string) bool {
+	_, public := x.rules().Public.For(key.Key(prefix))
 	return public
 }
 

@@ -40,6 +40,10 @@ type Summary struct {
 	BytesOut int64  // bytes written to the response's body
 	Elapsed  time.Duration
 	Waited   time.Duration // part of Elapsed spent waiting for the client to send or receive
+	Token    string        // the name of the client's token, if that is valid
+
+	AuditedKey  string // percent-encoded; set only for a change under -audit
+	AuditedETag string // the version that this change has stored or destroyed, without quotes
 
 	ListFormat string // a Format constant if the request was a valid GET of /_keys; otherwise ""
 	Listed     int64  // keys and folders in the list

@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/register"
 )
 
 // An endpoint answers a request. If it returns an error, responseFor converts the error to a response. If a response
@@ -38,6 +39,7 @@ type exchange struct {
 	listing      *listRequest              // set by the grants of /_keys and PROPFIND
 	watched      *listing.Query            // set by the grant of /_watch
 	tokenName    string                    // set once the client's token is found
+	written      register.Stamp            // the version that the request has stored
 	isStranger   bool                      // the client has no valid token, and reads a public prefix
 	began        time.Time
 	body         body  // the request's body
@@ -87,8 +89,9 @@ func (x *exchange) finish() {
 	}
 	summary := Summary{
 		Route: x.route.label, Method: methodName(x.request.Method), Status: x.finalStatus(),
-		BytesIn: x.body.bytesRead, BytesOut: x.bytesWritten, Elapsed: time.Since(x.began), Waited: x.body.waited,
+		BytesIn: x.body.bytesRead, BytesOut: x.bytesWritten, Elapsed: time.Since(x.began), Waited: x.body.waited, Token: x.tokenName,
 	}
+	x.audit(&summary)
 	if x.listing != nil && summary.Method == http.MethodGet {
 		summary.ListFormat, summary.Listed = x.listing.format, x.listing.listed
 	}
@@ -96,6 +99,22 @@ func (x *exchange) finish() {
 	x.server.config.Events.finished(x.ctx, summary)
 	if cause != nil {
 		panic(cause)
+	}
+}
+
+// audit adds the key to the summary of a change under -audit. Requests without a valid token are left out, or strangers
+// could fill the log.
+func (x *exchange) audit(s *Summary) {
+	switch s.Method {
+	case http.MethodPut, http.MethodPost, http.MethodPatch, http.MethodDelete, methodLock, methodUnlock:
+	default:
+		return
+	}
+	if _, covered := x.rules().Audit.For(x.key); !covered || x.key == "" || x.tokenName == "" && x.server.config.Tokens != nil {
+		return
+	}
+	if s.AuditedKey = string(appendEscaped(nil, x.key)); !x.written.IsZero() {
+		s.AuditedETag = x.written.String()
 	}
 }
 
@@ -122,6 +141,9 @@ func (x *exchange) finalStatus() int {
 // started, fail cuts the connection instead.
 func (x *exchange) fail(err error) {
 	resp := responseFor(err)
+	if resp.reason == ReasonFull || resp.reason == ReasonQuota {
+		resp.text = x.withVersionsAdvice(resp.text)
+	}
 	if x.server.conns.Aborting() && (resp.status == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
 		resp, err = shutdownResponse, fmt.Errorf("%s: %w", shutdownResponse.text, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -37,46 +38,36 @@ type writer struct {
 // unlockedWriter stands for the runs that did not hold this lock: they took none, or theirs lives elsewhere.
 const unlockedWriter = "-"
 
+const restoringWriter = "restore"
+
 // writeFenced stores the value unless the run with this ID has lost its lock. The ID is "" for a run without a lock.
 func (x *exchange) writeFenced(id string, change register.Change, value io.Reader, size int64) (register.Outcome, error) {
-	head, err := io.ReadAll(io.LimitReader(value, register.InlineMax+1))
+	body, err := cas.NewValue(value)
 	if err != nil {
 		return register.Outcome{}, err
 	}
-	serial, isLong := serialOf(head), len(head) > register.InlineMax
+	serial, isHolder := serialOf(body.Head), false
 	if id == "" && serial == noSerial { // no state
-		return x.writeWithinQuota(change, io.MultiReader(bytes.NewReader(head), value), size)
+		return x.writeWithinQuota(change, body.Reader(), size)
 	}
-	for range lockAttempts {
-		fenced, isHolder, err := x.fence(id, serial, change)
-		if err != nil {
-			return register.Outcome{}, err
-		}
-		if isLong { // the lock may be lost during the upload
-			x.body.atEnd = func() error { _, _, err := x.fence(id, serial, change); return err }
-		}
-		write := x.writeWithinQuota
+	if body.IsLong() { // the lock may be lost during the upload
+		x.body.atEnd = func() error { _, _, err := x.fence(id, serial, change); return err }
+	}
+	return body.Write(x.ctx, func() (fenced register.Change, err error) {
+		fenced, isHolder, err = x.fence(id, serial, change)
+		return fenced, err
+	}, func(fenced register.Change, value io.Reader) (register.Outcome, error) {
 		// A refusal would lose track of what the run has built. A lock that lives elsewhere cannot be checked.
 		if isHolder || id != "" && serial != noSerial && fenced.Condition.IfMatch.Sent {
-			write = x.write
+			return x.write(fenced, value, size)
 		}
-		outcome, err := write(fenced, io.MultiReader(bytes.NewReader(head), value), size)
-		if !isOvertaken(err) {
-			return outcome, err
-		}
-		if isLong { // the rest of the body is used up
-			break
-		}
-	}
-	return register.Outcome{}, errOvertaken
+		return x.writeWithinQuota(fenced, value, size)
+	})
 }
 
 // fence returns the change with the condition and the metadata that the lock demands, or a refusal.
 func (x *exchange) fence(id string, serial int64, change register.Change) (_ register.Change, isHolder bool, err error) {
-	state, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
-	if value != nil {
-		value.Close()
-	}
+	state, err := x.readRecord(x.key)
 	writers := writersOf(&state)
 	switch {
 	case id == "" && len(writers) == 0: // a plain write, which also cures a key that cannot be read
@@ -191,14 +182,25 @@ func (x *exchange) refuseSave(why string) error {
 	return refuse(http.StatusConflict, ReasonBadRequest, "the state was not saved: %s; nothing was changed", why)
 }
 
-// errOvertaken has a status after which Terraform tries again.
-var errOvertaken = &refusal{
-	status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
-	text: "other writes changed the key while this one was under way; nothing was changed; try again in 1s",
-}
-
-// isOvertaken reports whether a conditional write has certainly failed because the key has changed.
-func isOvertaken(err error) bool {
-	_, unknown := errors.AsType[*register.UnknownError](err)
-	return !unknown && errors.Is(err, register.ErrPrecondition)
+// fenceRestored returns the metadata for a state that is put back, or a refusal while a run holds its lock. The restore
+// counts as the latest writer. So a late save stays out, and the next run may build on the older serial.
+func (x *exchange) fenceRestored(state, earlier *register.Record, head []byte) ([]register.Field, error) {
+	if lockKey := x.key + lockSuffix; len(lockKey) <= key.Max {
+		switch held, err := x.readLock(lockKey); {
+		case err != nil && !errors.Is(err, errNotALock):
+			return nil, err
+		case held.ID != "":
+			return nil, refuse(http.StatusLocked, "", "a run holds the lock KEY.lock: wait for its end, or force the lock open; nothing was changed")
+		}
+	}
+	metadata := slices.DeleteFunc(slices.Clone(earlier.Metadata), func(f register.Field) bool { return f.Name == writersField })
+	writers := slices.Concat(writersOf(state), writersOf(earlier))
+	if len(writers) == 0 {
+		return metadata, nil
+	}
+	me := writer{restoringWriter, serialOf(head)}
+	if writers[0].id == unlockedWriter {
+		me.id = unlockedWriter // the lock may live elsewhere
+	}
+	return append(metadata, me.before(writers)), nil
 }

@@ -78,7 +78,7 @@ func TestLockFencesTheState(t *testing.T) {
 
 func TestSaveThatStallsAfterItsCheckUndoesNothing(t *testing.T) {
 	for _, before := range []string{"LOCK a", "LOCK a; save a 1 201; UNLOCK a; LOCK a", "purge"} {
-		for padding, status := range map[int]int{0: 409, register.InlineMax: 429} {
+		for _, padding := range []int{0, register.InlineMax} {
 			keys := &memKeys{}
 			s := newTestServer(t, testConfig(keys, nil))
 			playFence(t, s, keys, before)
@@ -89,7 +89,7 @@ func TestSaveThatStallsAfterItsCheckUndoesNothing(t *testing.T) {
 				return nil
 			}
 			r := callHandler(s, "POST", "/s?ID=a", nil, strings.NewReader(stateJSON(7)+strings.Repeat(" ", padding)))
-			if got, _ := keys.get("s"); r.Code != status || got != stateJSON(2) {
+			if got, _ := keys.get("s"); r.Code != http.StatusConflict || got != stateJSON(2) {
 				t.Errorf("after %q, with %d more bytes: %d %s, and the state is %.30s", before, padding, r.Code, r.Body, got)
 			}
 		}

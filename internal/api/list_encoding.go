@@ -44,12 +44,15 @@ func (*jsonList) appendEnd(b []byte) []byte   { return append(b, "\n]}\n"...) }
 func (*jsonList) appendKeepAlive(b []byte) []byte { return append(b, ' ') }
 
 func (l *jsonList) appendItem(b []byte, item *listing.Item) []byte {
+	return l.appendEntry(b, new(listEntryOf(item)))
+}
+
+func (l *jsonList) appendEntry(b []byte, entry any) []byte {
 	if l.hasEntry {
 		b = append(b, ',')
 	}
 	l.hasEntry = true
-	entry := listEntryOf(item)
-	encoded, _ := json.Marshal(&entry) // strings, numbers and booleans can always be encoded
+	encoded, _ := json.Marshal(entry) // strings, numbers and booleans can always be encoded
 	return append(append(b, '\n'), encoded...)
 }
 

@@ -66,7 +66,7 @@ func entryOf(v *listing.Value) tarfile.Entry {
 	e.Size, e.Sum, e.Type = r.Value.Length, r.Value.Sum, r.MediaType()
 	e.ETag, e.Time = entityTag(r.Version), r.Version.Time.Wall()
 	if deadline := r.Deadline(); deadline != 0 {
-		e.Expires = deadline.Time()
+		e.Expires, e.OwnTTL = deadline.Time(), !r.RuleLifetime().ByRule
 	}
 	for _, f := range r.Metadata {
 		if f.Name == contentEncoding {

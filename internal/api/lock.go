@@ -12,6 +12,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -23,8 +25,7 @@ const (
 	methodLock   = "LOCK"
 	methodUnlock = "UNLOCK"
 
-	// lockType tells a lock from every other value, however similar. Unlike a field of its own, a type survives a backup.
-	lockType = "application/vnd.estorajed.lock+json"
+	lockType = apitypes.LockType
 	// lockParameter names the lock's holder in a write of the state; see fence.go.
 	lockParameter = "ID"
 
@@ -109,7 +110,7 @@ func (x *exchange) changeLock(change func(heldLock) error) error {
 		if err == nil {
 			err = change(held)
 		}
-		if isOvertaken(err) {
+		if cas.IsOvertaken(err) {
 			continue
 		}
 		if err == nil {

@@ -7,20 +7,21 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
-// A create-only write that is this small, and has a ttl of its own, is the lease of a lock. Locks pass any quota.
-const leaseBytesMax = 512
-
-func isLease(change *register.Change, size int64) bool {
-	l := change.Lifetime
-	return change.Condition.IfNoneMatch.Any && 0 <= size && size <= leaseBytesMax && !l.ByRule && l.TTL != 0
+// rules returns the rules for prefixes that are in use.
+func (x *exchange) rules() *rules.Table {
+	if ledger := x.server.config.Ledger; ledger != nil {
+		return ledger.Rules()
+	}
+	return &rules.Table{}
 }
 
 // writeWithinQuota is write, unless the value does not fit into the quota of its prefix.
 func (x *exchange) writeWithinQuota(change register.Change, value io.Reader, size int64) (register.Outcome, error) {
 	ledger := x.server.config.Ledger
-	if ledger == nil || len(ledger.Rules().Quota) == 0 || isLease(&change, size) {
+	if ledger == nil || len(ledger.Rules().Quota) == 0 || change.IsLease(size) { // locks pass any quota
 		return x.write(change, value, size)
 	}
 	upload, err := ledger.Admit(x.ctx, x.key, size, x.aside)

@@ -39,6 +39,10 @@ func routes(c *Config) []route {
 		{pattern: "/_keys", methods: get, grant: listKeys, limit: lists, label: RouteList, handle: (*exchange).list, disabled: c.List == nil},
 		{pattern: keyPattern, methods: []string{methodPropfind}, grant: findKeys, limit: inFlight, label: RouteList, handle: (*exchange).propfind, disabled: c.List == nil},
 		{pattern: "/", methods: []string{methodPropfind}, grant: findKeys, limit: inFlight, label: RouteList, handle: (*exchange).propfind, disabled: c.List == nil},
+		{pattern: "/_versions", methods: get, grant: listVersions, limit: lists, label: "/_versions", handle: (*exchange).versionsOfPrefix, disabled: c.List == nil},
+		{pattern: "/_versions/*key", methods: get, grant: readVersions, limit: inFlight, label: routeVersion, handle: (*exchange).versionsOfKey, disabled: c.List == nil},
+		{pattern: "/_versions/*key", methods: []string{http.MethodPost}, grant: restoreKey, limit: inFlight, label: routeVersion, handle: (*exchange).restore, disabled: c.List == nil},
+		{pattern: "/_versions/*key", methods: del, grant: destroyVersions, limit: inFlight, label: routeVersion, handle: (*exchange).destroy, disabled: c.List == nil},
 		{pattern: "/metrics", methods: get, grant: readMetrics, limit: noLimit, label: "/metrics", handle: (*exchange).metrics, disabled: c.Metrics == nil},
 
 		// Load balancers send no token. If health checks required a token, balancers would consider every node down.
@@ -73,6 +77,8 @@ const (
 	RouteReady     = "/_ready"
 	RouteReserved  = "/_{reserved}"
 	RouteMalformed = "malformed"
+
+	routeVersion = "/_versions/{key}"
 )
 
 // Routes returns every label that Events.Started and Events.Finished can get. RouteKey is the first, and RouteMalformed

@@ -173,7 +173,8 @@ func TestOverloadRefusesOnlyOperationsOnKeys(t *testing.T) {
 		s.requests <- struct{}{}
 		for _, row := range withOptions(routes(&c)) {
 			for _, method := range row.methods {
-				want := (row.pattern == keyPattern || row.pattern == "/") && method != http.MethodOptions
+				want := (row.pattern == keyPattern || row.pattern == "/") && method != http.MethodOptions ||
+					row.label == routeVersion && method != http.MethodOptions && method != http.MethodDelete // only an admin gets that far
 				if r := callHandler(s, method, examplePath(row.pattern), nil, nil); (r.Code == 429) != want {
 					t.Errorf("%s %s = %d; want 429: %v", method, row.pattern, r.Code, want)
 				}

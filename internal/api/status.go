@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/httpconn"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/versions"
 	"github.com/estorajed/estorajed/internal/watch"
 )
 
@@ -89,6 +91,16 @@ func responseFor(err error) errorResponse {
 		return errorResponse{
 			status: http.StatusPreconditionFailed,
 			text:   "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key's current state; nothing was changed",
+		}
+	case errors.Is(err, cas.ErrOvertaken): // Terraform tries again after this status
+		return errorResponse{
+			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
+			text: cas.ErrOvertaken.Error() + "; nothing was changed; try again in 1s",
+		}
+	case errors.Is(err, versions.ErrNotKept):
+		return errorResponse{
+			status: http.StatusServiceUnavailable, retryAfter: retrySoon, report: true,
+			text: versions.ErrNotKept.Error() + "; nothing was changed; try again in 1s",
 		}
 	case errors.Is(err, register.ErrFull):
 		return errorResponse{

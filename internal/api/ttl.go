@@ -25,13 +25,17 @@ func (x *exchange) lifetime() (l register.Lifetime, found bool, err error) {
 		values = x.request.URL.Query()[ttlParameter]
 	}
 	feature := "?ttl"
+	rule, covered := x.rules().Expire.For(x.key)
 	if found = values != nil; found {
 		text := strings.Join(values, ",")
 		if l.TTL, err = rules.ParseTTL(text); err != nil {
 			return l, found, refuse(http.StatusBadRequest, ReasonBadRequest, "ttl=%.64q is not valid: %v; nothing was changed", text, err)
 		}
-	} else if ledger := x.server.config.Ledger; ledger != nil {
-		rule, covered := ledger.Rules().Expire.For(x.key)
+		if rule.Value.TTL != 0 && l.TTL != 0 && x.request.Header.Get(apitypes.ByRuleHeader) == "true" {
+			rule.Value.Left = l.TTL
+			l = rule.Value
+		}
+	} else {
 		l, found = rule.Value, covered
 		feature = "-expire, which covers this key,"
 	}
@@ -43,6 +47,9 @@ func (x *exchange) lifetime() (l register.Lifetime, found bool, err error) {
 
 // patch answers PATCH, which gives a value a new lifetime.
 func (x *exchange) patch() error {
+	if err := x.checkKeepable(); err != nil {
+		return err
+	}
 	if slices.Equal(x.request.URL.Query()[ttlParameter], []string{"rule"}) {
 		return x.applyRule()
 	}
@@ -72,7 +79,7 @@ func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record
 	if err != nil {
 		return err
 	}
-	outcome, err := expiry.Renew(x.ctx, x.server.config.Keys, x.key, lifetime, func(current *register.Record) error {
+	outcome, err := expiry.Renew(x.ctx, signingKeys{x.server.config.Keys, x}, x.key, lifetime, func(current *register.Record) error {
 		if _, err := condition.checkWrite(current); err != nil {
 			return err
 		}

@@ -9,7 +9,6 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // errNoWrite ends a renewal that is not needed, or is only a dry run.
@@ -20,14 +19,11 @@ func (x *exchange) applyRule() error {
 	if _, err := wantsEventual(x.request.URL, true, ttlParameter, "dry-run", "own", "rules"); err != nil {
 		return err
 	}
-	query, table := x.request.URL.Query(), &rules.Table{}
+	query, table := x.request.URL.Query(), x.rules()
 	for _, name := range []string{"dry-run", "own"} {
 		if text := strings.Join(query[name], ","); query.Has(name) && text != "true" && text != "false" {
 			return refuse(http.StatusBadRequest, ReasonBadRequest, "%s is %.64q; it must be true or false; nothing was changed", name, text)
 		}
-	}
-	if ledger := x.server.config.Ledger; ledger != nil {
-		table = ledger.Rules()
 	}
 	rule, _ := table.Expire.For(x.key)
 	result := apitypes.RuleResult{ExpireSeconds: rule.Value.TTL.Seconds(), Rules: table.Digest()}

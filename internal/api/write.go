@@ -2,17 +2,20 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
 // put answers PUT and POST, both of which write the key's value.
 func (x *exchange) put() error {
-	if err := x.checkPlainWrite(); err != nil {
+	if err := cmp.Or(x.checkPlainWrite(), x.checkKeepable()); err != nil {
 		return err
 	}
 	if _, err := wantsEventual(x.request.URL, true, ttlParameter, lockParameter); err != nil {
@@ -36,14 +39,18 @@ func (x *exchange) put() error {
 	if err != nil {
 		return x.rootCause(err)
 	}
+	x.answerWrite(outcome, lifetime)
+	return nil
+}
+
+func (x *exchange) answerWrite(outcome register.Outcome, lifetime register.Lifetime) {
 	x.Header()[etagHeader] = []string{entityTag(outcome.Version)}
-	x.setTTLHeader(lifetime.TTL)
+	x.setTTLHeader(cmp.Or(lifetime.Left, lifetime.TTL))
 	if outcome.Replaced {
 		x.WriteHeader(http.StatusOK)
-		return nil
+		return
 	}
 	x.WriteHeader(http.StatusCreated)
-	return nil
 }
 
 // store writes the body or, if the body is a form, the file in it.
@@ -69,6 +76,9 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 		}
 		value = bytes.NewReader(body)
 	}
+	if x.rules().KeepFor(x.key) != 0 && slices.Contains(change.Metadata, register.Field{Name: register.ContentType, Value: lockType}) {
+		return register.Outcome{}, refuse(http.StatusBadRequest, ReasonBadRequest, "a value of this type is a lock, which -keep does not keep: send LOCK, or another type; nothing was stored")
+	}
 	var id string
 	if x.request.URL.RawQuery != "" {
 		id = x.request.URL.Query().Get(lockParameter)
@@ -85,7 +95,22 @@ func (x *exchange) write(change register.Change, value io.Reader, size int64) (r
 	if (value != &x.body || size == 0) && x.conn.HungUp() {
 		return register.Outcome{}, context.Canceled
 	}
-	return x.server.config.Keys.Write(x.ctx, x.key, change, value, size)
+	return signingKeys{x.server.config.Keys, x}.Write(x.ctx, x.key, change, value, size)
+}
+
+// signingKeys names the client's token in each write, and notes the version for the audit log.
+type signingKeys struct {
+	Keys
+	x *exchange
+}
+
+func (s signingKeys) Write(ctx context.Context, k key.Key, change register.Change, value io.Reader, size int64) (register.Outcome, error) {
+	change.Writer = s.x.tokenName
+	outcome, err := s.Keys.Write(ctx, k, change, value, size)
+	if err == nil {
+		s.x.written = outcome.Version
+	}
+	return outcome, err
 }
 
 // precheck runs all checks that do not need the body. It also fills in the change's metadata and condition.
@@ -156,10 +181,7 @@ func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	if !c.appliesToWrites() || short && c.unmodifiedSince.IsZero() {
 		return c.Condition, nil
 	}
-	record, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
-	if value != nil {
-		defer value.Close()
-	}
+	record, err := x.readRecord(x.key)
 	if err != nil {
 		return register.Condition{}, err
 	}
@@ -181,7 +203,7 @@ func (x *exchange) rootCause(err error) error {
 
 // delete answers DELETE.
 func (x *exchange) delete() error {
-	if err := x.checkPlainWrite(); err != nil {
+	if err := cmp.Or(x.checkPlainWrite(), x.checkKeepable()); err != nil {
 		return err
 	}
 	if _, err := wantsEventual(x.request.URL, true); err != nil {

@@ -1,5 +1,6 @@
 // Package archive moves many keys at once: out of a cluster into a tar file or a folder, and back. It also compares a
-// cluster with a backup, and deletes or applies rules by prefix. It uses only the public HTTP API, through package client.
+// cluster with a backup, and deletes, restores or applies rules by prefix.
+// It uses only the public HTTP API, through package client.
 //
 // An error ends a job. Trouble with a single key does not: the job reports it through Job.Problem, and goes on.
 //
@@ -26,17 +27,24 @@ const Requests = 32
 
 // A Job is one run of a command. It must not be copied, or used twice.
 type Job struct {
-	Pool   *client.Pool
-	Prefix string // selects the keys
-	Into   string // is put in front of the names in a backup, before Prefix selects
+	Pool      *client.Pool
+	Prefix    string            // selects the keys
+	Selection tarfile.Selection // narrows Prefix further, for an export, an import or a comparison
+	Into      string            // is put in front of the names in a backup, before Prefix selects
 	// Problem is called for each key or file that the job could not handle, and with an empty name for the job as a
 	// whole. Calls do not overlap.
 	Problem  func(name, why string)
+	Note     func(text string)     // is told what the user may not have meant; may be nil
+	Changed  func(key, how string) // is told of keys that are replaced or restored, or would be; may be nil
+	Links    Links
+	Revive   bool // keys of a backup whose deadline has passed count as ordinary files
 	Progress Progress
 	// Within is set if the backup's export had a token that could read only some of the keys. It has their prefixes.
 	Within []tarfile.Text
 
-	mu sync.Mutex // serializes Problem
+	mu       sync.Mutex      // serializes Problem, Note and Changed
+	noted    map[string]bool // see noteMatch
+	siblings []string
 }
 
 // Progress counts what a job has done. It may be read while the job runs.
@@ -44,6 +52,7 @@ type Progress struct {
 	Keys, Bytes atomic.Int64 // exported, stored, found equal, or deleted
 	Skipped     atomic.Int64 // keys that an import found to exist, or a delete found to be gone
 	Expired     atomic.Int64 // keys of a backup that were left out because their deadline has passed
+	Locks       atomic.Int64 // locks of Terraform in a backup, which are left out
 	Problems    atomic.Int64
 	Done, Total atomic.Int64 // work, in any unit; Total is 0 while it is unknown
 }
@@ -73,7 +82,9 @@ func (j *Job) count(size int64) {
 func (j *Job) Estimate(ctx context.Context) {
 	var total int64
 	_, err := j.Pool.List(ctx, client.ListQuery{Prefix: j.Prefix}, func(e apitypes.ListEntry) error {
-		total += keyWork + sizeOf(e)
+		if j.selects(e.Key) {
+			total += keyWork + sizeOf(e)
+		}
 		return nil
 	})
 	if err == nil {

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -27,6 +28,7 @@ type extent struct {
 	exported      bool // false for a folder or an archive of ordinary files
 	prefix, after string
 	within        []tarfile.Text // see Job.Within
+	selection     tarfile.Selection
 	mayLackKeys   bool
 }
 
@@ -39,7 +41,7 @@ func extentOf(begin *tarfile.Begin, end tarfile.End) extent {
 	if begin == nil {
 		return extent{}
 	}
-	return extent{exported: true, prefix: string(begin.Prefix), after: string(begin.After), within: begin.Within, mayLackKeys: end.MayLackKeys}
+	return extent{exported: true, prefix: string(begin.Prefix), after: string(begin.After), within: begin.Within, selection: begin.Selection, mayLackKeys: end.MayLackKeys}
 }
 
 // An unfitError says why one member cannot be a key. The other members are not affected.
@@ -52,20 +54,40 @@ func isUnfit(err error) bool {
 	return unfit || err == errChanged || err == tarfile.ErrChecksum
 }
 
-// A Tar is a Backup in a tar file, which may be compressed.
+// A Tar is a Backup in a tar file, which may be compressed, or in a zip file.
 type Tar struct {
 	reader *tarfile.Reader
 	input  *countingReader
 	size   int64 // of the input; 0 if it is a stream
 }
 
-// OpenTar reads the begin of an archive. Reading stops when ctx ends.
+// OpenTar reads the begin of an archive. Reading stops when ctx ends, which also frees all that the Tar holds.
 func OpenTar(ctx context.Context, in io.Reader) (*Tar, error) {
 	start, size, isFile := extentOfFile(in)
 	if !isFile {
-		return newTar(ctx, interruptible(ctx, in), 0)
+		stream := bufio.NewReader(interruptible(ctx, in))
+		if head, _ := stream.Peek(tarfile.HeadBytes); !tarfile.IsZip(head) {
+			return newTar(ctx, stream, 0)
+		}
+		file, err := spoolZip(ctx, stream)
+		if err != nil {
+			return nil, err
+		}
+		return OpenTar(ctx, file)
 	}
-	open := func() (*Tar, error) { return newTar(ctx, io.NewSectionReader(in.(*os.File), start, size), size) }
+	head := make([]byte, tarfile.HeadBytes)
+	n, _ := in.(*os.File).ReadAt(head, start) // an error comes again below
+	open := func() (*Tar, error) {
+		file := io.NewSectionReader(in.(*os.File), start, size)
+		if !tarfile.IsZip(head[:n]) {
+			return newTar(ctx, file, size)
+		}
+		t, err := newTar(ctx, tarfile.FromZip(ctx, file), 0)
+		if err == nil {
+			t.reader.Compressed = true
+		}
+		return t, err
+	}
 	t, err := open()
 	if err != nil || t.reader.Begin != nil || !t.reader.Compressed {
 		return t, err
@@ -75,6 +97,19 @@ func OpenTar(ctx context.Context, in io.Reader) (*Tar, error) {
 		return nil, err
 	}
 	return open()
+}
+
+// spoolZip copies a zip file into a temporary file, because its directory is at its end.
+func spoolZip(ctx context.Context, stream io.Reader) (*os.File, error) {
+	file, err := newTempFile()
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { file.Close() })
+	if _, err = io.Copy(tempWriter{file}, stream); err == nil {
+		_, err = file.Seek(0, io.SeekStart)
+	}
+	return file, err
 }
 
 func newTar(ctx context.Context, in io.Reader, size int64) (t *Tar, err error) {

@@ -63,6 +63,9 @@ func (im *importer) put(ctx context.Context, c client.Client, e *tarfile.Entry, 
 	case expires:
 		left := min(max(time.Until(e.Expires)+time.Millisecond, ttlMin), ttlMax)
 		r.Query = url.Values{"ttl": {fmt.Sprintf("%.3fs", left.Seconds())}}
+		if !e.OwnTTL {
+			r.Header.Set(apitypes.ByRuleHeader, "true")
+		}
 	case e.Exported && !im.refusesTTL.Load():
 		r.Query = url.Values{"ttl": {"never"}}
 	}
@@ -72,6 +75,9 @@ func (im *importer) put(ctx context.Context, c client.Client, e *tarfile.Entry, 
 		resp.Body.Close()
 		return errDeadlineIgnored
 	case err == nil:
+		if im.overwrite && resp.StatusCode == http.StatusOK {
+			im.changed(e.Key, "replaced")
+		}
 		return resp.Body.Close()
 	case r.Query == nil || !isQueryRefused(err):
 		return err

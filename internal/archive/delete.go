@@ -26,18 +26,14 @@ func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error)
 		if !strings.HasPrefix(e.Key, j.Prefix) { // a proxy may have dropped the query
 			return fmt.Errorf("the server listed %.200q, which lacks the prefix; nothing was deleted", e.Key)
 		}
+		j.noteMatch(e.Key)
 		keys, bytes = keys+1, bytes+sizeOf(e)
 		return plan.add(counted{Key: e.Key, ETag: e.ETag, Size: sizeOf(e)})
 	})
 	if err != nil {
 		return err
 	}
-	if notes.MayLackKeys {
-		j.problem("", ListWarning)
-	}
-	if notes.Narrowed {
-		j.problem("", "the token may read only some of these keys, so the others are neither counted nor deleted")
-	}
+	j.reportNotes(notes, "deleted")
 	if keys == 0 {
 		return nil
 	}

@@ -38,12 +38,7 @@ func (j *Job) Expire(ctx context.Context, own bool, confirm func(ExpirePlan) err
 	if err := asks.wait(err); err != nil {
 		return fmt.Errorf("%w; no key was changed", err)
 	}
-	if notes.MayLackKeys {
-		j.problem("", ListWarning)
-	}
-	if notes.Narrowed {
-		j.problem("", "the token may read only some of these keys, so the others are neither counted nor changed")
-	}
+	j.reportNotes(notes, "changed")
 	if err := confirm(e.plan); err != nil {
 		return err
 	}

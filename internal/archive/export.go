@@ -37,9 +37,9 @@ func (j *Job) ExportFolder(ctx context.Context, path string) error {
 // export opens the sink only when a node has answered, so that a refused export leaves nothing behind.
 func (j *Job) export(ctx context.Context, open func(tarfile.Begin) (sink, error)) error {
 	var out sink
-	d := download{query: client.ListQuery{Prefix: j.Prefix}}
+	d := download{query: client.ListQuery{Prefix: j.Prefix}, selection: j.Selection}
 	d.begin = func(b tarfile.Begin) (err error) {
-		j.Within = b.Within
+		j.Within, b.Selection = b.Within, j.Selection
 		out, err = open(b)
 		return err
 	}
@@ -53,6 +53,7 @@ func (j *Job) export(ctx context.Context, open func(tarfile.Begin) (sink, error)
 		if err := out.Add(e, value.reader()); err != nil {
 			return err
 		}
+		j.noteMatch(e.Key)
 		j.Progress.Done.Add(keyWork + e.Size)
 		if e.Damaged {
 			j.problem(e.Key, "not exported: the cluster has no intact copy")
@@ -67,13 +68,15 @@ func (j *Job) export(ctx context.Context, open func(tarfile.Begin) (sink, error)
 	if d.mayLackKeys {
 		j.problem("", ListWarning)
 	}
+	j.noteUnmatched()
 	return out.Close(d.mayLackKeys)
 }
 
 // A download reads a cluster's keys from the archives that its nodes stream. When a stream is cut, it asks for the rest.
 type download struct {
-	query client.ListQuery
-	begin func(tarfile.Begin) error // called once, before value
+	query     client.ListQuery
+	selection tarfile.Selection         // at a key that it lacks, the download asks for the rest after the gap
+	begin     func(tarfile.Begin) error // called once, before value
 	// value is called for each key, in ascending order. If it returns an error of source, it is called again later.
 	value       func(e tarfile.Entry, source io.Reader) error
 	mayLackKeys bool
@@ -81,16 +84,24 @@ type download struct {
 	first *tarfile.Begin
 }
 
+// errGap ends a stream that has come to keys that are not selected.
+var errGap = errors.New("the following keys are not selected")
+
 func (d *download) run(ctx context.Context, pool *client.Pool) error {
-	return pool.Retry(ctx, func(c client.Client, progressed func()) error {
-		resp, err := c.OpenList(ctx, d.query, tarfile.MediaType)
-		if err != nil {
+	for {
+		err := pool.Retry(ctx, func(c client.Client, progressed func()) error {
+			resp, err := c.OpenList(ctx, d.query, tarfile.MediaType)
+			if err != nil {
+				return err
+			}
+			defer resp.Body.Close()
+			d.mayLackKeys = d.mayLackKeys || resp.Header.Get(apitypes.ListWarningHeader) != ""
+			return d.read(c, resp.Body, progressed)
+		})
+		if err != errGap {
 			return err
 		}
-		defer resp.Body.Close()
-		d.mayLackKeys = d.mayLackKeys || resp.Header.Get(apitypes.ListWarningHeader) != ""
-		return d.read(c, resp.Body, progressed)
-	})
+	}
 }
 
 func (d *download) read(c client.Client, body io.Reader, progressed func()) error {
@@ -111,6 +122,14 @@ func (d *download) read(c client.Client, body io.Reader, progressed func()) erro
 		}
 		if m.Key <= d.query.After || !strings.HasPrefix(m.Key, d.query.Prefix) {
 			return fmt.Errorf("%s sent the key %.200q, which was not asked for", c.URL(), m.Key)
+		}
+		if !d.selection.Has(m.Key) {
+			progressed()
+			after, more := skipFrom(d.selection, m.Key)
+			if d.query.After = after; more {
+				return errGap
+			}
+			return nil
 		}
 		if err := d.value(m.Entry, r); errors.Is(err, tarfile.ErrCut) || errors.Is(err, tarfile.ErrChecksum) {
 			return c.CutShort(fmt.Errorf("%.200q: %w", m.Key, err))

@@ -214,7 +214,7 @@ func openTar(t *testing.T, archive []byte) *Tar {
 
 func openFolder(t *testing.T, path string, edited bool) *Folder {
 	t.Helper()
-	b, err := OpenFolder(t.Context(), path, edited)
+	b, err := OpenFolder(t.Context(), path, edited, "")
 	must(t, err)
 	t.Cleanup(b.Close)
 	return b

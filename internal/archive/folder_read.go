@@ -16,14 +16,16 @@ import (
 
 const walkBatch = 256 // names that are read from a folder at a time
 
-// A Folder is a Backup: an exported folder, or any other. It follows no symbolic link, and reads nothing outside.
+// A Folder is a Backup: an exported folder, or any other. It reads nothing outside, even if it follows symbolic links.
 type Folder struct {
-	root   *os.Root
-	edited bool
-	files  *sorter[folderFile]
-	work   int64
-	extent extent
-	ignore []tarfile.Text // see tarfile.Begin
+	root     *os.Root
+	edited   bool
+	links    Links
+	followed int // links to folders on the walk's present path
+	files    *sorter[folderFile]
+	work     int64
+	extent   extent
+	ignore   []tarfile.Text // see tarfile.Begin
 }
 
 // A folderFile is a file that the manifest lists, or that the walk has found.
@@ -35,8 +37,8 @@ type folderFile struct {
 
 // OpenFolder reads a folder's manifest and the names of its files. With edited, the files of an exported folder may
 // differ from its manifest.
-func OpenFolder(ctx context.Context, folder string, edited bool) (_ *Folder, err error) {
-	f := &Folder{edited: edited, files: newSorter(func(f *folderFile) string { return f.Name })}
+func OpenFolder(ctx context.Context, folder string, edited bool, links Links) (_ *Folder, err error) {
+	f := &Folder{edited: edited, links: links, files: newSorter(func(f *folderFile) string { return f.Name })}
 	if f.root, err = os.OpenRoot(folder); err != nil {
 		return nil, err
 	}
@@ -118,8 +120,10 @@ func (f *Folder) note(ctx context.Context, name string, entry fs.DirEntry) error
 		return f.walk(ctx, name)
 	case name == manifestName, name == tarfile.BeginName, name == tarfile.EndName:
 		return nil
+	case entry.Type()&fs.ModeSymlink != 0 && f.links == FollowLinks:
+		return f.follow(ctx, name)
 	case entry.Type()&fs.ModeSymlink != 0:
-		m.Unfit = "it is a symbolic link"
+		m.Unfit = tarfile.IsSymlink
 	case !entry.Type().IsRegular():
 		m.Unfit = "it is not a regular file"
 	default:
@@ -129,6 +133,31 @@ func (f *Folder) note(ctx context.Context, name string, entry fs.DirEntry) error
 	}
 	f.work += keyWork + m.Size
 	return f.files.add(folderFile{Name: name, Member: m})
+}
+
+// followedMax bounds the links to folders within one path. Without it, a few links could multiply a tree without end.
+const followedMax = 2
+
+// follow notes what a symbolic link leads to, under the link's name.
+func (f *Folder) follow(ctx context.Context, name string) error {
+	m := tarfile.Member{Entry: tarfile.Entry{Key: name}}
+	switch info, err := f.root.Stat(name); {
+	case err != nil:
+		m.Unfit = "it is a symbolic link that leads to nothing within the folder; 'tar -h' packs what lies outside"
+	case info.IsDir() && (f.followed == followedMax || f.isAbove(info, name)):
+		m.Unfit = "it is a symbolic link that leads in a circle, or through too many others"
+	default:
+		f.followed++
+		defer func() { f.followed-- }()
+		return f.note(ctx, name, fs.FileInfoToDirEntry(info))
+	}
+	return f.files.add(folderFile{Name: name, Member: m})
+}
+
+// isAbove reports whether name lies in a folder.
+func (f *Folder) isAbove(folder fs.FileInfo, name string) bool {
+	parent, err := f.root.Stat(path.Dir(name))
+	return err == nil && os.SameFile(folder, parent) || path.Dir(name) != "." && f.isAbove(folder, path.Dir(name))
 }
 
 func (f *Folder) each(p *Progress, visit visitor) error {

@@ -153,7 +153,7 @@ func TestCutBackupIsRefusedAfterTarHasUnpackedIt(t *testing.T) {
 	wantError(t, j.Import(t.Context(), openTar(t, ordinaryTar(t, "a=1", "_estorajed/begin={}")), false), "cut off")
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]value{"a": {Data: "1"}, "_estorajed/begin": {Data: "{}"}})
-	_, err := OpenFolder(t.Context(), dir, false)
+	_, err := OpenFolder(t.Context(), dir, false, "")
 	wantError(t, err, "cut off")
 }
 

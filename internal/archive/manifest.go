@@ -29,6 +29,7 @@ type manifestLine struct {
 	Encoding tarfile.Text   `json:"encoding,omitempty"`
 	ETag     string         `json:"etag,omitempty"`
 	Expires  time.Time      `json:"expires,omitzero"`
+	OwnTTL   bool           `json:"own_ttl,omitempty"`
 	Damaged  bool           `json:"damaged,omitempty"`
 }
 
@@ -38,7 +39,7 @@ func lineOf(e *tarfile.Entry, file string) manifestLine {
 	}
 	return manifestLine{
 		Key: tarfile.Text(e.Key), File: file, Size: e.Size, Sum: tarfile.FormatSum(e.Sum),
-		Type: tarfile.Text(e.Type), Encoding: tarfile.Text(e.Encoding), ETag: e.ETag, Expires: e.Expires, Damaged: e.Damaged,
+		Type: tarfile.Text(e.Type), Encoding: tarfile.Text(e.Encoding), ETag: e.ETag, Expires: e.Expires, OwnTTL: e.OwnTTL, Damaged: e.Damaged,
 	}
 }
 
@@ -61,7 +62,7 @@ func readManifest(in io.Reader, visit func(e tarfile.Entry, file string) error) 
 		default:
 			e := tarfile.Entry{
 				Key: string(line.Key), Size: line.Size, Exported: true,
-				Type: string(line.Type), Encoding: string(line.Encoding), ETag: line.ETag, Expires: line.Expires, Damaged: line.Damaged,
+				Type: string(line.Type), Encoding: string(line.Encoding), ETag: line.ETag, Expires: line.Expires, OwnTTL: line.OwnTTL, Damaged: line.Damaged,
 			}
 			e.Sum, _ = strconv.ParseUint(line.Sum, 16, 64) // the tally shows a wrong one
 			tally.Add(&e)

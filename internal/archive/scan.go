@@ -7,7 +7,9 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/key"
@@ -15,6 +17,15 @@ import (
 
 // valueBytesMax is the highest -max-value-size. A longer file is refused unread.
 const valueBytesMax = 1 << 30
+
+// Links says what becomes of symbolic links. By default, each is a problem.
+type Links string
+
+// The other choices.
+const (
+	FollowLinks Links = "follow"
+	SkipLinks   Links = "skip"
+)
 
 // A scan reads a backup for import and for verify, so that both agree on which keys it holds.
 type scan struct {
@@ -31,9 +42,10 @@ type scan struct {
 
 // An event is a file in an ordinary archive, or a hard link to it.
 type event struct {
-	Name  string
-	Entry tarfile.Entry // its Key is the file's key, or the link's; "" if the file was not read
-	Link  bool
+	Name     string
+	Entry    tarfile.Entry // its Key is the file's key, or the link's; "" if the file was not read
+	Link     bool
+	Symbolic bool // such a link may stand before its file in the archive
 	// IsLink marks a further event under the link's own name, so that a file of that name is noticed.
 	IsLink bool
 }
@@ -41,7 +53,12 @@ type event struct {
 func (s *scan) run(ctx context.Context, b Backup) error {
 	s.job.Within = b.covers().within
 	if _, isTar := b.(*Tar); isTar && !b.covers().exported {
-		s.history = newSorter(func(e *event) string { return e.Name })
+		s.history = newSorter(func(e *event) string {
+			if e.Symbolic {
+				return e.Name + "\x00"
+			}
+			return e.Name
+		})
 	}
 	checkClocks := sync.OnceValue(func() error { return compareClocks(ctx, s.job.Pool) })
 	err := b.each(&s.job.Progress, func(m tarfile.Member, source io.Reader) error {
@@ -56,11 +73,14 @@ func (s *scan) run(ctx context.Context, b Backup) error {
 	switch {
 	case err != nil:
 		return err
+	case s.selected == 0 && s.members > 0 && !s.job.Selection.IsZero():
+		return fmt.Errorf("-key, -prefix and -except select none of the backup's %d names", s.members)
 	case s.selected == 0 && s.members > 0:
 		return fmt.Errorf("none of the backup's %d names begins with %q; -prefix selects keys, and -into puts text in front of them", s.members, s.job.Prefix)
 	case b.covers().mayLackKeys:
 		s.job.problem("", "the export has warned that "+ListWarning)
 	}
+	s.job.noteUnmatched()
 	return nil
 }
 
@@ -71,14 +91,31 @@ func (s *scan) close() {
 }
 
 func (s *scan) visit(m tarfile.Member, source io.Reader) (err error) {
+	isSymlink := m.Unfit == tarfile.IsSymlink
+	switch {
+	case isSymlink && s.job.Links == SkipLinks:
+		return nil
+	case isSymlink && s.job.Links == FollowLinks && m.Target != "" && m.Target != m.Key:
+		m.Unfit, m.Link = "", m.Target
+	case isSymlink && s.job.Links == FollowLinks:
+		m.Unfit = "it is a symbolic link that leads to nothing within the archive"
+	}
 	s.members++
 	happened := event{Name: m.Key}
 	e := m.Entry
+	if s.job.Revive && hasExpired(&e) {
+		e.Expires, e.Exported = time.Time{}, false
+	}
 	e.Key = s.job.Into + m.Key
 	// An unreadable folder, or a link to one, may hide the selected keys.
 	hides := m.Unfit != "" && strings.HasPrefix(s.job.Prefix, strings.TrimSuffix(e.Key, "/")+"/")
-	if hides || strings.HasPrefix(e.Key, s.job.Prefix) {
+	if hides || s.job.selects(e.Key) {
 		s.selected++
+		if e.Type == apitypes.LockType { // its run has long ended, and would never free it
+			s.job.Progress.Locks.Add(1)
+			return nil
+		}
+		s.job.noteMatch(e.Key)
 		if err = checkMember(&m, e.Key); err == nil && m.Link == "" {
 			e.Sum, err = s.value(e, source)
 		}
@@ -88,7 +125,7 @@ func (s *scan) visit(m tarfile.Member, source io.Reader) (err error) {
 		case err != nil:
 			return err
 		case m.Link != "":
-			happened = event{Name: m.Link, Entry: e, Link: true}
+			happened = event{Name: m.Link, Entry: e, Link: true, Symbolic: isSymlink}
 			if m.Link != m.Key {
 				if err := s.history.add(event{Name: m.Key, Entry: e, IsLink: true}); err != nil {
 					return err
@@ -143,6 +180,8 @@ func (s *scan) replay(link func(k string, target tarfile.Entry) error, repeated 
 		case e.Link && known && e.Entry.Key == file.Entry.Key: // tar stores a file that is named twice as a link to itself
 		case e.Link && known:
 			return link(e.Entry.Key, file.Entry)
+		case e.Symbolic:
+			s.job.problem(e.Entry.Key, fmt.Sprintf("%sit is a symbolic link to %q, which is no file that was read%s", s.refused, e.Name, linkAdvice))
 		case e.Link:
 			s.job.problem(e.Entry.Key, fmt.Sprintf("%sit is a hard link to %q, which was left out%s", s.refused, e.Name, linkAdvice))
 		case linkName == e.Name && e.Entry.Key != "": // links are stored last, so the older content would win

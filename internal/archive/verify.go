@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
 )
@@ -59,8 +60,8 @@ func (j *Job) Verify(ctx context.Context, b Backup) error {
 	}
 	j.Progress.Done.Store(0)
 	j.Progress.Total.Store(work)
-	c := &comparison{Job: j, backup: entries.sorted()}
-	d := download{query: q, begin: c.begin, value: c.compare}
+	c := &comparison{Job: j, backup: entries.sorted(), exported: b.covers().selection}
+	d := download{query: q, selection: j.Selection, begin: c.begin, value: c.compare}
 	if err := d.run(ctx, j.Pool); err != nil {
 		return err
 	}
@@ -83,9 +84,10 @@ func (j *Job) overlap(x extent) (q client.ListQuery, overlaps bool) {
 // A comparison merges the sorted entries of a backup with the cluster's.
 type comparison struct {
 	*Job
-	backup *cursor[tarfile.Entry]
-	head   *tarfile.Entry // the backup's next key; nil at its end
-	ahead  *tarfile.Entry // the entry after head
+	backup   *cursor[tarfile.Entry]
+	head     *tarfile.Entry // the backup's next key; nil at its end
+	ahead    *tarfile.Entry // the entry after head
+	exported tarfile.Selection
 	// readable has the prefixes to which the comparison's own token is confined.
 	readable []tarfile.Text
 }
@@ -135,7 +137,8 @@ func (c *comparison) compare(stored tarfile.Entry, value io.Reader) error {
 	}
 	saved := c.head
 	if saved == nil || saved.Key != stored.Key {
-		if isWithin(c.Within, strings.TrimPrefix(stored.Key, c.Into)) && !hasExpired(&stored) {
+		name := strings.TrimPrefix(stored.Key, c.Into)
+		if isWithin(c.Within, name) && c.exported.Has(name) && !hasExpired(&stored) && stored.Type != apitypes.LockType {
 			c.problem(stored.Key, "only in the cluster")
 		}
 		return nil

@@ -11,6 +11,15 @@ func commandGroups() []commandGroup {
 	asJSON := config.Flag{Name: "json", Description: "print JSON"}
 	yes := config.Flag{Name: "yes", Description: "do it; without this flag the command only says what would be lost"}
 	prefix := config.Flag{Name: "prefix", Placeholder: "PREFIX", Description: "only the keys that begin with this"}
+	selection := []config.Flag{
+		{Name: "prefix", Placeholder: "PREFIX", Description: "only the keys that begin with this; may be repeated"},
+		{Name: "key", Placeholder: "KEY", Description: "only exactly this key; may be repeated, and combined with -prefix"},
+		{Name: "except", Placeholder: "PREFIX", Description: "leave out the keys that begin with this; may be repeated"},
+	}
+	all := config.Flag{Name: "all", Description: "instead of -prefix: every key of the cluster"}
+	noQuestion := config.Flag{Name: "yes", Description: "do not ask; a script needs this"}
+	links := config.Flag{Name: "links", Placeholder: "HOW", Description: "follow or skip symbolic links; by default, each is a problem"}
+	expired := config.Flag{Name: "expired", Description: "also take the keys whose deadline has passed; today's -expire rules apply to them"}
 	into := config.Flag{Name: "into", Placeholder: "PREFIX", Description: "put this in front of each name in the backup, such as photos/"}
 	edited := config.Flag{Name: "edited", Description: "accept files that were changed or removed since 'export -to' wrote the folder"}
 	return []commandGroup{
@@ -58,30 +67,29 @@ func commandGroups() []commandGroup {
 				summary: "write a backup while the cluster serves: a tar file, or a folder",
 				details: "The tar file goes to standard output: estorajed export > backup.tar. If a node fails, the export goes on at another. " +
 					"The exit code is 0 only if the backup is complete.",
-				flags: []config.Flag{prefix, {Name: "to", Placeholder: "FOLDER", Description: "write a file for each key into this new or empty folder"}},
+				flags: append(slices.Clone(selection), config.Flag{Name: "to", Placeholder: "FOLDER", Description: "write a file for each key into this new or empty folder"}),
 			},
 			{
 				name: "import", args: "[BACKUP]", run: importBackup, example: "import backup.tar.gz",
-				summary: "store the keys of a backup, or the files of any folder or tar file",
-				details: "BACKUP is a folder, or a tar file that may be compressed with gzip; the default is standard input. " +
+				summary: "store the keys of a backup, or the files of any folder or archive",
+				details: "BACKUP is a folder, a zip file, or a tar file that may be compressed with gzip, zstd, xz or bzip2; the default is standard input. " +
 					"Keys that exist are kept, so running the command again resumes it.",
-				flags: []config.Flag{{Name: "overwrite", Description: "replace the keys that exist"}, prefix, into, edited},
+				flags: slices.Concat([]config.Flag{
+					{Name: "overwrite", Description: "replace the keys that exist, and print each"},
+					{Name: "dry-run", Description: "store nothing; print each key whose value differs, and what would become of it"},
+				}, selection, []config.Flag{into, edited, links, expired}),
 			},
 			{
 				name: "verify", args: "[BACKUP]", run: verify, example: "verify backup.tar.gz",
 				summary: "compare the cluster with a backup; exit code 0 or 1",
 				details: "BACKUP is what import takes. Each key that differs is printed.",
-				flags:   []config.Flag{{Name: "offline", Description: "ask no cluster; only check that the backup is complete and intact"}, prefix, into, edited},
+				flags:   slices.Concat([]config.Flag{{Name: "offline", Description: "ask no cluster; only check that the backup is complete and intact"}}, selection, []config.Flag{into, edited, links, expired}),
 			},
 			{
 				name: "delete", run: deletePrefix, example: "delete -prefix tmp/",
 				summary: "delete all keys with a prefix; says how many, and asks first",
 				details: "Keys that are written after the count are kept.",
-				flags: []config.Flag{
-					prefix,
-					{Name: "all", Description: "instead of -prefix: every key of the cluster"},
-					{Name: "yes", Description: "do not ask; a script needs this"},
-				},
+				flags:   []config.Flag{prefix, all, noQuestion},
 			},
 			{
 				name: "expire", run: expire, example: "expire -prefix ccache/",
@@ -90,10 +98,31 @@ func commandGroups() []commandGroup {
 					"and keys that are written after the count are left alone.",
 				flags: []config.Flag{
 					prefix,
-					{Name: "all", Description: "instead of -prefix: every key of the cluster"},
-					{Name: "own-ttl", Description: "also change keys with their own ttl, such as imported keys, and even leases"},
-					{Name: "yes", Description: "do not ask; a script needs this"},
+					all,
+					{Name: "own-ttl", Description: "also change keys with their own ttl, even leases"},
+					noQuestion,
 				},
+			},
+		})},
+		{"Undo", withTarget(nodeFlags(), []command{
+			{
+				name: "versions", args: "[KEY]", run: listVersions, example: "versions terraform/shop",
+				summary: "list the versions that -keep has kept, and who wrote them",
+				flags:   []config.Flag{{Name: "prefix", Placeholder: "PREFIX", Description: "instead of KEY: the earlier versions of these keys, also of deleted ones"}},
+			},
+			{
+				name: "restore", args: "[KEY] [ETAG]", run: restore, example: "restore -prefix config/ -at 20m",
+				summary: "put back a key's earlier version, or return a prefix to a time",
+				details: "Without ETAG and -at, the key gets the version before its present one. For a prefix, it says what will change, and asks first. " +
+					"Locks, locked states and keys that are written meanwhile are left alone. What is replaced is kept, so a restore can be undone.",
+				flags: []config.Flag{prefix, all, {Name: "at", Placeholder: "TIME", Description: "so long ago, such as 20m, or a time such as 2026-12-24T18:00:00Z"}, noQuestion},
+			},
+			{
+				name: "destroy", args: "[KEY] [ETAG]", run: destroy, example: "destroy config/password 1a2b-1",
+				summary: "remove one version for good, or all earlier ones of a prefix",
+				details: "It takes a token made with -admin; without tokens, run it on a node's machine. It asks first, and works on a full disk. " +
+					"ETAG may be that of the key's present value. With a prefix, present values stay.",
+				flags: []config.Flag{prefix, all, noQuestion},
 			},
 		})},
 		{"Change the cluster", withTarget(adminFlags(), []command{

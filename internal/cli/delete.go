@@ -26,7 +26,7 @@ func deletePrefix(ctx context.Context, in *invocation) error {
 		j.meter.mute(true)
 		return j.Delete(ctx, func(keys, bytes int64) error {
 			j.matched = true
-			if err := confirm(ctx, in, "delete", fmt.Sprintf("%s (%s) %s", countOf(keys, "key"), rules.FormatBytes(bytes), which), "This cannot be undone. "); err != nil {
+			if err := confirm(ctx, in, "delete", fmt.Sprintf("%s (%s) %s", countOf(keys, "key"), rules.FormatBytes(bytes), which), "Only keys under -keep can be restored. "); err != nil {
 				return err
 			}
 			confirmed = true
@@ -62,17 +62,18 @@ func (j *job) selection(in *invocation, does string) (string, error) {
 	return fmt.Sprintf("with the prefix %q", j.Prefix), nil
 }
 
-// confirm returns nil if the user agrees. The verb ends with an e.
+// confirm returns nil if the user agrees. The verb is a regular one.
 func confirm(ctx context.Context, in *invocation, verb, keys, warning string) error {
 	if in.args.On("yes") {
 		return nil
 	}
+	done := strings.TrimSuffix(verb, "e") + "ed"
 	if !isTerminal(in.stdin) || !isTerminal(in.stderr) {
-		return fmt.Errorf("this would %s %s; nothing was %[1]sd: add -yes to do it", verb, keys)
+		return fmt.Errorf("this would %s %s; nothing was %s: add -yes to do it", verb, keys, done)
 	}
 	fmt.Fprintf(in.stderr, "%s %s? %s[y/N] ", strings.ToUpper(verb[:1])+verb[1:], keys, warning)
 	if answer := readAnswer(ctx, in.stdin); answer != "y" && answer != "yes" {
-		return errors.New("nothing was " + verb + "d")
+		return errors.New("nothing was " + done)
 	}
 	return nil
 }

@@ -7,6 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
+	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -30,19 +33,27 @@ func du(ctx context.Context, in *invocation) error {
 	defer pool.Close()
 	out, terminal := bufio.NewWriter(in.stdout), isTerminal(in.stdout)
 	table := usageTable{out: out, exact: in.args.On("bytes")}
+	versions, allVersions, err := sumVersions(ctx, pool, prefix)
+	if err != nil {
+		return err
+	}
+	printFolder := func(u usage, folder, name string) error {
+		u.addRoom(versions[folder])
+		delete(versions, folder)
+		return table.print(u, name)
+	}
 	var folder string
 	var inFolder, loose, total usage
 	notes, err := pool.List(ctx, client.ListQuery{Prefix: prefix}, func(e apitypes.ListEntry) (err error) {
 		if inFolder.keys > 0 && !strings.HasPrefix(e.Key, folder) {
-			if err = table.print(inFolder, showKey(folder)); terminal {
+			if err = printFolder(inFolder, folder, showKey(folder)); terminal {
 				err = out.Flush()
 			}
 			inFolder = usage{}
 		}
 		total.add(e)
-		rest := strings.TrimPrefix(e.Key, prefix)
-		if slash := strings.IndexByte(rest, '/'); slash >= 0 {
-			folder = e.Key[:len(e.Key)-len(rest)+slash+1]
+		if in := folderOf(e.Key, prefix); in != "" {
+			folder = in
 			inFolder.add(e)
 		} else {
 			loose.add(e)
@@ -51,12 +62,21 @@ func du(ctx context.Context, in *invocation) error {
 	})
 	if err == nil { // errors of the prints come back from Flush
 		if inFolder.keys > 0 {
-			table.print(inFolder, showKey(folder))
+			printFolder(inFolder, folder, showKey(folder))
 		}
-		if loose.keys > 0 {
-			table.print(loose, "(in no further folder)")
+		for _, folder := range slices.Sorted(maps.Keys(versions)) { // all of their keys are deleted
+			if folder != "" {
+				printFolder(usage{}, folder, showKey(folder))
+			}
 		}
+		if loose.keys > 0 || len(versions) > 0 {
+			printFolder(loose, "", "(in no further folder)")
+		}
+		total.addRoom(allVersions)
 		table.print(total, "total")
+		if allVersions.keys > 0 {
+			table.print(allVersions, "(earlier versions, included in the sizes above)")
+		}
 	}
 	err = cmp.Or(err, out.Flush())
 	if total.keys == 0 {
@@ -71,6 +91,32 @@ func du(ctx context.Context, in *invocation) error {
 	return endList(ctx, out, notes, err)
 }
 
+// folderOf returns the folder below the prefix in which k lies, or "".
+func folderOf(k, prefix string) string {
+	rest := strings.TrimPrefix(k, prefix)
+	if slash := strings.IndexByte(rest, '/'); slash >= 0 {
+		return k[:len(k)-len(rest)+slash+1]
+	}
+	return ""
+}
+
+// sumVersions returns what earlier versions take, by folder and in all. A client without a token sees none.
+func sumVersions(ctx context.Context, pool *client.Pool, prefix string) (folders map[string]usage, all usage, err error) {
+	folders = map[string]usage{}
+	_, err = pool.Versions(ctx, prefix, func(v apitypes.Version) error {
+		copied := apitypes.ListEntry{Key: string(key.Key(v.Key).Version(strings.Repeat("0", key.VersionIDLength))), Size: &v.Size}
+		sum := folders[folderOf(v.Key, prefix)]
+		sum.add(copied)
+		all.add(copied)
+		folders[folderOf(v.Key, prefix)] = sum
+		return nil
+	})
+	if status := client.StatusOf(err); errors.Is(err, client.ErrNoVersions) || status == http.StatusUnauthorized || status == http.StatusForbidden {
+		err = nil // the list of keys says what is wrong, if anything is
+	}
+	return folders, all, err
+}
+
 // A usage is a sum over keys. room is what they count for a quota.
 type usage struct{ keys, damaged, bytes, room int64 }
 
@@ -83,6 +129,8 @@ func (u *usage) add(e apitypes.ListEntry) {
 	u.bytes += *e.Size
 	u.room += quota.Cost(key.Key(e.Key), *e.Size)
 }
+
+func (u *usage) addRoom(other usage) { u.bytes, u.room = u.bytes+other.bytes, u.room+other.room }
 
 // A usageTable has columns of fixed widths, because it is streamed.
 type usageTable struct {

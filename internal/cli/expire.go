@@ -116,7 +116,7 @@ func describeEffect(r apitypes.RuleResult) string {
 	case apitypes.DeadlineRemoved:
 		return had + " until now: will never expire"
 	case apitypes.KeptOwnTTL:
-		return "left alone: own ttl, such as leases and imported keys (-own-ttl includes them)"
+		return "left alone: own ttl, such as leases (-own-ttl includes them)"
 	case apitypes.KeptLock:
 		return "left alone: Terraform's locks"
 	}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 )
 
@@ -41,6 +43,12 @@ func export(ctx context.Context, in *invocation) error {
 		return fmt.Errorf("the backup is incomplete after %s: %w", countOf(j.Progress.Keys.Load(), "key"), err)
 	} else if err != nil {
 		return err
+	}
+	if j.Progress.Keys.Load()+j.Progress.Problems.Load() == 0 {
+		in.note("warning: the backup has no keys")
+	}
+	if i := slices.IndexFunc(in.args.Own["prefix"], func(p string) bool { return strings.HasPrefix(p, "/") && !j.Matched(p) }); i >= 0 {
+		return fmt.Errorf("no key begins with %q, so the backup lacks what was meant: leave out the leading slash", in.args.Own["prefix"][i])
 	}
 	return j.finish("exported "+j.meter.totals(), "problem")
 }

@@ -15,6 +15,12 @@ func importBackup(ctx context.Context, in *invocation) error {
 		return err
 	}
 	overwrite := in.args.On("overwrite")
+	if j.revivable = true; in.args.On("dry-run") {
+		if err := j.runOnBackup(ctx, in, func(ctx context.Context, b archive.Backup) error { return j.DryRun(ctx, b, overwrite) }); err != nil {
+			return err
+		}
+		return j.finish(fmt.Sprintf("nothing was imported; %s would change, and %d would keep the value", countOf(j.Progress.Keys.Load(), "key"), j.Progress.Skipped.Load()), "problem")
+	}
 	err = j.runOnBackup(ctx, in, func(ctx context.Context, b archive.Backup) error { return j.Import(ctx, b, overwrite) })
 	stored, kept := j.Progress.Keys.Load(), j.Progress.Skipped.Load()
 	if err != nil && stored+kept > 0 {
@@ -78,7 +84,7 @@ func (j *job) runOnBackup(ctx context.Context, in *invocation, work func(context
 			}
 			return work(ctx, tar)
 		}
-		folder, err := archive.OpenFolder(ctx, in.words[0], in.args.On("edited"))
+		folder, err := archive.OpenFolder(ctx, in.words[0], in.args.On("edited"), j.Links)
 		if err != nil {
 			return err
 		}

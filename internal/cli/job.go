@@ -14,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/config"
 )
 
 const (
@@ -24,18 +25,27 @@ const (
 // A job is a command that works on many keys.
 type job struct {
 	archive.Job
-	meter    meter
-	problems io.Writer // where keys with trouble are named
-	matched  bool      // a key with the prefix was found, though Progress may not count it
+	meter     meter
+	problems  io.Writer // where keys with trouble are named
+	revivable bool      // the command is an import
+	matched   bool      // a key with the prefix was found, though Progress may not count it
 }
 
 // newJob reads the flags that such commands share. It asks no node yet.
 func newJob(in *invocation) (*job, error) {
-	if len(in.args.Own["prefix"]) > 1 {
+	own, j := in.args.Own, &job{problems: in.stderr}
+	switch j.Links = archive.Links(in.args.Last("links")); {
+	case len(own["prefix"]) > 1 && !slices.ContainsFunc(in.command.flags, func(f config.Flag) bool { return f.Name == "except" }):
 		return nil, usagef("-prefix may be given only once; run the command for each prefix")
+	case slices.Contains(own["key"], "") || slices.Contains(own["except"], ""):
+		return nil, usagef("-key and -except must not be empty")
+	case len(own["links"]) > 0 && j.Links != archive.FollowLinks && j.Links != archive.SkipLinks:
+		return nil, usagef("-links is %s; it must be follow or skip", config.Quote(string(j.Links)))
 	}
-	j := &job{problems: in.stderr}
-	j.Prefix, j.Into = in.args.Last("prefix"), in.args.Last("into")
+	j.Select(own["prefix"], own["key"], own["except"])
+	j.Into, j.Revive = in.args.Last("into"), in.args.On("expired")
+	j.Note = func(text string) { j.meter.println(in.stderr, "estorajed: note: "+printable(text)) }
+	j.Changed = func(key, how string) { j.meter.println(in.stdout, how+" "+showKey(key)) }
 	j.meter.out, j.meter.progress, j.meter.began = in.stderr, &j.Progress, time.Now()
 	j.meter.terminal = isTerminal(in.stderr) && in.getenv("TERM") != "dumb"
 	j.Problem = func(name, why string) {
@@ -59,7 +69,9 @@ func (j *job) run(ctx context.Context, in *invocation, work func(context.Context
 		j.Pool = t.pool(ctx)
 		defer j.Pool.Close()
 	}
-	in.advise(j.Into)
+	for _, prefix := range append(in.args.Own["except"], j.Into) {
+		in.advise(prefix)
+	}
 	defer func() {
 		if p := &j.Progress; !j.matched && p.Keys.Load()+p.Skipped.Load()+p.Expired.Load() == 0 {
 			in.advise(j.Prefix)
@@ -80,6 +92,12 @@ func (j *job) finish(line, problem string) error {
 	problems := j.Progress.Problems.Load()
 	if expired := j.Progress.Expired.Load(); expired > 0 {
 		line += "; left out " + countOf(expired, "key") + " that had expired"
+		if j.revivable {
+			line += " (-expired stores those too)"
+		}
+	}
+	if locks := j.Progress.Locks.Load(); locks > 0 {
+		line += "; left out " + countOf(locks, "lock") + " of Terraform"
 	}
 	if j.Within != nil {
 		line += fmt.Sprintf("; the export's token could read only keys that begin with %q", j.Within)

@@ -31,7 +31,8 @@ func serve(ctx context.Context, in *invocation) (err error) {
 	daemon.SdNotify(false, "STATUS=starting: reading "+printable(c.DataPath))
 	tuneRuntime(getenv)
 	metrics := observe.NewMetrics(observe.Build{Version: build.Version, Revision: build.Revision})
-	logger, err := telemetry.NewLogger(telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: in.stderr, Getenv: getenv, Journal: journal.Send}, metrics.Metrics)
+	logConfig := telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: in.stderr, Getenv: getenv, Journal: journal.Send}
+	logger, err := telemetry.NewLogger(logConfig, metrics.Metrics)
 	if err != nil {
 		return usageError{err}
 	}
@@ -75,6 +76,8 @@ func serve(ctx context.Context, in *invocation) (err error) {
 	var n *node.Node
 	nc := nodeConfig(c, build)
 	nc.Directory, nc.Metrics, nc.Logger, nc.Getenv, nc.Tokens = directory, metrics, logger, getenv, tokens
+	logConfig.Level = "info"
+	nc.AuditLogger, _ = telemetry.NewLogger(logConfig, metrics.Metrics) // the format has passed above
 	nc.Certificates, nc.PlainText, nc.Mutual = certificates, c.TLS == config.TLSOptional, c.TLS == config.TLSMutual
 	if err := checkCertificates(c, certificates); err != nil {
 		directory.Close()

@@ -29,19 +29,26 @@ func (c Client) List(ctx context.Context, q ListQuery, yield func(apitypes.ListE
 	if err != nil {
 		return notes, err
 	}
+	return decodeList(c, resp, "keys", func(e apitypes.ListEntry) (err error) {
+		if e.Key, err = url.PathUnescape(e.Path); err != nil || e.Key == "" {
+			return c.listError(err)
+		}
+		return yield(e)
+	})
+}
+
+// decodeList yields the elements of the response's one field, and closes its body.
+func decodeList[T any](c Client, resp *http.Response, field string, yield func(T) error) (notes ListNotes, err error) {
 	defer resp.Body.Close()
 	notes.MayLackKeys = resp.Header.Get(apitypes.ListWarningHeader) != ""
 	notes.Narrowed = resp.Header.Get(apitypes.ListNarrowedHeader) != ""
 	d := json.NewDecoder(resp.Body)
-	if err := c.expect(d, json.Delim('{'), "keys", json.Delim('[')); err != nil {
+	if err := c.expect(d, json.Delim('{'), field, json.Delim('[')); err != nil {
 		return notes, err
 	}
 	for d.More() {
-		var e apitypes.ListEntry
-		if err = d.Decode(&e); err == nil {
-			e.Key, err = url.PathUnescape(e.Path)
-		}
-		if err != nil || e.Key == "" {
+		var e T
+		if err := d.Decode(&e); err != nil {
 			return notes, c.listError(err)
 		}
 		if err := yield(e); err != nil {

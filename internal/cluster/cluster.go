@@ -111,6 +111,7 @@ type Member struct {
 	Start          uint64      `json:"start"`                    // number of starts with this data directory
 	SupportsMoves  bool        `json:"moves,omitempty"`          // the node's release can move partitions
 	SupportsExpiry bool        `json:"expiry,omitempty"`         // the node's release has keys that expire, and waiting
+	Level          int         `json:"level,omitempty"`          // what else its release can do; each level includes the lower ones
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
 	Guards         Guards      `json:"guards,omitzero"`
@@ -230,3 +231,6 @@ func (c *Cluster) Stop() {
 		sup.stop()
 	}
 }
+
+// LevelVersions is the Member.Level of the releases that keep earlier versions, and hide them from lists and streams.
+const LevelVersions = 4

@@ -37,7 +37,7 @@ const (
 )
 
 // RuleFlags are the settings that make up Config.Rules.
-var RuleFlags = []string{"expire", "quota", "public"}
+var RuleFlags = []string{"expire", "quota", "keep", "audit", "public"}
 
 // takesList reports whether a setting takes a list. Its items are joined with spaces.
 func takesList(name string) bool {
@@ -176,6 +176,16 @@ func FlagGroups() []FlagGroup {
 				"quota", "RULE", "", "none",
 				"room for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which ends the least recently used; may be repeated",
 				fieldSetter(rules.ParseQuota, func(c *Config) *rules.List[rules.Quota] { return &c.Rules.Quota }),
+			},
+			{
+				"keep", "RULE", "", "none",
+				"how long a value stays as a version after a write or delete has replaced it, as PREFIX=TIME, such as terraform/=90d; may be repeated",
+				fieldSetter(rules.ParseKeep, func(c *Config) *rules.List[time.Duration] { return &c.Rules.Keep }),
+			},
+			{
+				"audit", "PREFIX", "", "none",
+				"log each write, delete, lock and unlock of the keys with this prefix, with the token's name; may be repeated",
+				fieldSetter(rules.ParsePrefixes, func(c *Config) *rules.List[struct{}] { return &c.Rules.Audit }),
 			},
 			{
 				"public", "PREFIX", "", "none",

@@ -45,7 +45,7 @@ func tryRenew(ctx context.Context, keys Keys, k key.Key, l register.Lifetime, ch
 	if err := check(&rec); err != nil {
 		return outcome, false, err
 	}
-	change := register.Change{Kind: register.Data, Metadata: register.WithoutDeadline(rec.Metadata), Lifetime: l, Condition: register.IfVersion(rec.Version)}
+	change := register.Change{Kind: register.Data, Metadata: register.WithoutDeadline(rec.Metadata), Lifetime: l, Condition: register.IfVersion(rec.Version), Renews: true}
 	outcome, err = keys.Write(ctx, k, change, body, rec.Value.Length)
 	return outcome, errors.Is(err, register.ErrPrecondition), err
 }

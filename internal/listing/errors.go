@@ -73,15 +73,6 @@ func shortReason(err error) string {
 	return err.Error()
 }
 
-// isOnlyDamage reports whether a read failed although all replicas answered, because their copies are damaged.
-func isOnlyDamage(err error) bool {
-	_, damaged := errors.AsType[*register.DamageError](err)
-	if q, ok := errors.AsType[*register.QuorumError](err); ok {
-		return (damaged || q.Damaged > 0) && q.Answered+q.Damaged == q.Replicas
-	}
-	return damaged
-}
-
 // readFailure returns the error of a list for a read that failed. The text of a *register.QuorumError speaks of writes.
 func readFailure(err error) error {
 	q, ok := errors.AsType[*register.QuorumError](err)

@@ -131,7 +131,7 @@ func (e *Export) fetch(ctx context.Context, f *fetch) {
 		return
 	}
 	f.release()
-	if err := e.load(ctx, f, e.config.Read); isOnlyDamage(err) {
+	if err := e.load(ctx, f, e.config.Read); register.IsOnlyDamage(err) {
 		f.value = Value{Key: f.item.Key, Damaged: true}
 	} else if err != nil {
 		f.err = readFailure(err)

@@ -52,6 +52,7 @@ type Query struct {
 	// Estimate takes the newest of copies that differ, as an Unsettled item, without a read. After an outage those reads
 	// can be most of a list's time.
 	Estimate bool
+	Hidden   bool // the list may show hidden keys; see key.Key.IsHidden
 }
 
 // An Item is a key that has a value, or a folder with such a key. A folder and a damaged key have only a Key.

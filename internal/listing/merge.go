@@ -51,6 +51,10 @@ func (r *Round) Decide() Decision {
 		if k == "" || !endsBefore(string(k), d.end) {
 			return d
 		}
+		if k.IsHidden() && !c.query.Hidden {
+			d.end = inventory.PrefixEnd(key.HiddenPrefix)
+			return d
+		}
 		candidate, anyValue := r.decideKey(k)
 		folder := inventory.Folder(string(k), c.query.Prefix, c.query.Delimiter)
 		exists := candidate.Kind == register.Data
@@ -168,7 +172,7 @@ func (c *Candidate) Resolve(rec register.Record, err error) error {
 	switch {
 	case err == nil:
 		c.Summary = inventory.SummaryOf(c.Key, &rec)
-	case !isOnlyDamage(err):
+	case !register.IsOnlyDamage(err):
 		return readFailure(err)
 	case !c.deleted:
 		c.Kind, c.Damaged = register.Data, true

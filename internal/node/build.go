@@ -50,7 +50,7 @@ type instrumentation struct{ *observe.Observer }
 // initObserver creates the observer that all components share.
 func (n *Node) initObserver() {
 	n.observer = instrumentation{observe.New(observe.Config{
-		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
+		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Audit: n.config.AuditLogger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod,
 	})}
 	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections, TokensRefused: n.config.Tokens.Refused})
@@ -69,8 +69,10 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		TimeLeft: n.timeLeft, OnServed: n.expirer.Served, Ledger: n.ledger, Outdated: n.outdatedMembers,
-		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
+		TimeLeft: n.timeLeft, OnServed: n.expirer.Served, Ledger: n.ledger,
+		Outdated:        func() []string { return n.membersLacking(func(m cluster.Member) bool { return m.SupportsExpiry }) },
+		ShowingVersions: n.showingVersions,
+		Events:          o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
 		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,

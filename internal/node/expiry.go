@@ -1,16 +1,19 @@
 package node
 
 import (
+	"context"
 	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/versions"
 )
 
 // initExpiry builds the expirer, which the API needs before the node knows its cluster. The functions below are called
@@ -21,10 +24,27 @@ func (n *Node) initExpiry() {
 		Own:        func() time.Time { return n.parts.Load().replica.Wall() },
 		Standalone: func() bool { return len(n.view.Load().Members) == 1 },
 	}
+	keeper := versions.Keeper{
+		Keys: readiness{n}, KeepFor: n.keepFor,
+		OnDamaged: func(ctx context.Context, k key.Key) { n.observer.ReplacedDamaged(ctx, k) },
+	}
 	n.expirer = expiry.New(expiry.Config{
-		Keys: readiness{n}, Clock: n.clock, Sweeps: n.sweeps, NearEviction: n.ledger.NearEviction,
+		Keys: keeper, Clock: n.clock, Sweeps: n.sweeps, NearEviction: n.ledger.NearEviction,
 		Scan: func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
 	})
+}
+
+// keepFor implements versions.Keeper.KeepFor. Until the last upgrade, the API refuses writes under a rule. An expiry then
+// keeps nothing, as it would at an earlier release.
+func (n *Node) keepFor(k key.Key) time.Duration {
+	if keep := n.ledger.Rules().KeepFor(k); keep != 0 && len(n.showingVersions()) == 0 {
+		return keep
+	}
+	return 0
+}
+
+func (n *Node) showingVersions() []string {
+	return n.membersLacking(func(m cluster.Member) bool { return m.Level >= cluster.LevelVersions })
 }
 
 // hearClock passes on a peer's time. A heartbeat may be answered before n.parts is set.
@@ -69,11 +89,11 @@ func (n *Node) isFirstReplica(k key.Key, fit func(report peer.State, part int) b
 	return false
 }
 
-// outdatedMembers returns the sorted names of the members whose release lacks expiry and waiting.
-func (n *Node) outdatedMembers() (names []string) {
+// membersLacking returns the sorted names of the members whose release lacks a feature.
+func (n *Node) membersLacking(has func(cluster.Member) bool) (names []string) {
 	if view := n.view.Load(); view != nil {
 		for _, m := range view.Members {
-			if !m.SupportsExpiry && m.Node != n.identity.Node { // this node's own record may be that of its last start
+			if !has(m) && m.Node != n.identity.Node { // this node's own record may be that of its last start
 				names = append(names, m.Name)
 			}
 		}

@@ -31,7 +31,8 @@ func largestFolders(ctx context.Context, scan func(inventory.ScanRequest) (inven
 			if e.Kind != register.Data {
 				continue
 			}
-			k, cost := string(e.Key), quota.Cost(e.Key, e.Length)
+			owner, _ := e.Key.Owner()
+			k, cost := string(owner), quota.Cost(e.Key, e.Length)
 			folder := inventory.Folder(k, "", "/")
 			if folder == "" {
 				depths[0].add("", cost)

@@ -92,6 +92,7 @@ type Config struct {
 
 	Metrics       *observe.Metrics
 	Logger        hclog.Logger
+	AuditLogger   hclog.Logger            // see observe.Config
 	Serving       func()                  // called once, when the node accepts requests; may be nil
 	CheckDatabase func(name string) error // see cluster.Config.CheckDatabase; nil skips the check
 }

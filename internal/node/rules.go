@@ -63,6 +63,7 @@ func (n *Node) prefixStatuses() (list []apitypes.Prefix) {
 		}
 		expire, _ := table.Expire.For(key.Key(s.Prefix))
 		p.ExpireSeconds, p.Renew = expire.Value.TTL.Seconds(), expire.Value.Renew
+		p.KeepSeconds = table.KeepFor(key.Key(s.Prefix)).Seconds()
 		_, p.Public = table.Public.For(key.Key(s.Prefix))
 		list = append(list, p)
 	}

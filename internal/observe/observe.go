@@ -32,6 +32,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -50,6 +51,7 @@ type Config struct {
 	Metrics *Metrics
 	Tracer  *telemetry.Tracer
 	Logger  hclog.Logger
+	Audit   hclog.Logger             // for the lines of -audit, which no level hides; nil means Logger
 	Hash    func(key.Key) uint64     // hashes a key; spans and log lines show only the hash
 	Name    string                   // this node's name
 	NameOf  func(ring.NodeID) string // returns another node's name; if nil, the node ID is used
@@ -70,6 +72,7 @@ type Observer struct {
 	metrics        *Metrics
 	tracer         *telemetry.Tracer
 	logger         hclog.Logger
+	auditLogger    hclog.Logger
 	hash           func(key.Key) uint64
 	selfName       string
 	nameOf         func(ring.NodeID) string
@@ -92,7 +95,7 @@ func New(c Config) *Observer {
 		c.NameOf = ring.NodeID.String
 	}
 	return &Observer{
-		metrics: c.Metrics, tracer: c.Tracer, logger: c.Logger, hash: c.Hash, selfName: c.Name, nameOf: c.NameOf, slowThreshold: c.Slow, quickThreshold: c.Quick, scrubPeriod: c.ScrubPeriod,
+		metrics: c.Metrics, tracer: c.Tracer, logger: c.Logger, auditLogger: cmp.Or(c.Audit, c.Logger), hash: c.Hash, selfName: c.Name, nameOf: c.NameOf, slowThreshold: c.Slow, quickThreshold: c.Quick, scrubPeriod: c.ScrubPeriod,
 	}
 }
 

@@ -68,7 +68,7 @@ func (ro *requestObserver) remember(ctx context.Context, state *requestContext, 
 	if s.Route == api.RouteReady || s.Route == api.RouteHealth || !slow && endedNormally(state.req, s) {
 		return
 	}
-	r := apitypes.Request{Method: s.Method, Route: s.Route, Status: s.Status, Seconds: s.Elapsed.Seconds(), Slow: slow}
+	r := apitypes.Request{Method: s.Method, Route: s.Route, Token: s.Token, Status: s.Status, Seconds: s.Elapsed.Seconds(), Slow: slow}
 	r.Coordinator, _ = ro.Hop(ctx)
 	if t := traceOf(ctx); !t.IsZero() {
 		r.TraceID = t.ID.String()

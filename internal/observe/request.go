@@ -39,7 +39,7 @@ const maxLogLinesPerSecond = 100
 // trace id. A sampled request also gets a server span. Failed and slow requests are logged as warnings or errors, all
 // others at debug level.
 func (o *Observer) Requests() api.Events {
-	ro := &requestObserver{Observer: o, logLimiter: newLogLimiter(maxLogLinesPerSecond, time.Second), handshakeLogLimiter: newLogLimiter(1, handshakeLogInterval)}
+	ro := &requestObserver{Observer: o, logLimiter: newLogLimiter(maxLogLinesPerSecond, time.Second), refusalLogLimiter: newLogLimiter(maxRefusalLinesPerSecond, time.Second), handshakeLogLimiter: newLogLimiter(1, handshakeLogInterval)}
 	for status := range ro.codeIndex {
 		ro.codeIndex[status] = uint8(Codes.Index(strconv.Itoa(status)))
 	}
@@ -61,8 +61,13 @@ type requestObserver struct {
 	codeIndex           [600]uint8                // maps a status code to its index in Codes
 	spanNames           [][MethodOther + 1]string // span names, by route and method
 	logLimiter          *rate.Limiter
+	refusalLogLimiter   *rate.Limiter
 	handshakeLogLimiter *rate.Limiter
 }
+
+// maxRefusalLinesPerSecond limits the lines about requests that a valid token was refused. They have a limit of their
+// own, so that one team's mistake hides no failure.
+const maxRefusalLinesPerSecond = 10
 
 // handshakeLogInterval is the minimum time between two log lines about failed TLS handshakes. Without a limit, anybody
 // could flood the log.
@@ -164,6 +169,9 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 		ro.log(ctx, state, s, slow)
 		ro.remember(ctx, state, s, slow)
 	}
+	if s.AuditedKey != "" {
+		ro.auditLogger.Info("audit", logFields(ctx, "method", s.Method, "route", s.Route, "key", s.AuditedKey, "token", s.Token, "client", clientAddr(state.req), "status", s.Status, "etag", s.AuditedETag)...)
+	}
 	if state.span.Recording() {
 		ro.endServerSpan(state, s)
 	}
@@ -174,12 +182,15 @@ func statusClass(status int) int { return min(max(status/100-1, Class1xx), Class
 // log writes the request's log line, unless the line's log level is disabled.
 func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api.Summary, slow bool) {
 	level := hclog.Debug
+	isRefused := s.Token != "" && state.rejection != "" && s.Status < http.StatusInternalServerError
 	switch {
 	case s.Route == api.RouteReady || s.Route == api.RouteHealth: // for a probe, 503 is a normal answer
 	case s.Status == http.StatusInternalServerError:
 		level = hclog.Error
 	case (s.Status > http.StatusInternalServerError || s.Status == http.StatusTooManyRequests || slow || state.cause != nil) && ro.logLimiter.Allow():
 		level = hclog.Warn
+	case isRefused && ro.refusalLogLimiter.Allow():
+		level = hclog.Info
 	}
 	if level == hclog.Debug && !ro.logger.IsDebug() {
 		return
@@ -194,10 +205,18 @@ func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api
 		message = "request turned away"
 	case slow:
 		message = "slow request"
+	case isRefused:
+		message = "refused request"
 	}
 	args := logFields(ctx, "method", s.Method, "route", s.Route, "status", s.Status, "elapsed", s.Elapsed.String(), "bytes_in", s.BytesIn, "bytes_out", s.BytesOut)
 	if hash, ok := ro.keyHashOf(state.req, s.Route); ok {
 		args = append(args, "key_hash", hash)
+	}
+	if s.Token != "" {
+		args = append(args, "token", s.Token)
+	}
+	if isRefused {
+		args = append(args, "reason", state.rejection)
 	}
 	args = append(args, "client", clientAddr(state.req))
 	if state.cause != nil {
@@ -308,6 +327,11 @@ func (ro *requestObserver) forcedUnlock(ctx context.Context, id, who, token stri
 	r := requestOf(ctx).req
 	hash, _ := ro.keyHashOf(r, api.RouteKey)
 	ro.logger.Warn("a lock was forced open", logFields(ctx, "key_hash", hash, "lock_id", fmt.Sprintf("%.100q", id), "holder", fmt.Sprintf("%.100q", who), "token", token, "client", clientAddr(r))...)
+}
+
+// ReplacedDamaged implements versions.Keeper.OnDamaged.
+func (o *Observer) ReplacedDamaged(ctx context.Context, k key.Key) {
+	o.logger.Warn("a value is damaged on all replicas, so it is replaced without being kept as a version", logFields(ctx, "key_hash", o.HashKey(k))...)
 }
 
 func (ro *requestObserver) tlsHandshakeFailed(client net.Addr, err error) {

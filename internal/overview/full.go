@@ -49,6 +49,9 @@ func (o *Cluster) fullDisks() (lines []string) {
 		lines = append(lines, "The largest prefixes there: "+strings.Join(sizes, ", ")+
 			". Look closer with 'estorajed du', make room with 'estorajed delete -prefix', and set a -quota.")
 	}
+	if slices.ContainsFunc(o.Prefixes, func(p apitypes.Prefix) bool { return p.KeepSeconds != 0 }) {
+		lines = append(lines, "Under -keep, a delete needs room too. 'estorajed destroy -prefix' removes earlier versions.")
+	}
 	return lines
 }
 

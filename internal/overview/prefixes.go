@@ -50,8 +50,8 @@ func (o *Cluster) ruleProblems() (lines []string) {
 	if line := o.RulesDiffer(); line != "" {
 		lines = append(lines, line)
 	}
-	if len(o.withoutQuotas) > 0 && slices.ContainsFunc(o.Prefixes, func(p apitypes.Prefix) bool { return p.Quota != 0 || p.Public }) {
-		lines = append(lines, fmt.Sprintf("The rules for prefixes differ: the release of %s knows neither -quota nor -public.", sortedNames(o.withoutQuotas)))
+	if len(o.withoutQuotas) > 0 && slices.ContainsFunc(o.Prefixes, func(p apitypes.Prefix) bool { return p.Quota != 0 || p.Public || p.KeepSeconds != 0 }) {
+		lines = append(lines, fmt.Sprintf("The rules for prefixes differ: the release of %s knows none of -quota, -public and -keep.", sortedNames(o.withoutQuotas)))
 	}
 	for _, p := range o.Prefixes {
 		if isNearlyFull(p) {

@@ -59,6 +59,9 @@ func (l *Ledger) Admit(ctx context.Context, k key.Key, size int64, aside func(wa
 		return nil, nil
 	}
 	u := &Upload{ledger: l, account: r.Value, ctx: ctx, key: k, aside: aside, replaces: -1}
+	if l.Rules().KeepFor(k) != 0 {
+		u.replaces = 0 // the value that it replaces stays
+	}
 	return u, u.reserve(Cost(k, max(size, 0)))
 }
 

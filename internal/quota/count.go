@@ -65,27 +65,33 @@ func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entr
 	spared := map[register.Stamp]bool{}
 	add := func(item *listing.Item) {
 		cost := Cost(item.Key, item.Length)
-		if r, _ := b.accounts.For(item.Key); r.Value == a {
-			c.keys, c.bytes = c.keys+1, c.bytes+cost
+		owner, _ := item.Key.Owner()
+		if r, _ := b.accounts.For(owner); r.Value == a {
+			if c.bytes += cost; owner == item.Key {
+				c.keys++
+			}
 		}
-		if r, _ := b.quotas.For(item.Key); r.Value != a {
+		if r, _ := b.quotas.For(owner); r.Value != a {
 			return
 		}
 		c.quotaBytes += cost
 		switch {
-		case !quota.Evict || item.Deadline == 0:
+		case !quota.Evict || item.Deadline == 0 || owner != item.Key:
 		case a.spared[item.Version]:
 			spared[item.Version] = true
 		default:
 			order.add(entry{item.Key, item.Version, cost, wear(item.Version, item.Deadline, c.began)})
 		}
 	}
-	err = l.config.List(ctx, listing.Query{Prefix: a.prefix, Estimate: true}, func(p listing.Page) error {
+	addPage := func(p listing.Page) error {
 		for i := range p.Items {
 			add(&p.Items[i])
 		}
 		return nil
-	})
+	}
+	if err = l.config.List(ctx, listing.Query{Prefix: a.prefix, Estimate: true}, addPage); err == nil {
+		err = l.config.List(ctx, listing.Query{Prefix: key.VersionsOf(a.prefix), Estimate: true, Hidden: true}, addPage)
+	}
 	c.took, c.fixedBytes = time.Since(c.beganAt), c.quotaBytes-order.bytes
 	c.renewFrom = order.renewFrom(quota.Bytes - c.fixedBytes)
 	a.mu.Lock()

@@ -18,7 +18,7 @@ func TestMutants(t *testing.T) {
 		{"a lease is evicted", "quota/evict.go", "case !rec.RuleLifetime().ByRule:", "case false:"},
 		{"an eviction has no condition", "expiry/expiry.go", ", Condition: register.IfVersion(version)}", "}"},
 		{"a read saves nothing from eviction", "quota/evict.go", "if c.renewFrom == 0 ||", "if true ||"},
-		{"a key is evicted for the quota of a shorter prefix", "quota/count.go", "b.quotas.For(item.Key); r.Value != a", "b.quotas.For(item.Key); r.Value == nil"},
+		{"a key is evicted for the quota of a shorter prefix", "quota/count.go", "b.quotas.For(owner); r.Value != a", "b.quotas.For(owner); r.Value == nil"},
 		{"an upload holds no room", "quota/admit.go", "others := a.used() + a.reserved - u.reserved", "others := a.used()"},
 	}, changes) {
 		t.Run(m.name, func(t *testing.T) {

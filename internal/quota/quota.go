@@ -151,7 +151,8 @@ func costOf(s *inventory.Summary) int64 {
 
 // Replaced must be called for each record that this node has stored, with the one that it has replaced.
 func (l *Ledger) Replaced(old, stored inventory.Summary) {
-	r, found := l.current.Load().quotas.For(stored.Key)
+	owner, _ := stored.Key.Owner()
+	r, found := l.current.Load().quotas.For(owner)
 	if !found {
 		return
 	}
@@ -197,7 +198,7 @@ func (l *Ledger) CountRequest(k key.Key, result Result, bytesIn, bytesOut int64)
 type Status struct {
 	Prefix      string // "" stands for the keys that no rule names
 	Counted     bool   // the latest count has succeeded; without any count, writes are admitted
-	Keys, Bytes int64  // of the keys for which this is the longest prefix with any rule, at the latest count
+	Keys, Bytes int64  // of the keys for which this is the longest prefix with any rule, at the latest count; Bytes has their versions too
 	Quota       rules.Quota
 	QuotaUsed   int64 // bytes of the keys for which this is the longest prefix with a quota
 

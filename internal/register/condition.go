@@ -48,6 +48,18 @@ type Change struct {
 	Metadata  []Field
 	Lifetime  Lifetime // the entry node adds it to Metadata once it has the value
 	Condition Condition
+
+	// Only the entry node uses these, and only if it keeps the key's earlier values.
+	Writer   string // the name of the client's token
+	Renews   bool   // the value stays the same
+	Destroys bool   // the value that is replaced must not be kept
+}
+
+const leaseBytesMax = 512
+
+// IsLease reports whether the change takes the lease of a lock: a small create-only write with a ttl of its own.
+func (c *Change) IsLease(size int64) bool {
+	return c.Condition.IfNoneMatch.Any && 0 <= size && size <= leaseBytesMax && !c.Lifetime.ByRule && c.Lifetime.TTL != 0
 }
 
 // An Outcome is the result of a finished write, as reported to the client.

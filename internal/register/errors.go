@@ -101,3 +101,12 @@ func (e *NotWrittenError) Unwrap() error { return e.Cause }
 
 // ErrPurgesBehind is the ErrOverload of a node whose tombstones come faster than they are purged.
 var ErrPurgesBehind = fmt.Errorf("%w: keys are deleted faster than their tombstones can be purged", ErrOverload)
+
+// IsOnlyDamage reports whether a read failed although all replicas answered, because their copies are damaged.
+func IsOnlyDamage(err error) bool {
+	_, damaged := errors.AsType[*DamageError](err)
+	if q, ok := errors.AsType[*QuorumError](err); ok {
+		return (damaged || q.Damaged > 0) && q.Answered+q.Damaged == q.Replicas
+	}
+	return damaged
+}

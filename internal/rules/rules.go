@@ -1,4 +1,4 @@
-// Package rules holds the rules for prefixes of keys: -expire, -quota and -public. It does no I/O.
+// Package rules holds the rules for prefixes of keys: -expire, -quota, -keep, -audit and -public. It does no I/O.
 //
 // All rules have one grammar: PREFIX=VALUE, perhaps followed by an option such as renew. White space or commas separate
 // them. A prefix is percent-encoded as in a URL. Among the rules of one flag, the longest prefix of a key wins.
@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/cespare/xxhash/v2"
@@ -23,7 +24,9 @@ import (
 type Table struct {
 	Expire List[register.Lifetime] // for the writes that name no ttl
 	Quota  List[Quota]
-	Public List[struct{}] // what everybody may read
+	Keep   List[time.Duration] // how long a value stays after it was replaced; 0 exempts a prefix
+	Audit  List[struct{}]      // whose changes are logged
+	Public List[struct{}]      // what everybody may read
 }
 
 // A Quota limits the room that the keys of a prefix take.
@@ -61,7 +64,7 @@ func (l List[T]) Prefixes() (prefixes []string) {
 
 // Prefixes returns the prefixes of all rules, sorted and without duplicates.
 func (t *Table) Prefixes() []string {
-	all := slices.Concat(t.Expire.Prefixes(), t.Quota.Prefixes(), t.Public.Prefixes())
+	all := slices.Concat(t.Expire.Prefixes(), t.Quota.Prefixes(), t.Keep.Prefixes(), t.Audit.Prefixes(), t.Public.Prefixes())
 	slices.Sort(all)
 	return slices.Compact(all)
 }
@@ -78,7 +81,21 @@ func (t *Table) Digest() string {
 	for _, r := range t.Public {
 		fmt.Fprintf(d, "public %q\n", r.Prefix)
 	}
+	for _, r := range t.Keep {
+		fmt.Fprintf(d, "keep %q %d\n", r.Prefix, r.Value)
+	}
+	for _, r := range t.Audit {
+		fmt.Fprintf(d, "audit %q\n", r.Prefix)
+	}
 	return fmt.Sprintf("%016x", d.Sum64())
+}
+
+// KeepFor returns how long the earlier values of k are kept, or 0.
+func (t *Table) KeepFor(k key.Key) time.Duration {
+	if r, _ := t.Keep.For(k); !k.IsHidden() {
+		return r.Value
+	}
+	return 0
 }
 
 // Lifetimes returns the rules that give some keys with the prefix a deadline.
@@ -89,11 +106,17 @@ func (t *Table) Lifetimes(prefix string) List[register.Lifetime] {
 	})
 }
 
-// Check finds a quota that could never evict.
+// Check finds a quota that could never evict, or whose evictions would make no room.
 func (t *Table) Check() error {
 	for _, r := range t.Quota {
 		if r.Value.Evict && len(t.Lifetimes(r.Prefix)) == 0 {
 			return fmt.Errorf("only keys under a rule of -expire are evicted: add one, such as -expire %s=30d,renew", Escape(r.Prefix))
+		}
+	}
+	for _, prefix := range t.Prefixes() {
+		quota, _ := t.Quota.For(key.Key(prefix))
+		if expire, _ := t.Expire.For(key.Key(prefix)); quota.Value.Evict && expire.Value.TTL != 0 && t.KeepFor(key.Key(prefix)) != 0 {
+			return fmt.Errorf("-keep would keep what is evicted, so no room would be made: exempt the cache, as in -keep %s=none", Escape(prefix))
 		}
 	}
 	return nil
@@ -120,6 +143,11 @@ func ParseQuota(text string) (List[Quota], error) {
 		option: "evict", optionNeeds: "a rule with a prefix and a size, as in cache/=200GiB,evict",
 		setOption: func(r *Rule[Quota]) bool { r.Value.Evict = true; return r.Value.Bytes != 0 && r.Prefix != "" },
 	}.parse(text)
+}
+
+// ParseKeep parses rules of the form PREFIX=TIME or PREFIX=none.
+func ParseKeep(text string) (List[time.Duration], error) {
+	return grammar[time.Duration]{form: "PREFIX=TIME or PREFIX=none, such as terraform/=90d", value: parseKeep}.parse(text)
 }
 
 // ParsePrefixes parses rules that have no value. A lone = is the empty prefix, so that an unset variable covers nothing.

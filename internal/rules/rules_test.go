@@ -71,6 +71,28 @@ func TestAnyPrefixAndTTLCanBeWritten(t *testing.T) {
 	}
 }
 
+func TestKeepRules(t *testing.T) {
+	table := Table{}
+	table.Keep, _ = ParseKeep("=1d c/=none")
+	for k, want := range map[key.Key]time.Duration{"a": day, "c/a": 0, key.Key("a").Version("1"): 0} {
+		if got := table.KeepFor(k); got != want {
+			t.Errorf("%q is kept for %v, want %v", k, got, want)
+		}
+	}
+	for _, text := range []string{"a/", "a/=never", "a/=0", "a/=1d,renew"} {
+		if _, err := ParseKeep(text); err == nil {
+			t.Errorf("%s is accepted", text)
+		}
+	}
+	for cache, allowed := range map[string]bool{"c/": true, "d/": false} {
+		table.Expire, _ = ParseExpire(cache + "=1d")
+		table.Quota, _ = ParseQuota(cache + "=1M,evict")
+		if err := table.Check(); (err == nil) != allowed {
+			t.Errorf("a cache at %s: %v", cache, err)
+		}
+	}
+}
+
 func FuzzParseRules(f *testing.F) {
 	f.Add("cache/=30d,renew a%20=1d12h,b=never")
 	f.Add("cache/=1GiB,evict =none")

@@ -57,6 +57,15 @@ func ParseTTL(text string) (time.Duration, error) {
 	return ttl, nil
 }
 
+// parseKeep refuses "never": it could mean never to keep a version, or never to drop one.
+func parseKeep(text string) (time.Duration, error) {
+	keep, err := ParseTTL(text)
+	if text != "none" && (err != nil || keep == 0) {
+		return 0, errors.New("write a time from 1s to 36500d, such as 12h or 90d, or none to keep nothing")
+	}
+	return keep, nil
+}
+
 // FormatTTL formats a time that is not zero as ParseTTL reads it, such as 1d12h.
 func FormatTTL(ttl time.Duration) (text string) {
 	for i, unit := range []time.Duration{day, time.Hour, time.Minute} {

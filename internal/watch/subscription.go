@@ -124,7 +124,7 @@ func (h *Hub) deliver(notices []inventory.Notice) {
 	}
 	for s, prefixes := range h.streams {
 		for _, n := range notices {
-			if slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(string(n.Key), p) }) {
+			if !n.Key.IsHidden() && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(string(n.Key), p) }) {
 				s.add(n)
 			}
 		}

@@ -311,6 +311,16 @@ func TestStreamShowsWhatIsThereAndThenEachChangeOnce(t *testing.T) {
 	})
 }
 
+func TestStreamShowsNoHiddenKey(t *testing.T) {
+	inCluster(t, func(t *testing.T, c *cluster) {
+		cl := c.stream("")
+		cl.wantLog(t, "reset synced")
+		c.store(key.Key("a").Version("1"), value(1))
+		c.store("a", value(2))
+		cl.wantLog(t, "+a")
+	})
+}
+
 func TestStreamDeletesAKeyThatItHasForgotten(t *testing.T) {
 	inCluster(t, func(t *testing.T, c *cluster) {
 		for i := range sentMax + 1 {

@@ -77,6 +77,12 @@ dataPath: /var/lib/estorajed
 # room for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which ends the least recently used; may be repeated (default: none)
 #quota: ""
 
+# how long a value stays as a version after a write or delete has replaced it, as PREFIX=TIME, such as terraform/=90d; may be repeated (default: none)
+#keep: ""
+
+# log each write, delete, lock and unlock of the keys with this prefix, with the token's name; may be repeated (default: none)
+#audit: ""
+
 # everybody may read and list the keys with this prefix, without a token; may be repeated (default: none)
 #public: ""
 

@@ -84,6 +84,7 @@ type Request struct {
 	Method      string  `json:"method"`
 	Route       string  `json:"route"`
 	KeyHash     string  `json:"key_hash,omitempty"` // as in the log
+	Token       string  `json:"token,omitempty"`    // its name
 	Status      int     `json:"status"`
 	Seconds     float64 `json:"seconds"`
 	Slow        bool    `json:"slow"`

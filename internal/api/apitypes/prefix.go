@@ -15,6 +15,7 @@ type Prefix struct {
 
 	ExpireSeconds float64 `json:"expire_seconds,omitempty"`
 	Renew         bool    `json:"renew,omitempty"`
+	KeepSeconds   float64 `json:"keep_seconds,omitempty"`
 	Public        bool    `json:"public,omitempty"`
 	Quota         int64   `json:"quota_bytes,omitempty"`
 	Evict         bool    `json:"evict,omitempty"`

@@ -11,11 +11,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+
+	"github.com/klauspost/compress/zstd"
+	"github.com/mikelolasagasti/xz"
 )
 
 const (
 	blockBytes  = 512
 	magicOffset = 257 // of "ustar" in a header
+	// windowBytesMax bounds the memory of a decoder. xz -9 needs 64 MiB, and zstd --ultra or --long needs 128 MiB.
+	windowBytesMax = 128 << 20
 )
 
 // decompress returns the tar file in a stream, and whether it is compressed.
@@ -27,7 +32,7 @@ func decompress(source io.Reader) (_ *bufio.Reader, compressed bool, err error) 
 		return nil, false, err
 	case len(head) == 0:
 		return nil, false, fmt.Errorf("%w: it is empty", ErrCut)
-	case len(head) == blockBytes && bytes.HasPrefix(head[magicOffset:], []byte("ustar")):
+	case isTar(head):
 		return in, false, nil // the name of the first file may begin like any of the formats below
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
 		unzipped, err := gzip.NewReader(in)
@@ -38,12 +43,16 @@ func decompress(source io.Reader) (_ *bufio.Reader, compressed bool, err error) 
 		return bufio.NewReaderSize(paddedGzip{unzipped, in}, bufferBytes), true, nil
 	case bytes.HasPrefix(head, []byte("BZh")):
 		return bufio.NewReaderSize(bzip2.NewReader(in), bufferBytes), true, nil
+	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")), bytes.HasPrefix(head, []byte("\x50\x2a\x4d\x18")): // pzstd begins with a frame to skip
+		// With a concurrency of 1 the decoder starts no goroutine, and so needs no Close.
+		unpacked, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(windowBytesMax), zstd.WithDecoderMaxWindow(windowBytesMax))
+		return bufio.NewReaderSize(explained{unpacked}, bufferBytes), true, err
+	case bytes.HasPrefix(head, []byte("\xfd7zXZ\x00")):
+		unpacked, err := xz.NewReader(in, windowBytesMax)
+		return bufio.NewReaderSize(explained{unpacked}, bufferBytes), true, explainDecoder(err)
 	}
 	for _, other := range []struct{ magic, advice string }{
-		{"\x28\xb5\x2f\xfd", "compressed with zstd: pipe it through 'zstd -dc'"},
-		{"\xfd7zXZ\x00", "compressed with xz: pipe it through 'xz -dc'"},
 		{"\x04\x22\x4d\x18", "compressed with lz4: pipe it through 'lz4 -dc'"},
-		{"PK\x03\x04", "a zip file: unpack it, and name the folder"},
 		{"\xff\xfe", "UTF-16 text, not a tar file: the > of Windows PowerShell converts, and so destroys, binary data"},
 	} {
 		if bytes.HasPrefix(head, []byte(other.magic)) {
@@ -51,6 +60,30 @@ func decompress(source io.Reader) (_ *bufio.Reader, compressed bool, err error) 
 		}
 	}
 	return in, false, nil
+}
+
+func isTar(head []byte) bool {
+	return len(head) == blockBytes && bytes.HasPrefix(head[magicOffset:], []byte("ustar"))
+}
+
+// An explained reader words the errors of packages zstd and xz.
+type explained struct{ decoder io.Reader }
+
+func (e explained) Read(p []byte) (int, error) {
+	n, err := e.decoder.Read(p)
+	return n, explainDecoder(err)
+}
+
+func explainDecoder(err error) error {
+	switch {
+	case err == nil, err == io.EOF:
+		return err
+	case err == io.ErrUnexpectedEOF, err == xz.ErrBuf:
+		return ErrCut
+	case err == xz.ErrMemlimit, errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
+		return fmt.Errorf("to unpack the archive would take more than %d MiB of memory: if you trust it, pipe it through 'xz -dc' or 'zstd -dc --long=31'", windowBytesMax>>20)
+	}
+	return fmt.Errorf("the archive is damaged, or cannot be read: %w", err)
 }
 
 // A paddedGzip reads gzip streams that may be followed by zeros. bsdtar adds those when it writes to a pipe.

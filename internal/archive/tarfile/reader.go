@@ -8,13 +8,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 )
 
-const markerBytesMax = 64 << 10
+const (
+	markerBytesMax = 64 << 10
+	nameBytesMax   = 2 << 10 // a name may have 1 MiB, and compress to nothing; readers hold thousands of names
+)
 
 // Types of members that GNU tar adds, and that hold no file.
 const (
@@ -27,9 +32,13 @@ var errNoBegin = damagedf("it does not start with %s, so its first keys may be m
 // A Member is a key or a file in an archive. Its Key may be a name that no cluster accepts.
 type Member struct {
 	Entry
-	Link  string // for a hard link: the Key of the earlier member that has the content
-	Unfit string // why the member has no value, such as "it is a symbolic link"
+	Link   string // for a hard link: the Key of the earlier member that has the content
+	Unfit  string // why the member has no value, such as IsSymlink
+	Target string // for a symbolic link that stays within the archive: the Key that it leads to
 }
+
+// IsSymlink is the Member.Unfit of a symbolic link.
+const IsSymlink = "it is a symbolic link; -links follow and -links skip say what to do with those"
 
 // A Reader reads an archive that a Writer or tar has made, and that may be compressed.
 type Reader struct {
@@ -141,6 +150,7 @@ func (r *Reader) exported(h *tar.Header) (Member, error) {
 	e := Entry{
 		Key: h.Name, Size: h.Size, Time: h.ModTime, Exported: true,
 		Type: records[recordType], Encoding: records[recordEncoding], ETag: records[recordETag], Damaged: records[recordDamaged] != "",
+		OwnTTL: records[recordOwnTTL] != "",
 	}
 	e.Expires, _ = time.Parse(time.RFC3339, records[recordExpires]) // the checksum shows a wrong one
 	var sumErr, keyErr error
@@ -175,12 +185,18 @@ func (r *Reader) ordinary(h *tar.Header) (m Member, isFile bool) {
 			m.Unfit = "it is a hard link to nothing"
 		}
 	case tar.TypeSymlink:
-		m.Unfit = "it is a symbolic link"
+		m.Unfit = IsSymlink
+		if target, inside := keyOfName(path.Join(path.Dir(key), h.Linkname)); inside && !path.IsAbs(h.Linkname) {
+			m.Target = target
+		}
 	default:
 		m.Unfit = "it is not a regular file"
 	}
 	if !ok {
 		m.Unfit = "its name leads out of the archive's folder"
+	}
+	if length := max(len(key), len(h.Linkname)); length > nameBytesMax {
+		m = Member{Entry: Entry{Key: strings.Clone(key[:min(len(key), nameBytesMax)])}, Unfit: fmt.Sprintf("its name or its link has %d bytes, far more than a key may have", length)}
 	}
 	r.sawBegin, r.sawEnd = r.sawBegin || key == BeginName, r.sawEnd || key == EndName
 	return m, key != BeginName && key != EndName

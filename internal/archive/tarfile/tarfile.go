@@ -15,6 +15,8 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -49,6 +51,7 @@ const (
 	recordEncoding = recordPrefix + "encoding"
 	recordETag     = recordPrefix + "etag"
 	recordExpires  = recordPrefix + "expires"
+	recordOwnTTL   = recordPrefix + "own-ttl" // outside the checksums, so that earlier releases read the backup
 	recordSum      = recordPrefix + "xxh64"
 	recordDamaged  = recordPrefix + "damaged"
 	recordCheck    = recordPrefix + "check" // tar's own checksum covers neither these records nor a long name
@@ -69,19 +72,38 @@ type Entry struct {
 	Type, Encoding string
 	ETag           string
 	Expires        time.Time // zero if the key never expires
+	OwnTTL         bool      // a client set the deadline, not a rule; earlier releases did not say
 	Sum            uint64    // xxhash64 of the value
 	Damaged        bool      // the cluster had no intact copy, so the backup has only the key's name
 }
 
 // Begin is the content of the first member.
 type Begin struct {
-	Format  int       `json:"format"`
-	Cluster string    `json:"cluster"`
-	Prefix  Text      `json:"prefix"`
-	After   Text      `json:"after,omitempty"`
-	Within  []Text    `json:"within,omitempty"` // set if the token could read only keys with these prefixes
-	Time    time.Time `json:"time"`
-	Ignore  []Text    `json:"ignore,omitempty"` // what the storage kept in a folder before the export; it holds no keys
+	Format    int       `json:"format"`
+	Cluster   string    `json:"cluster"`
+	Prefix    Text      `json:"prefix"`
+	After     Text      `json:"after,omitempty"`
+	Within    []Text    `json:"within,omitempty"` // set if the token could read only keys with these prefixes
+	Selection Selection `json:"selection,omitzero"`
+	Time      time.Time `json:"time"`
+	Ignore    []Text    `json:"ignore,omitempty"` // what the storage kept in a folder before the export; it holds no keys
+}
+
+// A Selection narrows a backup's prefix. Without Prefixes and Keys, it has all keys but those with a prefix in Except.
+type Selection struct {
+	Prefixes []Text `json:"prefixes,omitempty"`
+	Keys     []Text `json:"keys,omitempty"`
+	Except   []Text `json:"except,omitempty"`
+}
+
+// IsZero reports whether all keys are selected.
+func (s Selection) IsZero() bool { return len(s.Prefixes)+len(s.Keys)+len(s.Except) == 0 }
+
+// Has reports whether k is selected.
+func (s Selection) Has(k string) bool {
+	begins := func(prefix Text) bool { return strings.HasPrefix(k, string(prefix)) }
+	return !slices.ContainsFunc(s.Except, begins) &&
+		(len(s.Prefixes)+len(s.Keys) == 0 || slices.ContainsFunc(s.Prefixes, begins) || slices.Contains(s.Keys, Text(k)))
 }
 
 // End is the content of the last member.

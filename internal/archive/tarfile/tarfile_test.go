@@ -206,7 +206,7 @@ func TestOtherInputNamesItsCause(t *testing.T) {
 	badSum[len(badSum)-6]++
 	for input, want := range map[string]string{
 		"": "it is empty", "hello": "not a tar file", strings.Repeat("hello", 500): "not a tar file",
-		"\x28\xb5\x2f\xfd...": "zstd -dc", "\xfd7zXZ\x00...": "xz -dc", "PK\x03\x04...": "zip file", "\xff\xfe_\x00": "PowerShell",
+		"\x28\xb5\x2f\xfd...": "damaged", "\xfd7zXZ\x00...": "cut off", "\x04\x22\x4d\x18...": "lz4 -dc", "\xff\xfe_\x00": "PowerShell",
 		string(archive) + string(archive):                        "more data follows",
 		string(archive[:len(archive)-1024]) + string(archive[:]): "added after the end",
 		strings.Repeat("\x00", 10240):                            "holds nothing",

@@ -42,6 +42,9 @@ func (w *Writer) Add(e Entry, value io.Reader) error {
 	if !e.Expires.IsZero() {
 		records[recordExpires] = e.Expires.UTC().Format(time.RFC3339Nano)
 	}
+	if e.OwnTTL {
+		records[recordOwnTTL] = "true"
+	}
 	var name string
 	if e.Damaged { // an empty file under the key's own name would pass for the value
 		name, records[recordDamaged], e.Time = OwnFolder+"/damaged/"+hashOf(e.Key), "true", w.began

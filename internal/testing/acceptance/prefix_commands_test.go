@@ -47,6 +47,9 @@ func TestDuSumsFoldersAndMistypedPrefixesGetAdvice(t *testing.T) {
 	for _, typed := range []string{"/a/", "a/*"} {
 		advice := rules.CheckPrefix(typed).Error()
 		for command, code := range map[string]int{"ls ": 0, "du ": 0, "export -prefix=": 0, "import -prefix=": 1, "verify -prefix=": 1, "delete -prefix=": 0, "expire -prefix=": 0} {
+			if command+typed == "export -prefix=/a/" {
+				code = 1
+			}
 			o.run(backup, code, advice, strings.Fields(command+typed)...)
 		}
 		watch := o.command("watch", typed)
@@ -112,7 +115,7 @@ func TestExpireAppliesTodaysRulesAndLosesNoWrite(t *testing.T) {
 		"1 key another rule's deadline until now: will expire 30d from now",
 		"1 key another rule's deadline until now: will never expire",
 		"1 key left alone: already as the rules say",
-		"1 key left alone: own ttl, such as leases and imported keys (-own-ttl includes them)",
+		"1 key left alone: own ttl, such as leases (-own-ttl includes them)",
 		"1 key left alone: Terraform's locks")
 	requireStatus(t, http.StatusConflict)(sendTo(t, n, "PATCH", "/c/plain?ttl=rule&rules=other", ""))
 	requireStatus(t, http.StatusBadRequest)(sendTo(t, n, "PATCH", "/c/plain?ttl=rule&dry-run", ""))

@@ -167,6 +167,11 @@ func TestSystemBalancersHideEndpointsAndKeepKeys(t *testing.T) {
 				t.Errorf("%s: got %q, want 404", request, raw)
 			}
 		}
+		for _, request := range []string{"GET /_versions?prefix=a", "GET /_versions/a/../b?etag=1-1", "POST /_versions/a?etag=1-1", "DELETE /_versions/a?etag=1-1"} {
+			if raw := rawRequest(t, b.address, request+rest); !strings.Contains(raw, "<"+strings.Fields(request)[1]+" store:81 [127.0.0.1]") {
+				t.Errorf("%s: got %q, want the node's answer", request, raw)
+			}
+		}
 		for _, target := range []string{
 			"/a%2Fb//c/../d", "//a", "/a/", "/.", "/a/./b/", "/%01%ff", "/a+b%20c", "/x/../_ready", "//_ready", "/METRICS", "/metrics/",
 			"/metrics%0A", "/%41", "/k?a=1;b=2", "/" + strings.Repeat("%2f", 1024),

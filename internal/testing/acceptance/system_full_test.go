@@ -245,3 +245,38 @@ func TestSystemFullDiskIsToldAndHasAWayOut(t *testing.T) {
 	}
 	awaitListed("files/", 0, 0)
 }
+
+func TestSystemVersionsAreDestroyedOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	needRoot(t)
+	disk := mountTmpfs(t, "size=320m")
+	n := newTestNode(t, t.TempDir(), "-partitions=16", "-keep=f/=1h")
+	n.DataPath = filepath.Join(disk, "data")
+	n.start()
+	m, value := teamAt(t, n, ""), strings.Repeat("x", 8<<20)
+	last := ""
+	for i := 0; ; i++ {
+		got, err := sendTo(t, n, http.MethodPut, "/f/a", value)
+		if err == nil && got.Status/100 == 2 && i < 100 {
+			last = got.ETag()
+		} else {
+			break
+		}
+	}
+	eventually(t, writesResumeTimeout, func() error { // the last write may have had room for its copy
+		got, err := sendTo(t, n, http.MethodPut, "/filler"+fmt.Sprint(time.Now().UnixNano()), value[:1<<20])
+		if err == nil && got.Status != http.StatusInsufficientStorage {
+			return fmt.Errorf("the disk is not full: %v", got)
+		}
+		return nil
+	})
+	requireParts(t, m.send(http.StatusInsufficientStorage, http.MethodDelete, "/f/a", "").Body, "estorajed destroy")
+	m.run(nil, 0, "destroyed", "destroy", "-prefix=f/", "-yes")
+	eventually(t, writesResumeTimeout, func() error {
+		if got, err := sendTo(t, n, http.MethodDelete, "/f/a", ""); err != nil || got.Status != http.StatusNoContent {
+			return fmt.Errorf("the delete gets %v, %v", got, err)
+		}
+		return nil
+	})
+	m.wantValue("/_versions/f/a?etag="+bare(last), value)
+}

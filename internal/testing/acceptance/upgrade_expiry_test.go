@@ -40,3 +40,29 @@ func TestUpgradeRefusesTTLUntilAllNodesHaveIt(t *testing.T) {
 		requireStatus(t, http.StatusOK)(sendTo(t, c.Nodes[2], "GET", "/kept", ""))
 	})
 }
+
+// TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem also goes back, as the manual says.
+func TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, released string) {
+		if !hasFlag(t, released, "-expire") || hasFlag(t, released, "-keep") {
+			return // only the releases in between list keys and show the hidden ones
+		}
+		c := newTestCluster(t, 3, "-partitions=16")
+		c.Nodes[0].Flags, c.Nodes[2].Binary = append(c.Nodes[0].Flags, "-keep=f/=1h"), released
+		c.start(nil)
+		u, m := upgradeCluster{testCluster: c}, teamAt(t, c.Nodes[0], "")
+		requireParts(t, m.send(http.StatusNotImplemented, "PUT", "/f/a", "1").Body, "upgrade node_3")
+		u.restartWith(2, binary)
+		eventually(t, mixedTimeout, func() error {
+			if got, err := sendTo(t, c.Nodes[0], "PUT", "/f/a", "1"); err != nil || got.Status/100 != 2 {
+				return fmt.Errorf("the write gets %v, %v", got, err)
+			}
+			return nil
+		})
+		m.send(http.StatusOK, "PUT", "/f/a", "2")
+		m.run(nil, 0, "destroyed", "destroy", "-all", "-yes")
+		u.restartWith(2, released)
+		eventually(t, mixedTimeout, func() error { return checkList(t, c.Nodes[2], "", "f/a") })
+	})
+}

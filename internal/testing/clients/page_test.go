@@ -15,7 +15,7 @@ var (
 	blockRE  = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
 	tokenRE  = regexp.MustCompile("Token: `estorajed (token [^`]+)`")
 	prefixRE = regexp.MustCompile(`-write=(\S+)`)
-	ruleRE   = regexp.MustCompile("`(-expire|-quota) ([^`]+)`")
+	ruleRE   = regexp.MustCompile("`(-expire|-quota|-keep) ([^`]+)`")
 )
 
 // A recipe is one section of a page of the manual.

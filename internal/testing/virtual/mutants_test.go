@@ -3,6 +3,7 @@
 package virtual
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"testing"
@@ -29,6 +30,7 @@ const (
 	readFile     = "coordinator/read.go"
 	putFile      = "replica/put.go"
 	fenceFile    = "api/fence.go"
+	keeperFile   = "versions/versions.go"
 	stageFile    = "store/stage.go"
 )
 
@@ -75,16 +77,19 @@ var fenceMutants = []mutant{
 	{"a run's save may undo its later one", oneChange(fenceFile, "return w.serial < writers[0].serial", "return false")},
 }
 
+// keeperMutants are for TestVersions.
+var keeperMutants = []mutant{
+	{"a write replaces a version that it has not kept", oneChange(keeperFile, "	change.Condition = register.Unchanged(&current)\n", "")},
+	{"a write goes on although its copy has failed", oneChange(keeperFile, "	return change, err\n}\n\n// endsSooner", "	return change, nil\n}\n\n// endsSooner")},
+}
+
 // TestMutants checks that every mutant is caught.
 func TestMutants(t *testing.T) {
 	caughtRE := regexp.MustCompile(`after (\d+) seeds seed \d+ fails`)
 	violationRE := regexp.MustCompile(`BROKEN: (.*)`)
-	for _, m := range mutation.Select(t, slices.Concat(mutants, fenceMutants), func(m mutant) []mutation.Change { return m.changes }) {
+	for _, m := range mutation.Select(t, slices.Concat(mutants, fenceMutants, keeperMutants), func(m mutant) []mutation.Change { return m.changes }) {
 		t.Run(m.name, func(t *testing.T) {
-			test := "^TestVirtual$"
-			if m.changes[0].File == fenceFile {
-				test = "^TestFencing$"
-			}
+			test := cmp.Or(map[string]string{fenceFile: "^TestFencing$", keeperFile: "^TestVersions$"}[m.changes[0].File], "^TestVirtual$")
 			binary := mutation.Build(t, "testing/virtual", m.changes...)
 			out, failed := mutation.Run(t, "testing/virtual", binary, test, 5*time.Minute, "-base=1", "-seconds=200")
 			match := caughtRE.FindString(out)

@@ -1,9 +1,10 @@
-// Sizes of folders, and deleting a folder. Both list every key below it, so they run only when the viewer asks.
+// Sizes of folders, their deleted keys, and deleting a folder. All list what lies below it, so they run only when the viewer asks.
 
 import { APIError, orNoAnswer, quote, send } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, clock, count, countOf } from "./format.js";
 import { isReserved, nameOf, textOf, urlOf } from "./path.js";
+import { deletedKeys } from "./versions.js";
 import { ask, button, command, failure, notice, toast } from "./widgets.js";
 
 const deletesMax = 100_000; // keys whose versions the page remembers
@@ -85,7 +86,7 @@ export function folderTools(prefix, { draw, changed }) {
     job.text = `Counted ${describe(total)}`;
     const isSure = await ask({ title: "Delete this folder?", confirm: `Delete ${countOf(total.keys, "key")}`, dangerous: true },
       h("p", { class: "name" }, h("bdi", null, nameOf(prefix))),
-      h("p", { class: "muted" }, `This removes ${describe(total)} from all nodes, and cannot be undone. Keys that were written after this count stay.`),
+      h("p", { class: "muted" }, `This removes ${describe(total)} from all nodes. Only keys under -keep can be restored. Keys that were written after this count stay.`),
       inTerminal());
     if (isSure && !signal.aborted) await deleteVersions(versions, signal);
   }
@@ -114,15 +115,18 @@ export function folderTools(prefix, { draw, changed }) {
     changed();
   }
 
+  const deletedButton = () => button("Deleted keys", "clock", () => run(async (signal) => (outcome = await deletedKeys(prefix, signal))));
+
   function render(entries, mayDelete) {
     const shown = entries.filter((entry) => entry.folder).map((entry) => entry.path);
     return h("div", { class: "spread pager tools", "data-id": "tools" },
       h("span", { class: "muted" }, job?.text ?? (sizes && `In all ${describe(sizes.total)}, counted at ${clock(sizes.time)}`)),
       h("div", { class: "actions" }, job ? button("Stop", "close", () => job.controller.abort()) : [
+        deletedButton(),
         button("Count sizes", "folder", () => run((signal) => measure(shown, signal))),
         mayDelete && button("Delete folder", "trash", () => run(remove)),
       ]));
   }
 
-  return { render, outcome: () => outcome?.(), sizeOf: (path) => sizes?.folders.get(path), close: () => job?.controller.abort() };
+  return { render, deletedButton, outcome: () => outcome?.(), sizeOf: (path) => sizes?.folders.get(path), close: () => job?.controller.abort() };
 }

@@ -1,4 +1,4 @@
-// The panel of one key: its value, its copies, and what can be done with it.
+// The panel of one key: its value, its versions, its copies, and what can be done with it.
 
 import { curl, fileOptions, headerOptions, mayRead, mayWrite, orNoAnswer, send } from "./api.js";
 import { h } from "./dom.js";
@@ -7,6 +7,7 @@ import { bytes, count, dateTime, duration, none } from "./format.js";
 import { folderOf, isDotSegment, isReserved, nameOf, urlOf } from "./path.js";
 import { Poller } from "./poll.js";
 import { preview, readCopies, readValue } from "./value.js";
+import { readVersions, versionsPanel } from "./versions.js";
 import { ask, badge, button, command, failure, iconButton, notice, placeholder, toast } from "./widgets.js";
 
 // startDraft makes the key's panel open with an editor for a new value.
@@ -20,6 +21,8 @@ export function keyPanel(path, { draw, changed, leave }) {
   const fileName = fileNameOf(path);
   let value; // undefined until it is read; null if the key has none
   let placement = null;
+  let versions = null;
+  const history = versionsPanel(path, { act, changed });
   let readError = null;
   let actionError = null;
   let isBusy = false;
@@ -27,9 +30,9 @@ export function keyPanel(path, { draw, changed, leave }) {
 
   // The copies are worth most when the value cannot be read, so each is shown without the other.
   const isReadable = () => !isDotSegment(path) && !isReserved(path) && mayRead(path);
-  const load = async (signal) => (isReadable() ? Promise.allSettled([readValue(path, value, signal), readCopies(path, signal)]) : [{}, {}]);
-  const poller = new Poller(load, ([read, located]) => {
-    [value, readError, placement] = [read.value, read.reason, located.value];
+  const load = async (signal) => (isReadable() ? Promise.allSettled([readValue(path, value, signal), readCopies(path, signal), readVersions(path, signal)]) : [{}, {}, {}]);
+  const poller = new Poller(load, ([read, located, listed]) => {
+    [value, readError, placement, versions] = [read.value, read.reason, located.value, listed.value];
     drafts.get(path)?.follow(value);
     draw();
   });
@@ -57,7 +60,7 @@ export function keyPanel(path, { draw, changed, leave }) {
     const headers = { "If-Match": value.etag };
     const isSure = await ask({ title: "Delete this key?", confirm: "Delete", dangerous: true },
       h("p", { class: "name" }, h("bdi", null, nameOf(path))),
-      h("p", { class: "muted" }, `Its ${bytes(value.size)} are removed from all nodes. That cannot be undone.`),
+      h("p", { class: "muted" }, `Its ${bytes(value.size)} are removed from all nodes. Only a key under -keep can be restored.`),
       command(curl(url, "-X", "DELETE", ...headerOptions(headers))));
     if (!isSure) return;
     await act(async () => {
@@ -143,6 +146,7 @@ export function keyPanel(path, { draw, changed, leave }) {
         h("div", { class: "stack", "data-id": "body" }, body()),
         actionError && failure(actionError),
         value && facts(value, placement),
+        history.render(versions),
         placement?.copies && [copies(placement, value), command(curl(`/_nodes${url}?copies=true`))]));
   }
 

@@ -155,9 +155,10 @@ export function keysView(draw) {
     const mayDelete = folder && place.prefix === folder && mayRead(folder) && mayWrite(folder);
     if (entries.length > 0 || place.after) return [tools.render(entries, mayDelete), table("entries", columns, entries.slice(0, pageSize).map((entry) => row(entry, folder))), pager()];
     if (session.grants.read.length === 0) return placeholder("lock", "This token may read no keys");
-    if (place.prefix !== folder || advice) return placeholder("search", "No key begins with that", advice && h("p", null, advice));
+    if (place.prefix !== folder || advice) return placeholder("search", "No key begins with that", advice ? h("p", null, advice) : tools.deletedButton());
     return placeholder("folder", "No keys here yet",
-      isWritable && [h("p", null, "Drop files here, or write one from a terminal:"), command(curl(urlOf(`${folder}greeting`), "-d", "hello"))]);
+      isWritable && [h("p", null, "Drop files here, or write one from a terminal:"), command(curl(urlOf(`${folder}greeting`), "-d", "hello"))],
+      tools.deletedButton());
   }
 
   function dropHandlers(folder) {

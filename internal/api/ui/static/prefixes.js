@@ -15,7 +15,7 @@ export function prefixesCard({ prefixes }) {
 function row(p) {
   const path = canonical(p.path);
   const reads = p.hits + p.misses;
-  const rules = [p.expire_seconds && `expires after ${duration(p.expire_seconds)}`, p.renew && "reads renew", p.evict && "evicts", p.public && "public"];
+  const rules = [p.expire_seconds && `expires after ${duration(p.expire_seconds)}`, p.renew && "reads renew", p.evict && "evicts", p.keep_seconds && `keeps versions for ${duration(p.keep_seconds)}`, p.public && "public"];
   return {
     id: path,
     cells: [

@@ -78,7 +78,8 @@ function row(request) {
       h("time", { datetime: request.time, title: dateTime(request.time) }, Date.now() - new Date(request.time) < 12 * 3_600_000 ? clock(request.time) : dateTime(request.time)),
       badge(severity, String(request.status)),
       [
-        h("div", null, h("code", null, `${request.method} ${request.route}`), request.key_hash && h("span", { class: "muted" }, " key ", h("code", null, request.key_hash))),
+        h("div", null, h("code", null, `${request.method} ${request.route}`), request.key_hash && h("span", { class: "muted" }, " key ", h("code", null, request.key_hash)),
+          request.token && h("span", { class: "muted" }, ` token ${request.token}`)),
         request.error && h("div", { class: "muted reason" }, request.error),
       ],
       [latency(request.seconds), request.slow && h("span", { class: "tag" }, "slow")],

@@ -68,7 +68,7 @@ async function readAtMost(response, limit) {
 }
 
 // textOf returns null unless the bytes are UTF-8 text. A byte order mark is kept, so that an edit keeps it too.
-function textOf(data, isWhole) {
+export function textOf(data, isWhole) {
   try {
     const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(data, { stream: !isWhole });
     return /[\0-\x08\x0e-\x1a]/.test(text) ? null : text;
