@@ -42,6 +42,16 @@ func (b *bench) recordProfile(ctx context.Context) error {
 			}
 		}
 	}
+	for _, l := range []load{
+		{Method: http.MethodGet, Mixed: true, Conns: hotCallers, Keys: sharedKeys, ValueSize: b.valueSize},
+		{Method: http.MethodPost, Conns: optimalConns, First: keysPerRange, ValueSize: b.valueSize},
+		{Method: http.MethodPost, Conns: largeCallers, First: sharedKeys, Keys: largeKeys, ValueSize: 200 << 10},
+	} {
+		l.Duration = profileLoadDuration
+		if _, err := b.runLoad(ctx, s.withTarget(l)); err != nil {
+			return err
+		}
+	}
 	if err := s.signal(syscall.SIGUSR1); err != nil {
 		return err
 	}
