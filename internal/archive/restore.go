@@ -31,8 +31,7 @@ var ErrUnknownPast = errors.New("its history does not say what it held at that t
 //
 // A copy is made shortly before its value is replaced. So the value lasted until then, and beyond if the next value
 // follows it. If it was deleted, and the next value followed nothing, the key was absent in between.
-// Before the first value it may have had
-// others, whose copies are gone or were never made.
+// Before the first value it may have had others, whose copies are gone or were never made.
 func StepTo(history []apitypes.Version, at time.Time) (s Step, needed bool, err error) {
 	last := history[len(history)-1]
 	if s.Key = last.Key; last.Current {

@@ -13,11 +13,12 @@ func TestExportImportAndVerifySelectTheSameKeys(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	names := func(n int) (list []string) {
 		for range n {
-			name := "k"
+			var name strings.Builder
+			name.WriteString("k")
 			for range 1 + random.IntN(3) {
-				name += []string{"\x00", "a", "b", "/", "\xff"}[random.IntN(5)]
+				name.WriteString([]string{"\x00", "a", "b", "/", "\xff"}[random.IntN(5)])
 			}
-			list = append(list, name)
+			list = append(list, name.String())
 		}
 		return list
 	}

@@ -215,7 +215,7 @@ func TestFlagsListTheirChoices(t *testing.T) {
 
 func TestCompletionInBash(t *testing.T) {
 	for _, tc := range []struct{ line, want string }{ // line is the text before the cursor, with a space wherever readline splits words
-		{"", "check-config health status explain ls du watch export import verify delete expire drain undrain remove plan forget certs rescue weight pause cancel resume token load lock help version"},
+		{"", "check-config health status explain ls du watch export import verify delete expire versions restore destroy drain undrain remove plan forget certs rescue weight pause cancel resume token load lock help version"},
 		{"he", "health help"},
 		{"-port 9 sta", "status"},
 		{"-port 9 status -js", "-json"},

@@ -130,16 +130,16 @@ func TestOnlyAnAdminDestroysAValueAndNoListShowsVersions(t *testing.T) {
 	ci.send(http.StatusBadRequest, "PUT", "/f/"+strings.Repeat("k", 993), "")
 
 	c.stop()
-	var log string
+	var log strings.Builder
 	for _, n := range c.Nodes {
-		log += n.Log()
+		log.WriteString(n.Log())
 	}
 	for _, line := range []string{
 		`audit: method=PUT route=/\{key\} key="f/a%40%0A" token=ci client=\S+ status=200 etag=` + bare(secret) + ` trace_id=\w+`,
 		`audit: method=DELETE route=/_versions/\{key\} key="f/a%40%0A" token=root client=\S+ status=204 etag=` + bare(secret),
 		`audit: method=POST .* token=other .* status=403`, `refused request: method=GET .* token=other reason=forbidden`,
 	} {
-		if !regexp.MustCompile(line).MatchString(log) || strings.Contains(log, "hunter2") {
+		if !regexp.MustCompile(line).MatchString(log.String()) || strings.Contains(log.String(), "hunter2") {
 			t.Errorf("the log lacks %s, or has a value", line)
 		}
 	}

@@ -100,7 +100,7 @@ func TestTotalCalls(t *testing.T) {
 
 func TestParseRebuildCases(t *testing.T) {
 	for text, want := range map[string]string{ // "" stands for an error
-		"":             "few=3000 small=200000 large=2000 load=60000 load-large=2000 many=1000000",
+		"":             "few=3000 small=200000 large=2000 load=60000 load-large=2000 away=60000 many=1000000",
 		"small=20,few": "small=20 few=3000",
 		"small=0":      "",
 		"small=":       "",
