@@ -28,8 +28,9 @@ func layers() map[string][]string {
 		"stack":           {},
 		"valueio":         {},
 		"inventory":       {"key", "register"},
-		"api/apitypes":    {},
-		"overview":        {"api/apitypes", "rules"},
+		"health":          {"register", "ring"},
+		"api/apitypes":    {"health"},
+		"overview":        {"api/apitypes", "health", "ring", "rules"},
 		"archive/tarfile": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
 		"store":         {"key", "register", "inventory", "valueio", "store/hang", "store/index", "store/journal", "store/keyfile", "store/vfs"},
@@ -39,7 +40,7 @@ func layers() map[string][]string {
 		"store/vfs":     {},
 		"store/hang":    {"register", "stack", "store/journal", "store/vfs"},
 		"store/disk":    {"store/vfs"},
-		"peer":          {"key", "ring", "register", "inventory", "socket", "stack", "valueio", "peer/wire"},
+		"peer":          {"health", "key", "ring", "register", "inventory", "socket", "stack", "valueio", "peer/wire"},
 		"peer/wire":     {},
 		"cluster":       {"exclusive", "ring", "security"},
 		"datadir":       {"exclusive", "ring"},
@@ -59,18 +60,18 @@ func layers() map[string][]string {
 		"repair":      {"key", "ring", "register", "inventory"},
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
-		"admin":        {},
+		"admin":        {"api/apitypes", "health"},
 		"api":          {"api/apitypes", "archive/tarfile", "inventory", "key", "ring", "register", "cas", "expiry", "listing", "quota", "rules", "versions", "watch", "security", "api/httpconn", "api/ui"},
 		"api/ui":       {},
 		"api/httpconn": {"security", "socket", "stack"},
 		"telemetry":    {},
-		"observe":      {"key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "quota", "rules", "watch", "repair", "rebalance", "api", "api/apitypes", "telemetry"},
+		"observe":      {"health", "key", "ring", "register", "inventory", "store", "store/vfs", "store/disk", "peer", "cluster", "replica", "coordinator", "expiry", "listing", "quota", "rules", "watch", "repair", "rebalance", "api", "api/apitypes", "telemetry"},
 		"node":         {anyPackage},
 		// entry: the command line
 		"client":  {"api/apitypes"},
 		"archive": {"client", "archive/tarfile", "api/apitypes", "datadir", "key"},
 		"config":  {"register", "rules", "ring", "security", "textfile"},
-		"cli":     {"key", "quota", "rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry", "tether"},
+		"cli":     {"health", "key", "quota", "rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry", "tether"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},
@@ -87,7 +88,7 @@ func layers() map[string][]string {
 		"tools/chaos":         {anyPackage},
 		// tools
 		"tools/promql":     {"telemetry", "observe"},
-		"tools/dashboards": {"telemetry", "observe"},
+		"tools/dashboards": {"health", "telemetry", "observe"},
 		// end-to-end test suites
 		"testing/observability": {anyPackage},
 		"testing/clients":       {anyPackage},

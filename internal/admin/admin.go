@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/health"
 )
 
 // Commands is the interface through which Handler changes the cluster. Each command method returns a one-line
@@ -33,11 +35,6 @@ type Commands interface {
 	Resume(ctx context.Context) (string, error)
 	Cancel(ctx context.Context) (string, error)
 }
-
-// A NotYetError is a refusal that may pass by itself, so the caller may ask again.
-type NotYetError string
-
-func (e NotYetError) Error() string { return string(e) }
 
 const (
 	timeout        = 20 * time.Second // time limit for one command
@@ -165,7 +162,7 @@ func localOnly(next http.Handler) http.Handler {
 // writeResult reports the outcome of a command: 202 if the change has started, 409 if it failed, 503 if it may
 // succeed later.
 func writeResult(w http.ResponseWriter, msg string, err error) {
-	if _, notYet := errors.AsType[NotYetError](err); notYet {
+	if _, notYet := errors.AsType[health.NotYetError](err); notYet {
 		writeJSON(w, http.StatusServiceUnavailable, "error", err.Error())
 		return
 	}

@@ -8,6 +8,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/estorajed/estorajed/internal/health"
 )
 
 // fakeCommands stands in for the node, and records the last command that it received.
@@ -35,7 +37,7 @@ func (f *fakeCommands) Forget(_ context.Context, nodes []string, confirmed bool)
 
 func (f *fakeCommands) PlanStop(_ context.Context, n string) (string, error) {
 	if n == "needed" {
-		return "", NotYetError("not now")
+		return "", health.NotYetError("not now")
 	}
 	return f.record("may %s stop", n)
 }

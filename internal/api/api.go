@@ -104,12 +104,9 @@ type Config struct {
 	// The name is empty if the operation had no coordinator.
 	Hop func(ctx context.Context) (coordinator string, hops int)
 
-	// Health implements /_health. It returns an error if this process should be restarted. If Health is nil, the node
-	// is always healthy.
-	Health func() error
-	// Ready implements /_ready. It returns an error if the node should get no requests now. If Ready is nil, the node
-	// is always ready.
-	Ready func() error
+	// NotReady implements /_ready. It says why the node should get no requests now, or returns "". If NotReady is nil,
+	// the node is always ready.
+	NotReady func() string
 	// Problem describes any problem that does not stop the node from serving. /_ready includes this text in its
 	// response. Problem returns "" if there is no such problem. Problem may be nil.
 	Problem func() string

@@ -14,27 +14,37 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-func (x *exchange) health() error { return x.probe("live", x.server.config.Health, nil) }
-
-func (x *exchange) ready() error {
-	return x.probe("ready", x.server.config.Ready, x.server.config.Problem)
+// health answers the liveness check. A process that can answer is live.
+func (x *exchange) health() error {
+	x.sendJSON(http.StatusOK, map[string]string{"status": "live"})
+	return nil
 }
 
-// probe answers a liveness or readiness check. If the check fails, the response is a 503 with the reason. If the check
-// passes, the response is a 200 with okStatus and any problem that problemText reports.
-func (x *exchange) probe(okStatus string, check func() error, problemText func() string) error {
-	if check != nil {
-		if err := check(); err != nil {
-			reason := strings.ReplaceAll(err.Error(), "\n", "; ") // errors.Join separates errors by line breaks
-			return &refusal{status: http.StatusServiceUnavailable, text: "not " + okStatus + ": " + reason}
-		}
+// ready answers the readiness check: 503 with the reason, or 200 with any problem.
+func (x *exchange) ready() error {
+	if x.refuseUnready() {
+		return nil
 	}
-	resp := map[string]string{"status": okStatus}
-	if problemText != nil && problemText() != "" {
-		resp["trouble"] = problemText()
+	resp := map[string]string{"status": "ready"}
+	if describe := x.server.config.Problem; describe != nil {
+		if problem := describe(); problem != "" {
+			resp["trouble"] = problem
+		}
 	}
 	x.sendJSON(http.StatusOK, resp)
 	return nil
+}
+
+// refuseUnready answers a probe with 503 if the node is not ready. That does not count as a rejected request.
+func (x *exchange) refuseUnready() (refused bool) {
+	if x.server.config.NotReady == nil {
+		return false
+	}
+	reason := strings.ReplaceAll(x.server.config.NotReady(), "\n", "; ") // errors.Join separates errors by line breaks
+	if reason != "" {
+		x.sendError(errorResponse{status: http.StatusServiceUnavailable, text: "not ready: " + reason})
+	}
+	return reason != ""
 }
 
 func (x *exchange) metrics() error {

@@ -16,11 +16,9 @@ import (
 
 func TestEndpointsAnswer(t *testing.T) {
 	var located key.Key
-	var healthErr, readyErr error
-	problemText := ""
+	var notReady, problemText string
 	c := testConfig(&memKeys{}, newEventRecorder())
-	c.Health = func() error { return healthErr }
-	c.Ready = func() error { return readyErr }
+	c.NotReady = func() string { return notReady }
 	c.Problem = func() string { return problemText }
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Context().Value(testTraceKey{}) == nil {
@@ -82,17 +80,12 @@ func TestEndpointsAnswer(t *testing.T) {
 	if r := doRequest(t, addr, "GET", "/_ready", nil, ""); r.StatusCode != 200 || strings.TrimSuffix(r.body, "\n") != `{"status":"ready","trouble":"etcd has no quorum"}` {
 		t.Errorf("GET /_ready with Problem set = %d %s, want 200 and the trouble text", r.StatusCode, r.body)
 	}
-	healthErr = errors.New("no heartbeat for 40s")
-	readyErr = errors.Join(errors.New("the disk is full"), errors.New("n3 is missing"))
-	for path, text := range map[string]string{
-		"/_health": "not live: no heartbeat for 40s", "/_ready": "not ready: the disk is full; n3 is missing",
-	} {
-		r := doRequest(t, addr, "GET", path, nil, "")
-		if r.StatusCode != 503 {
-			t.Errorf("GET %s = %d, want 503", path, r.StatusCode)
-		}
-		expectErrorBody(t, r, text)
+	notReady = "the disk is full\nn3 is missing"
+	unready := doRequest(t, addr, "GET", "/_ready", nil, "")
+	if unready.StatusCode != 503 {
+		t.Errorf("GET /_ready = %d, want 503", unready.StatusCode)
 	}
+	expectErrorBody(t, unready, "not ready: the disk is full; n3 is missing")
 }
 
 func TestUnencodableStatusIsLogged(t *testing.T) {

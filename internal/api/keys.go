@@ -68,8 +68,8 @@ func (x *exchange) answerOptions(methods string) error {
 // serverOptions answers OPTIONS for the whole server, at / or *. HAProxy uses this request as its default health check,
 // so the answer also shows whether the node is ready.
 func (x *exchange) serverOptions() error {
-	if ready := x.server.config.Ready; ready != nil && ready() != nil {
-		return x.probe("ready", ready, nil)
+	if x.refuseUnready() {
+		return nil
 	}
 	return x.keyOptions()
 }

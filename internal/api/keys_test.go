@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"strings"
 	"testing"
 
@@ -240,8 +239,8 @@ func TestUnescapedQuestionMarkIsRefused(t *testing.T) {
 
 func TestOptionsListsAllowedMethods(t *testing.T) {
 	c := testConfig(&memKeys{}, newEventRecorder())
-	var readyErr error
-	c.Ready = func() error { return readyErr }
+	notReady := ""
+	c.NotReady = func() string { return notReady }
 	c.Limits.InFlight = 1
 	addr := startServer(t, c)
 	for _, tc := range []struct {
@@ -264,7 +263,7 @@ func TestOptionsListsAllowedMethods(t *testing.T) {
 			}
 		}
 	}
-	readyErr = errors.New("draining")
+	notReady = "draining"
 	for target, status := range map[string]int{"/": 503, "*": 503, "/k": 200} {
 		if r := sendRaw(t, addr, "OPTIONS", "OPTIONS "+target+" HTTP/1.0\r\n\r\n"); r.StatusCode != status {
 			t.Errorf("OPTIONS %s on a draining node = %d, want %d", target, r.StatusCode, status)

@@ -25,7 +25,7 @@ func commandGroups() []commandGroup {
 	return []commandGroup{
 		{"Look at the cluster", withTarget(nodeFlags(), []command{
 			{
-				name: "health", run: health, example: "health -host h2",
+				name: "health", run: checkHealth, example: "health -host h2",
 				summary: "check whether a node is ready; exit code 0 or 1",
 			},
 			{

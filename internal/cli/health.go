@@ -10,8 +10,8 @@ import (
 // failed.
 const healthTimeout = 2 * time.Second
 
-// health prints the answer of /_ready in one line: "ready", followed by any problems that the node reports.
-func health(ctx context.Context, in *invocation) error {
+// checkHealth prints the answer of /_ready in one line: "ready", followed by any problems that the node reports.
+func checkHealth(ctx context.Context, in *invocation) error {
 	t, err := findTarget(in)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/overview"
 )
 
@@ -62,7 +63,7 @@ func fetchOverview(ctx context.Context, t *target, prev *overview.Cluster) (*ove
 	statuses, fetchedAt := make([]apitypes.Status, len(own.Members)), time.Now()
 	var wg sync.WaitGroup
 	for i, m := range own.Members {
-		if m.Name != own.Node && m.State != "down" {
+		if m.Name != own.Node && m.State != health.Down {
 			member := t.member(m.Node)
 			wg.Go(func() { statuses[i], _ = member.Status(ctx) }) // on an error, that node's details are left out
 		}

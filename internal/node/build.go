@@ -53,7 +53,7 @@ func (n *Node) initObserver() {
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Audit: n.config.AuditLogger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod,
 	})}
-	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections, TokensRefused: n.config.Tokens.Refused})
+	n.observer.RegisterStatus(observe.Status{Node: n.fitness, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections, TokensRefused: n.config.Tokens.Refused})
 }
 
 // newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still
@@ -73,7 +73,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Outdated:        func() []string { return n.membersLacking(func(m cluster.Member) bool { return m.SupportsExpiry }) },
 		ShowingVersions: n.showingVersions,
 		Events:          o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
-		Health: func() error { return nil }, Ready: n.ready, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
+		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status: func(mayRead func(string) bool) any { return n.status().Within(mayRead) },

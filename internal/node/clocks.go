@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica"
@@ -25,7 +26,7 @@ func (n *Node) watchClocks(ctx context.Context) error {
 		n.compareClocks(ctx)
 		s := r.Status()
 		if s.Lead > 0 && !wasAhead {
-			n.logger.Error("this node's clock is too far ahead of the others, so it has left the rotation", "ahead", s.Lead.Round(time.Second).String(), "hint", clockAdvice)
+			n.logger.Error("this node's clock is too far ahead of the others, so it has left the rotation", "ahead", s.Lead.Round(time.Second).String(), "hint", health.ClockAdvice)
 		}
 		if s.IgnoredStep > 0 && !wasIgnoring {
 			n.logger.Warn("the system clock has jumped ahead, and this node does not follow it", "step", s.IgnoredStep.Round(time.Second).String(), "hint", stepAdvice)
@@ -34,10 +35,7 @@ func (n *Node) watchClocks(ctx context.Context) error {
 	}
 }
 
-const (
-	clockAdvice = "correct the clock that is wrong; this node returns once it reaches all other members, or else after a restart"
-	stepAdvice  = "correct the clock; if the new time is right, restart the node"
-)
+const stepAdvice = "correct the clock; if the new time is right, restart the node"
 
 func (n *Node) compareClocks(ctx context.Context) {
 	p, view := n.parts.Load(), n.view.Load()

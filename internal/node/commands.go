@@ -100,20 +100,10 @@ func checkMoveSupport(members []cluster.Member) error {
 // checkEnoughHolders returns an error if a change leaves too few nodes to keep the current number of copies of each
 // key.
 func checkEnoughHolders(before, after []ring.Member, replicas int) error {
-	if remaining := countHolders(after); remaining < min(replicas, countHolders(before)) {
-		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left to hold those copies; nothing was changed", min(replicas, countHolders(before)), remaining)
+	if remaining := ring.CountHolders(after); remaining < min(replicas, ring.CountHolders(before)) {
+		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left to hold those copies; nothing was changed", min(replicas, ring.CountHolders(before)), remaining)
 	}
 	return nil
-}
-
-// countHolders counts the nodes that can be assigned partitions.
-func countHolders(members []ring.Member) (count int) {
-	for _, m := range members {
-		if m.State == ring.Active && m.Weight > 0 {
-			count++
-		}
-	}
-	return count
 }
 
 func (c commands) Remove(ctx context.Context, node string) (string, error) {
@@ -139,14 +129,14 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 // requestRemoval adds the node's removal to intent. If the removal lowers the number of copies per key, it returns the
 // new number. Otherwise it returns 0.
 func requestRemoval(intent *cluster.Intent, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
-	before := countHolders(intent.RingMembers(members))
+	before := ring.CountHolders(intent.RingMembers(members))
 	nodeIntent, _, err := nodeIntentFor(intent, members, node)
 	if err != nil {
 		return 0, err
 	}
 	nodeIntent.Remove = true
 	intent.Nodes[node] = nodeIntent
-	after := countHolders(intent.RingMembers(members))
+	after := ring.CountHolders(intent.RingMembers(members))
 	if after == 0 {
 		return 0, errors.New("no other node is left to hold the keys; nothing was changed")
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"fmt"
 	"maps"
 	"math"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
 func TestDrainRemoveAndWeightRequests(t *testing.T) {
@@ -76,26 +74,6 @@ func TestDrainRemoveAndWeightRequests(t *testing.T) {
 		case tc.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tc.wantErr)):
 			t.Errorf("%s: %v, want %q", tc.name, err, tc.wantErr)
 		}
-	}
-}
-
-func TestForecastNamesCostAndRisk(t *testing.T) {
-	set := func(nodes ...ring.NodeID) ring.Set { return ring.Set{Epoch: 1, Current: nodes} }
-	current := &ring.Table{Epoch: 1, Sets: []ring.Set{set(1, 2, 3), set(1, 2, 3), set(2, 3, 4), set(1, 3, 4)}}
-	target := &ring.Table{Epoch: 2, Sets: []ring.Set{set(1, 2, 4), set(1, 2, 4), set(2, 1, 4), set(1, 2, 4)}}
-	sizeOf := func(part int) journal.Tally { // this node does not hold the third partition
-		return [...]journal.Tally{{Keys: 3000, Bytes: 3e6}, {Keys: 6000, Bytes: 9e6}, {}, {Keys: 3000, Bytes: 3e6}}[part]
-	}
-	f := newForecast(current, target, 1, newVerdict(nil, 3, testReports("++-+")).conditions, sizeOf)
-	if f.copies != 4 || f.minCopies != 2 || f.incoming[4].Keys != 9000 || f.incoming[1].Keys != 4000 || f.incoming[2].Bytes != 3e6 {
-		t.Errorf("forecast %+v; want copies 4, minCopies 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
-	}
-	text := f.text(func(n ring.NodeID) string { return fmt.Sprint("node_", uint32(n)) })
-	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 2s when idle and up to 9s under load; each key keeps 2 or more reachable copies"; !strings.HasPrefix(text, want) {
-		t.Errorf("%s\nwant %s", text, want)
-	}
-	if f = newForecast(current, current, 1, newVerdict(nil, 3, testReports("++++")).conditions, sizeOf); f.text(nil) != "make no copies, and each key keeps 3 or more reachable copies" {
-		t.Errorf("forecast for an unchanged table: %s; want no copies made", f.text(nil))
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/hang"
@@ -24,72 +24,46 @@ func (n *Node) Condition() string {
 		parts.repair.Status()
 		parts.peers.Status()
 	}
-	state, _ := n.reportedState()
-	reason := ""
+	fit := n.fitness()
+	state, reason := strings.ReplaceAll(string(fit.State), "_", " "), ""
 	switch {
 	case n.Leaving():
 		reason = fmt.Sprintf("handing over partitions to the other nodes before stopping; %d are left", n.countHeldPartitions())
-	case state == observe.States.Values[observe.StateStarting]:
+	case fit.State == health.Starting:
 		if reason = n.externalWaitReason(); n.parts.Load() == nil {
 			state = "forming"
 		}
-	case n.state.Load() == observe.StateServing:
-		if err := n.ready(); err != nil {
-			reason = err.Error()
-		} else {
-			reason = n.problem()
-		}
+	case fit.State == health.Draining, fit.State == health.Stopping:
+	case fit.Ready():
+		reason = n.problem()
+	default:
+		reason = fit.NotReady
 	}
-	state = strings.ReplaceAll(state, "_", " ")
 	if reason == "" {
 		return state
 	}
 	return state + ": " + reason
 }
 
-// reportedState returns the node's state as /metrics shows it.
-func (n *Node) reportedState() (state string, ready bool) {
-	current := int(n.state.Load())
-	if parts := n.parts.Load(); current == observe.StateServing {
-		switch unfit := parts.replica.Unfit(); {
-		case errors.Is(unfit, register.ErrHung):
-			current = observe.StateDiskHung
-		case unfit != nil:
-			current = observe.StateClockAhead
-		case parts.store.Status().Failed != nil:
-			current = observe.StateReadOnly
+// fitness gathers the facts of this node, and has them judged. It does no I/O, and is cheap enough for each write.
+func (n *Node) fitness() health.Fitness {
+	f := health.Facts{Phase: n.phase.Load().(health.State)}
+	if f.Phase == health.Starting {
+		f.Waiting = n.waitReason()
+	}
+	if p := n.parts.Load(); p != nil {
+		f.Unfit, f.OldTable = p.replica.Unfit(), n.outdatedTable()
+		if err := p.store.Writable(0); errors.Is(err, register.ErrFailed) {
+			f.Failed = err
 		}
+		diskFull, journalFull := p.store.Full()
+		f.Full = journalFull || diskFull && p.replica.Status().CeilingStuck
+		f.RoomElsewhere = f.Full && slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return s.Ready && !s.Report.Full })
 	}
-	return observe.States.Values[current], n.ready() == nil
-}
-
-// ready returns nil if this node is ready for requests, or else an error that says why it is not.
-func (n *Node) ready() error {
 	if err := n.disk.Err(); err != nil {
-		return fmt.Errorf("%w: a call has waited for more than %v; the node returns by itself when the disk answers", err, hang.Timeout)
+		f.Unfit = fmt.Errorf("%w: a call has waited for more than %v", err, hang.Timeout)
 	}
-	switch n.state.Load() {
-	case observe.StateStarting:
-		return errors.New(n.waitReason())
-	case observe.StateDraining, observe.StateStopping:
-		return errors.New("the node is draining")
-	}
-	if err := n.outdatedTable(); err != nil {
-		return err
-	}
-	p := n.parts.Load()
-	if err := p.replica.Unfit(); err != nil {
-		return fmt.Errorf("%w: %s", err, clockAdvice)
-	}
-	status := p.store.Status()
-	if err := status.Failed; err != nil {
-		return fmt.Errorf("%w: %w; move this data directory to a healthy disk and start the node there; meanwhile the other nodes continue without this one", register.ErrFailed, err)
-	}
-	// If no other node can do better, this one stays in the rotation: it still serves reads.
-	if p.tooFullToWrite(status) && slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return s.Up && s.Ready && !s.Report.Full }) {
-		return errors.New("the disk is so full that this node cannot begin a write; it returns by itself when there is room")
-	}
-	return nil
+	return health.Judge(f)
 }
 
 // waitReason says why the node does not serve yet.

@@ -8,9 +8,9 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/versions"
@@ -64,17 +64,17 @@ func (n *Node) timeLeft(rec *register.Record) (time.Duration, bool) { return n.e
 // one that may lack copies. That replica sweeps too, because it may hold keys that this node lacks.
 func (n *Node) sweeps(k key.Key) bool { return n.isFirstReplica(k, holdsAllCopies) }
 
-func holdsAllCopies(report peer.State, part int) bool {
+func holdsAllCopies(report health.Report, part int) bool {
 	return report.Ready && !report.Full && !report.Incomplete.Has(part) && !report.Damaged.Has(part)
 }
 
 // leads implements quota.Config.Sweeps. An eviction works from a list, so it needs no copies here.
 func (n *Node) leads(k key.Key) bool {
-	return n.isFirstReplica(k, func(report peer.State, _ int) bool { return report.Ready })
+	return n.isFirstReplica(k, func(report health.Report, _ int) bool { return report.Ready })
 }
 
 // isFirstReplica reports whether this node is a replica of k, and no replica before it is fit.
-func (n *Node) isFirstReplica(k key.Key, fit func(report peer.State, part int) bool) bool {
+func (n *Node) isFirstReplica(k key.Key, fit func(report health.Report, part int) bool) bool {
 	_, part := n.locate(k)
 	for _, id := range n.table().Sets[part].Current {
 		if id == n.identity.Node {

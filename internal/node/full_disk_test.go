@@ -77,3 +77,30 @@ func TestLargestFoldersAreFoundAmongMany(t *testing.T) {
 		t.Errorf("got %v, %v\nwant %v", got, err, want)
 	}
 }
+
+func TestDiskIsFullWhileItRefusesWrites(t *testing.T) {
+	var d fullDetector
+	now := time.Unix(1e9, 0)
+	for _, step := range []struct {
+		name     string
+		after    time.Duration
+		refusals int64
+		free     int64
+		want     bool
+	}{
+		{"nothing was refused", 0, 0, 1, false},
+		{"a long value was refused", 0, 1, 1, true},
+		{"a moment later", time.Second, 1, 1, true},
+		{"space was freed", time.Second, 1, fullRoom, false},
+		{"only a very long value was refused", time.Second, 2, 50 << 20, false},
+		{"another refusal", time.Second, 3, 1, true},
+		{"no refusal for a while", fullFor, 3, 1, false},
+	} {
+		now = now.Add(step.after)
+		s := store.Status{Refusals: step.refusals}
+		s.Usage.Free = step.free
+		if got := d.full(s, now); got != step.want {
+			t.Errorf("%s: full = %v", step.name, got)
+		}
+	}
+}

@@ -18,8 +18,8 @@
 // their journal position, to each other. A starting node checks that its directory shows at least the progress that its
 // peers remember (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
-// commands.go carries out the operator's commands, verdict.go judges the cluster, and status.go answers
-// /_cluster_status. overview.go adds the other nodes' statuses, for the page.
+// commands.go carries out the operator's commands. condition.go and verdict.go gather the facts that package health
+// judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page.
 package node
 
 import (
@@ -38,6 +38,7 @@ import (
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/exclusive"
 	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/quota"
@@ -119,9 +120,7 @@ type Node struct {
 	stopCluster   func()         // stops n.cluster; idempotent
 	initialMember cluster.Member // this node's member record, for use until the cluster has formed
 
-	// state is one of the State constants of package observe. The states of a node that cannot do its job, such as
-	// StateReadOnly, are derived instead; see reportedState.
-	state           atomic.Int32
+	phase           atomic.Value                 // a health.State; see health.Facts.Phase
 	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
@@ -147,6 +146,7 @@ type Node struct {
 func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n := &Node{config: c, logger: c.Logger, disk: hang.New(), peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
 	n.endStartupWait = sync.OnceFunc(func() { close(n.startupWaitDone) })
+	n.phase.Store(health.Starting)
 	n.SetRepairRate(c.RepairRate)
 	n.haltCtx, n.halt = context.WithCancelCause(context.Background())
 	defer func() {

@@ -3,12 +3,13 @@ package node
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/overview"
 	"github.com/estorajed/estorajed/internal/ring"
 )
@@ -45,12 +46,12 @@ func (n *Node) overviewSources() overview.Sources {
 	own, v := n.statusAndVerdict()
 	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, EtcdScheme: "http", EtcdPorts: map[string]int{}, AdminPort: n.config.AdminPort, Now: time.Now()}
 	if self := slices.IndexFunc(own.Members, func(m apitypes.Member) bool { return m.Name == own.Node }); self >= 0 {
-		reports[own.Members[self].ID] = n.selfReport(own)
+		reports[ring.NodeID(own.Members[self].ID)] = n.selfReport(own)
 	}
-	if v.view == nil {
+	if v.Table == nil {
 		return s
 	}
-	for _, m := range v.view.Members {
+	for _, m := range n.view.Load().Members {
 		s.EtcdPorts[m.Name] = m.EtcdPeerPort
 	}
 	if n.config.Network != nil {
@@ -58,41 +59,33 @@ func (n *Node) overviewSources() overview.Sources {
 	}
 	switch {
 	case own.Waiting == "":
-		s.Ring, s.Forgotten = v.spans(true), v.awaited()
+		s.Ring, s.Forgotten = overview.Spans(v, true), v.Awaited()
 	case own.Unavailable > 0: // see Node.assessment
-		s.Ring = verdict{view: v.view}.spans(true)
+		s.Ring = overview.Spans(health.Verdict{Cluster: v.Cluster}, true)
 	default:
-		s.Ring = v.spans(false)
+		s.Ring = overview.Spans(v, false)
 	}
 	return s
 }
 
 // askForReports asks all other members at once. One that is down, slow or of an earlier release is left out.
-func (n *Node) askForReports() map[uint32]overview.Report {
-	reports, parts := map[uint32]overview.Report{}, n.parts.Load()
+func (n *Node) askForReports() map[ring.NodeID]overview.Report {
+	parts := n.parts.Load()
 	if parts == nil {
-		return reports
+		return map[ring.NodeID]overview.Report{}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), reportTimeout) // no single viewer may cancel it
-	defer cancel()
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	for _, m := range n.view.Load().Members {
-		other := parts.peers.To(m.Node)
+	// No single viewer may cancel the requests.
+	return askAll(context.Background(), n.view.Load(), reportTimeout, func(ctx context.Context, id ring.NodeID) (r overview.Report, err error) {
+		other := parts.peers.To(id)
 		if other == nil {
-			continue
+			return r, errors.New("the node is no peer")
 		}
-		wg.Go(func() {
-			var r overview.Report
-			if b, err := other.Describe(ctx); err == nil && json.Unmarshal(b, &r) == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				reports[uint32(m.Node)] = r
-			}
-		})
-	}
-	wg.Wait()
-	return reports
+		b, err := other.Describe(ctx)
+		if err == nil {
+			err = json.Unmarshal(b, &r)
+		}
+		return r, err
+	})
 }
 
 // describe answers another node's askForReports.
@@ -103,46 +96,4 @@ func (n *Node) selfReport(s apitypes.Status) overview.Report {
 	s.Moves = nil
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m apitypes.Member) bool { return m.Name != s.Node })
 	return overview.Report{Status: s, Traffic: n.config.Metrics.Traffic(), CertificateExpires: n.certificateExpires()}
-}
-
-// spans describes the ring. Unless judge is set, it gives only the owners.
-func (v verdict) spans(judge bool) (spans []apitypes.RingSpan) {
-	states := [...]string{
-		ring.Degraded: observe.Impairments.Values[observe.ImpairedDegraded], ring.Damaged: observe.Impairments.Values[observe.ImpairedDamaged],
-		ring.ReadOnly: observe.Impairments.Values[observe.ImpairedReadOnly], ring.Unavailable: observe.Impairments.Values[observe.ImpairedUnavailable],
-	}
-	table := v.view.Table
-	for part, set := range table.Sets {
-		span := apitypes.RingSpan{Owners: v.names(set.Current), Next: v.names(set.Next), Count: 1}
-		if judge {
-			health := table.Redundancy(part, v.conditions, v.wanted).Health
-			if v.refusal != "" { // as in withoutWrites
-				health = max(health, ring.ReadOnly)
-			}
-			span.State = states[health]
-			for i, node := range set.Current {
-				if !table.IsComplete(part, node, v.conditions[node]) {
-					span.Missing = append(span.Missing, span.Owners[i])
-				}
-			}
-		}
-		if last := len(spans) - 1; last >= 0 && alike(spans[last], span) {
-			spans[last].Count++
-		} else {
-			spans = append(spans, span)
-		}
-	}
-	return spans
-}
-
-func (v verdict) names(nodes []ring.NodeID) []string {
-	names := make([]string, len(nodes))
-	for i, node := range nodes {
-		names[i] = v.view.NameOf(node)
-	}
-	return names
-}
-
-func alike(a, b apitypes.RingSpan) bool {
-	return a.State == b.State && slices.Equal(a.Owners, b.Owners) && slices.Equal(a.Next, b.Next) && slices.Equal(a.Missing, b.Missing)
 }

@@ -6,45 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/ring"
 )
-
-func TestRingSpansFollowTheVerdict(t *testing.T) {
-	ids, names := func(nodes ...ring.NodeID) []ring.NodeID { return nodes }, strings.Fields
-	view := testView(4)
-	view.Table.Sets = []ring.Set{
-		{Current: ids(1, 2, 4)},
-		{Current: ids(1, 2, 4)},
-		{Current: ids(1, 2, 4)},
-		{Current: ids(1, 2, 3), Next: ids(1, 2, 4)},
-		{Current: ids(1, 3, lostNode)},
-	}
-	v := newVerdict(view, 3, testReports("+i-+")).judged()
-	want := []apitypes.RingSpan{
-		{Owners: names("n1 n2 n4"), Missing: names("n2"), State: "degraded", Count: 1},
-		{Owners: names("n1 n2 n4"), Count: 2},
-		{Owners: names("n1 n2 n3"), Next: names("n1 n2 n4"), Missing: names("n3"), State: "degraded", Count: 1},
-		{Owners: []string{"n1", "n3", "the former n3"}, Missing: []string{"n3", "the former n3"}, State: "unavailable", Count: 1},
-	}
-	asJSON := func(spans []apitypes.RingSpan) string {
-		b, _ := json.Marshal(spans)
-		return string(b)
-	}
-	if diff := cmp.Diff(asJSON(want), asJSON(v.spans(true))); diff != "" {
-		t.Error(diff)
-	}
-	v = v.withoutWrites("its disk has failed")
-	count := map[string]int{}
-	for _, span := range v.spans(true) {
-		count[span.State] += span.Count
-	}
-	if diff := cmp.Diff(map[string]int{"read_only": v.Count[ring.ReadOnly], "unavailable": v.Count[ring.Unavailable]}, count); diff != "" {
-		t.Error("at a node that takes no writes:", diff)
-	}
-}
 
 func (s *testNode) awaitOverview(what string, holds func(o *apitypes.Overview) bool) *apitypes.Overview {
 	s.t.Helper()

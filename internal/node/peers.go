@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer"
@@ -30,7 +31,7 @@ func (l localHandler) Get(ctx context.Context, k key.Key) (register.Record, io.R
 	return l.coord.Get(ctx, k)
 }
 
-func (l localHandler) State() peer.State { return l.node.report() }
+func (l localHandler) State() health.Report { return l.node.report() }
 
 func (l localHandler) Table() []byte {
 	b, err := l.node.table().Encode()
@@ -62,7 +63,7 @@ func (l localHandler) List(ctx context.Context, req inventory.ListRequest) (inve
 // onPeerState handles a peer's reported state: it merges the peer's hybrid logical clock into this node's, and checks
 // whether the peer has a newer ring table. The merge fails if the peer's clock is too far ahead. onPeerState ignores
 // that error: the clock stays unchanged, and this node refuses messages that carry such a time.
-func (n *Node) onPeerState(s peer.State) {
+func (n *Node) onPeerState(s health.Report) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)
 		n.onPeerEpoch(s.Epoch)

@@ -62,7 +62,7 @@ func (n *Node) writable(size int64) error {
 	if parts == nil {
 		return readiness{n}.notReadyError()
 	}
-	if err := parts.replica.Unfit(); err != nil {
+	if err := n.fitness().Refusal; err != nil && !errors.Is(err, register.ErrFull) { // a small value may still fit
 		return err
 	}
 	if parts.repair.PurgesBehind() {

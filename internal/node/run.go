@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/socket"
 	"github.com/estorajed/estorajed/internal/store"
@@ -47,7 +47,7 @@ func (n *Node) run(ctx context.Context) error {
 	err := n.start(runCtx, &t)
 	if err == nil {
 		<-runCtx.Done()
-		if n.config.DrainOnStop && ctx.Err() != nil && n.state.Load() == observe.StateServing {
+		if n.config.DrainOnStop && ctx.Err() != nil && n.phase.Load() == health.Serving {
 			n.handOffPartitions(n.haltCtx)
 		}
 	} else if runCtx.Err() != nil {
@@ -105,7 +105,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if ctx.Err() != nil {
 		return nil
 	}
-	n.state.Store(observe.StateServing)
+	n.phase.Store(health.Serving)
 	n.logger.Info("serving", "name", n.identity.Name, "address", n.Address(), "number", int(n.identity.Node), "epoch", n.table().Epoch)
 	n.warnOfLargeQuotas()
 	if n.config.Serving != nil {
@@ -203,7 +203,7 @@ func (n *Node) certificateExpires() time.Time {
 // drain reports the node as not ready, and gives load balancers and peers time to notice.
 func (n *Node) drain(api *task) {
 	n.endStartupWait() // refuse client requests that still wait for startup, so they do not delay the shutdown
-	if n.state.Swap(observe.StateDraining) == observe.StateServing {
+	if n.phase.Swap(health.Draining) == health.Serving {
 		n.logger.Info("draining", "delay", n.config.DrainDelay.String())
 		select {
 		case <-time.After(n.config.DrainDelay):
@@ -211,7 +211,7 @@ func (n *Node) drain(api *task) {
 		case <-n.haltCtx.Done():
 		}
 	}
-	n.state.Store(observe.StateStopping)
+	n.phase.Store(health.Stopping)
 }
 
 // disconnect waits for the coordinator's background work, and closes the connections to other nodes. Last, it waits

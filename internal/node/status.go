@@ -14,16 +14,12 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store/hang"
-)
-
-const (
-	stateDown    = "down"
-	stateUnknown = "unknown"
 )
 
 func toAPINode(m cluster.Member) apitypes.Node {
@@ -43,7 +39,7 @@ func (n *Node) nodes() []apitypes.Node {
 	if view == nil || parts == nil {
 		return list
 	}
-	up := map[ring.NodeID]bool{n.identity.Node: n.ready() == nil}
+	up := map[ring.NodeID]bool{n.identity.Node: n.fitness().Ready()}
 	for _, p := range parts.peers.Status() {
 		up[p.Node] = p.Up && p.Ready
 	}
@@ -130,7 +126,7 @@ func (n *Node) status() apitypes.Status {
 }
 
 // statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster.
-func (n *Node) statusAndVerdict() (apitypes.Status, verdict) {
+func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}}
 	s.Rules, s.Prefixes = n.ledger.Rules().Digest(), n.prefixStatuses()
 	parts := n.parts.Load()
@@ -138,23 +134,23 @@ func (n *Node) statusAndVerdict() (apitypes.Status, verdict) {
 		s.Etcd, s.Waiting = n.etcdStatus(nil, nil), n.waitReason()
 		s.Etcd.Problem, s.Verdict = n.nodeProblem(false), notServing+s.Waiting
 		s.Members = append(s.Members, n.memberStatus(n.initialMember))
-		return s, verdict{}
+		return s, health.Verdict{}
 	}
-	v, moves := n.verdict(), parts.rebalancer.Status()
-	view, reports := v.view, n.reports(v.view)
+	view := n.view.Load()
+	v, moves := n.verdict(view), parts.rebalancer.Status()
 	s.Cluster, s.Epoch, s.Partitions = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets)
 	s.Replicas, s.WantedReplicas = minReplicaCount(view.Table), view.Settings.Replicas
-	s.Etcd, s.Repair, s.ZoneRisk = n.etcdStatus(view, reports), n.repairStatus(parts), zoneRisk(moves.Plan, view.Members)
+	s.Etcd, s.Repair, s.ZoneRisk = n.etcdStatus(view, v.Reports), n.repairStatus(parts), health.ZoneRisk(moves.Plan, v.Members)
 	if largest := n.largest.Load(); largest != nil {
 		s.Largest = *largest
 	}
 	describeMoves(&s, moves, view.NameOf)
 	if n.serving() {
 		setCounts(&s, v.Assessment)
-		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), outlook(v, moves), n.nodeProblem(v.Served())
-		s.Verdict = joinNonEmpty(s.Verdict, n.longValuesProblem())
+		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), v.Outlook(movesOf(moves)), n.nodeProblem(v.Served())
+		s.Verdict = health.Join(s.Verdict, n.longValuesProblem())
 		if !v.Served() { // programs written for earlier releases look for an outage here
-			s.Etcd.Problem = joinNonEmpty(v.trouble(), s.Etcd.Problem)
+			s.Etcd.Problem = health.Join(v.Trouble(), s.Etcd.Problem)
 		}
 	} else {
 		a, _ := n.assessment()
@@ -162,7 +158,7 @@ func (n *Node) statusAndVerdict() (apitypes.Status, verdict) {
 		s.Waiting, s.Etcd.Problem = n.waitReason(), n.nodeProblem(false)
 		s.Verdict = notServing + s.Waiting
 	}
-	s.Members = n.memberStatuses(view, reports)
+	s.Members = n.memberStatuses(view, v.Reports)
 	return s, v
 }
 
@@ -173,7 +169,7 @@ func setCounts(s *apitypes.Status, a ring.Assessment) {
 	s.Complete, s.Survives = a.Complete, max(a.Spare, 0)
 }
 
-func (n *Node) memberStatuses(view *cluster.View, reports map[ring.NodeID]peer.State) (list []apitypes.Member) {
+func (n *Node) memberStatuses(view *cluster.View, reports map[ring.NodeID]health.Report) (list []apitypes.Member) {
 	peers := map[ring.NodeID]peer.Status{}
 	for _, p := range n.parts.Load().peers.Status() {
 		peers[p.Node] = p
@@ -232,15 +228,13 @@ func countPartitions(t *ring.Table) (held, primary map[ring.NodeID]int) {
 
 // memberStatus builds a status from a member's registration. If the member is this node, the live state is added.
 func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
-	member := apitypes.Member{Node: toAPINode(m), State: stateUnknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
+	member := apitypes.Member{Node: toAPINode(m), State: health.Unknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
 	if m.Name != n.identity.Name {
 		return member
 	}
-	state, _ := n.reportedState()
-	member.State, member.Ready, member.Version, member.Start = state, true, n.config.Version, n.identity.Start
-	if err := n.ready(); err != nil {
-		member.Ready, member.Reason = false, err.Error()
-	}
+	fit := n.fitness()
+	member.State, member.Ready, member.Reason = fit.State, fit.Ready(), fit.NotReady
+	member.Version, member.Start = n.config.Version, n.identity.Start
 	if parts := n.parts.Load(); parts != nil {
 		status := parts.store.Status()
 		member.Epoch = n.table().Epoch
@@ -258,18 +252,41 @@ func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 
 // applyPeerStatus fills in a peer's state from its heartbeats.
 func applyPeerStatus(m *apitypes.Member, p peer.Status) {
+	m.State, m.Epoch = cmp.Or(p.Report.State, health.Unknown), p.Epoch
 	switch {
 	case !p.Up:
-		m.State, m.Reason = stateDown, "no heartbeats arrive from it"
+		m.State, m.Reason = health.Down, "no heartbeats arrive from it"
 		if !p.Since.IsZero() {
 			m.DownSeconds = time.Since(p.Since).Round(time.Millisecond).Seconds()
 		}
-	case unfitCause(p.State) != "":
-		m.State, m.Reason = p.State, "its "+unfitCause(p.State)
+	case m.State.UnfitCause() != "":
+		m.Reason = "its " + m.State.UnfitCause()
 	case !p.Ready:
-		m.State, m.Reason = cmp.Or(p.State, stateUnknown), "it says that it is not ready"
+		m.Reason = "it says that it is not ready"
 	default:
-		m.State, m.Ready = cmp.Or(p.State, stateUnknown), true
+		m.Ready = true
 	}
-	m.Epoch = p.Epoch
+}
+
+// etcdStatus describes etcd. reports has the members that are up; it and view are nil while the cluster is forming.
+// Heartbeats miss a dead voter sooner than the polls of its etcd do.
+func (n *Node) etcdStatus(view *cluster.View, reports map[ring.NodeID]health.Report) apitypes.Etcd {
+	status := n.cluster.Status()
+	e := apitypes.Etcd{IsVoter: status.IsVoter, HasLeader: status.HasLeader, Connected: status.Connected, Voters: []health.Voter{}, Revision: status.Revision, Bytes: status.Size}
+	for _, a := range status.Alarms {
+		e.Alarms = append(e.Alarms, a.String())
+	}
+	for _, v := range status.Voters {
+		v.Healthy = v.Healthy && !v.Damaged
+		voter := health.Voter{Name: v.Name, Healthy: v.Healthy}
+		if view != nil && n.serving() {
+			_, m, err := nodeIntentFor(&cluster.Intent{}, view.Members, v.Name)
+			_, up := reports[m.Node]
+			voter.Healthy = v.Healthy && up
+			voter.Former = !voter.Healthy && (err != nil || !m.Votes())
+		}
+		voter.Leader = v.Leader && voter.Healthy
+		e.Voters = append(e.Voters, voter)
+	}
+	return e
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -342,8 +343,8 @@ func newTestMetrics() *observe.Metrics {
 				}
 				switch f.Name {
 				case "State":
-					for i := range observe.States.Values {
-						s.Flag(h, i == observe.StateStarting, i)
+					for i, state := range health.States() {
+						s.Flag(h, state == health.Starting, i)
 					}
 				case "RingPartitions", "RingExpected":
 					for i := range observe.Roles.Values {

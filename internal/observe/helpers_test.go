@@ -24,6 +24,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
@@ -90,7 +91,7 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 		Expiry:        func() expiry.Status { return expiry.Status{} },
 		Prefixes:      func() []quota.Status { return []quota.Status{{Quota: rules.Quota{Bytes: 1}}} },
 		Cluster:       func() cluster.Status { return cluster.Status{} },
-		Node:          func() (string, bool) { return "serving", true },
+		Node:          func() health.Fitness { return health.Fitness{State: health.Serving} },
 		Verdict:       func() (ring.Assessment, bool) { return ring.Assessment{}, true },
 		Watch:         func() (watch.Status, int, int) { return watch.Status{}, 1, 1 },
 		Connections:   func() (int, int) { return 1, 2 },

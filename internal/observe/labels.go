@@ -5,6 +5,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
@@ -157,17 +158,6 @@ const (
 	RepairFailed
 )
 
-// Values of the "state" label of the node.
-const (
-	StateStarting = iota
-	StateServing
-	StateReadOnly
-	StateDraining
-	StateStopping
-	StateDiskHung
-	StateClockAhead
-)
-
 func label(name string, values []string) telemetry.Label {
 	return telemetry.Label{Name: name, Values: values}
 }
@@ -245,8 +235,5 @@ var (
 		peer.ReasonNode, peer.ReasonAddressee, peer.ReasonIncarnation, peer.ReasonStale, peer.ReasonClone, "other",
 	})
 	DownReasons = label("reason", []string{peer.DownSilent, peer.DownBroken, peer.DownStopped, "other"})
-	States      = label("state", []string{
-		StateStarting: "starting", StateServing: "serving", StateReadOnly: "read_only", StateDraining: "draining", StateStopping: "stopping",
-		StateDiskHung: "disk_hung", StateClockAhead: "clock_ahead",
-	})
+	States      = label("state", toStrings(health.States()...))
 )

@@ -8,6 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/rebalance"
@@ -31,7 +32,7 @@ type Status struct {
 	Cluster       func() cluster.Status
 	Rebalancer    func() rebalance.Status
 	Watch         func() (s watch.Status, pollsLimit, streamsLimit int)
-	Node          func() (state string, ready bool)      // state is one of States.Values
+	Node          func() health.Fitness
 	CertExpiry    func() time.Time                       // when the node's TLS certificate expires; zero without TLS
 	Verdict       func() (a ring.Assessment, known bool) // known is false while the node starts
 	Connections   func() (open, limit int)
@@ -120,11 +121,11 @@ func (o *Observer) RegisterStatus(parts Status) {
 	}
 	if read := parts.Node; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
-			state, ready := read()
-			for v, name := range States.Values {
-				s.Flag(m.State, name == state, v)
+			fit := read()
+			for v, state := range health.States() {
+				s.Flag(m.State, state == fit.State, v)
 			}
-			s.Flag(m.Ready, ready)
+			s.Flag(m.Ready, fit.Ready())
 		})
 	}
 }

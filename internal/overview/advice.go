@@ -11,15 +11,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-)
-
-// The values of apitypes.Member.State that need an operator.
-const (
-	stateDown       = "down"
-	stateServing    = "serving" // but not ready
-	stateReadOnly   = "read_only"
-	stateDiskHung   = "disk_hung"
-	stateClockAhead = "clock_ahead"
+	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // certificateNotice is how long before a certificate's end the advice to renew it appears. The alert uses the same time.
@@ -86,9 +79,9 @@ func (a *adviser) onDownNodes() {
 	staying := 0
 	for _, m := range a.Members {
 		switch {
-		case m.State != stateDown && !m.Drained:
+		case m.State != health.Down && !m.Drained:
 			staying++
-		case m.State != stateDown:
+		case m.State != health.Down:
 		case !m.Leaving || a.Unavailable > 0 || !hasMajority: // a removal needs the node only if others cannot replace it
 			down, names = append(down, m), append(names, m.Name)
 		}
@@ -128,22 +121,22 @@ func (a *adviser) etcdHasMajority() bool {
 
 // votes reports whether m is a voter that runs.
 func (a *adviser) votes(m Member) bool {
-	return m.State != stateDown && slices.ContainsFunc(a.Etcd.Voters, func(v apitypes.Voter) bool { return v.Name == m.Name && !v.Former })
+	return m.State != health.Down && slices.ContainsFunc(a.Etcd.Voters, func(v health.Voter) bool { return v.Name == m.Name && !v.Former })
 }
 
 func (a *adviser) onUnfitNodes() {
 	for _, m := range a.Members {
 		switch {
-		case m.State == stateDown:
-		case m.State == stateDiskHung:
+		case m.State == health.Down:
+		case m.State == health.DiskHung:
 			a.add("", "Check the disk of %s, which does not answer. The node goes on by itself once it does.", m.Name)
-		case m.State == stateClockAhead:
+		case m.State == health.ClockAhead:
 			a.add(healthCommand(m), "Correct the clock of %s. This command says what else the node needs.", m.Name)
 		case m.GaveBack:
 			a.add("", "Give %s a larger disk or a lower -weight, and restart it.", m.Name)
 		case m.Full:
 			a.add("", "Make room on the disk of %s: delete large values or other files, or grow the disk. Writes resume by themselves.", m.Name)
-		case m.State == stateReadOnly || m.State == stateServing && !m.Ready:
+		case m.State == health.ReadOnly || m.State == health.Serving && !m.Ready:
 			a.add(healthCommand(m), "Check the disk of %s. This command says what the node needs.", m.Name)
 		}
 	}
@@ -167,7 +160,7 @@ func (a *adviser) onMissingCopies() {
 
 func (a *adviser) onCertificates() {
 	for _, m := range a.Members {
-		if end := a.sources.Reports[m.ID].CertificateExpires; !end.IsZero() && end.Sub(a.sources.Now) < certificateNotice {
+		if end := a.sources.Reports[ring.NodeID(m.ID)].CertificateExpires; !end.IsZero() && end.Sub(a.sources.Now) < certificateNotice {
 			a.add(command("certs", m.Name+"="+hostOf(m)), "The certificate of %s, or its CA, is valid only until %s. "+
 				"Renew it on the machine that has the CA's key, and copy the new files to the node.", m.Name, end.UTC().Format(time.DateOnly))
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/rules"
 )
 
@@ -27,7 +28,7 @@ func (o *Cluster) fullDisks() (lines []string) {
 	var nodes, sizes []string
 	for _, m := range o.Members {
 		switch {
-		case !m.Full || m.State == stateDown:
+		case !m.Full || m.State == health.Down:
 		case m.Storage != nil && m.Storage.RefusedBytes > 0:
 			nodes = append(nodes, fmt.Sprintf("%s (no room for a value of %s)", m.Name, rules.FormatBytes(m.Storage.RefusedBytes)))
 		default:

@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // fill lets a node say that its disk refuses long values. The other nodes do not know that.
-func (s *Sources) fill(node uint32, largest ...apitypes.Folder) {
+func (s *Sources) fill(node ring.NodeID, largest ...apitypes.Folder) {
 	r := s.Reports[node]
 	r.Status.Largest, r.Status.Members[0].Full, r.Status.Members[0].Storage.RefusedBytes = largest, true, 4<<20
 	s.Reports[node] = r

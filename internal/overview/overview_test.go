@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 func TestRatesAreComputedBetweenSamples(t *testing.T) {
@@ -33,16 +35,16 @@ func TestRatesAreComputedBetweenSamples(t *testing.T) {
 
 // healthy returns a cluster of the nodes n1, n2, ... as n1 sees it. The first three vote.
 func healthy(nodes int) Sources {
-	s := Sources{Reports: map[uint32]Report{}, EtcdScheme: "http", EtcdPorts: map[string]int{"n3": 2390}, Now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	s := Sources{Reports: map[ring.NodeID]Report{}, EtcdScheme: "http", EtcdPorts: map[string]int{"n3": 2390}, Now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
 	s.Own = apitypes.Status{Node: "n1", Verdict: "All keys can be served", Partitions: 8, Replicas: min(nodes, 3), WantedReplicas: 3}
 	for i := 1; i <= nodes; i++ {
 		name := fmt.Sprint("n", i)
-		m := apitypes.Member{Node: apitypes.Node{ID: uint32(i), Name: name, Address: fmt.Sprintf("h%d:8000", i)}, State: stateServing, Ready: true}
+		m := apitypes.Member{Node: apitypes.Node{ID: uint32(i), Name: name, Address: fmt.Sprintf("h%d:8000", i)}, State: health.Serving, Ready: true}
 		s.Own.Members = append(s.Own.Members, m)
 		m.Storage = &apitypes.Storage{Keys: int64(i)}
-		s.Reports[m.ID] = Report{Status: apitypes.Status{Node: name, Members: []apitypes.Member{m}}, Traffic: apitypes.Traffic{Requests: uint64(i)}}
+		s.Reports[ring.NodeID(m.ID)] = Report{Status: apitypes.Status{Node: name, Members: []apitypes.Member{m}}, Traffic: apitypes.Traffic{Requests: uint64(i)}}
 		if i <= 3 {
-			s.Own.Etcd.Voters = append(s.Own.Etcd.Voters, apitypes.Voter{Name: name, Healthy: true})
+			s.Own.Etcd.Voters = append(s.Own.Etcd.Voters, health.Voter{Name: name, Healthy: true})
 		}
 	}
 	return s
@@ -50,7 +52,7 @@ func healthy(nodes int) Sources {
 
 func (s *Sources) stop(nodes ...int) {
 	for _, i := range nodes {
-		s.Own.Members[i-1].State, s.Own.Members[i-1].Ready, s.Own.Degraded = stateDown, false, 1
+		s.Own.Members[i-1].State, s.Own.Members[i-1].Ready, s.Own.Degraded = health.Down, false, 1
 	}
 }
 
@@ -82,8 +84,8 @@ func TestAdviceFitsTheSituation(t *testing.T) {
 			[]string{"Make room on the disk of n2|", "See what takes|estorajed du -- '-a b/'", "Delete what|estorajed delete -prefix '-a b/'"},
 		},
 		{"a disk is full", 3, func(s *Sources) { s.Own.Members[1].Full, s.Own.Degraded = true, 8 }, "warning", []string{"Make room on the disk of n2|"}},
-		{"a disk has failed", 3, func(s *Sources) { s.Own.Members[1].State = stateReadOnly }, "warning", []string{"Check the disk of n2|estorajed health -url http://h2:8000"}},
-		{"a disk hangs", 3, func(s *Sources) { s.Own.Members[1].State = stateDiskHung }, "warning", []string{"Check the disk of n2, which does not answer|"}},
+		{"a disk has failed", 3, func(s *Sources) { s.Own.Members[1].State = health.ReadOnly }, "warning", []string{"Check the disk of n2|estorajed health -url http://h2:8000"}},
+		{"a disk hangs", 3, func(s *Sources) { s.Own.Members[1].State = health.DiskHung }, "warning", []string{"Check the disk of n2, which does not answer|"}},
 		{"keys are damaged", 3, func(s *Sources) { s.Own.Damaged = 1 }, "outage", []string{"The nodes' logs name the damaged files|"}},
 		{
 			"waiting does not help while moves are paused", 3, func(s *Sources) { s.Own.Degraded, s.Own.Rebalance = 1, &apitypes.Rebalance{Hold: "paused", Left: 1} },

@@ -2,9 +2,12 @@ package overview
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A Report is what a node says of itself to another node. Nodes of different releases exchange its JSON, so fields may
@@ -18,7 +21,7 @@ type Report struct {
 // Sources holds all that an apitypes.Overview is made from.
 type Sources struct {
 	Own        apitypes.Status
-	Reports    map[uint32]Report // by node id, including the node itself; a node that gave none is absent
+	Reports    map[ring.NodeID]Report // including the node itself; a node that gave none is absent
 	Ring       []apitypes.RingSpan
 	EtcdScheme string         // of the URLs in -initialCluster
 	EtcdPorts  map[string]int // in those URLs, by name; 0 if unknown
@@ -41,7 +44,7 @@ func (s Sources) Within(mayRead func(prefix string) bool) Sources {
 func ForPage(s Sources) *apitypes.Overview {
 	statuses, reports := make([]apitypes.Status, len(s.Own.Members)), map[string]Report{}
 	for i, m := range s.Own.Members {
-		if r, ok := s.Reports[m.ID]; ok && m.State != stateDown {
+		if r, ok := s.Reports[ring.NodeID(m.ID)]; ok && m.State != health.Down {
 			statuses[i], reports[m.Name] = r.Status, r
 		}
 	}
@@ -59,4 +62,26 @@ func ForPage(s Sources) *apitypes.Overview {
 	}
 	page.Advice, page.Severity = advise(o, s)
 	return page
+}
+
+// Spans describes the ring. Unless judge is set, it gives only the owners.
+func Spans(v health.Verdict, judge bool) (spans []apitypes.RingSpan) {
+	states := [...]string{ring.Degraded: "degraded", ring.Damaged: "damaged", ring.ReadOnly: "read_only", ring.Unavailable: "unavailable"}
+	for part, set := range v.Table.Sets {
+		span := apitypes.RingSpan{Owners: v.Names(set.Current), Next: v.Names(set.Next), Count: 1}
+		if judge {
+			h, missing := v.Partition(part)
+			span.State, span.Missing = states[h], v.Names(missing)
+		}
+		if last := len(spans) - 1; last >= 0 && alike(spans[last], span) {
+			spans[last].Count++
+		} else {
+			spans = append(spans, span)
+		}
+	}
+	return spans
+}
+
+func alike(a, b apitypes.RingSpan) bool {
+	return a.State == b.State && slices.Equal(a.Owners, b.Owners) && slices.Equal(a.Next, b.Next) && slices.Equal(a.Missing, b.Missing)
 }

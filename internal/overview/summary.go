@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/health"
 )
 
 // Summary returns the verdict, followed by all else that needs attention.
@@ -26,7 +26,7 @@ func (o *Cluster) Summary() []string {
 			lines = append(lines, o.Outlook+".")
 		}
 		problem, label := o.Etcd.Problem, "Trouble: "
-		if outage, ok := strings.CutPrefix(o.Verdict, apitypes.NotAllServed); ok { // Etcd.Problem then begins with the same text
+		if outage, ok := strings.CutPrefix(o.Verdict, health.NotAllServed); ok { // Etcd.Problem then begins with the same text
 			problem, label = strings.TrimPrefix(strings.TrimPrefix(problem, outage), "; "), "Also: "
 		}
 		if problem != "" {
@@ -85,14 +85,14 @@ func (o *Cluster) margin() string {
 // StateText describes the node's state in a few words.
 func (r *Member) StateText() string {
 	switch {
-	case r.State == "down":
+	case r.State == health.Down:
 		return fmt.Sprintf("down for %v", time.Duration(r.DownSeconds*float64(time.Second)).Round(time.Second)) + r.drainSuffix()
 	case !r.Ready:
-		return cmp.Or(r.State, "not ready") + ", not ready"
+		return cmp.Or(string(r.State), "not ready") + ", not ready"
 	case r.Full:
-		return r.State + ", disk full" + r.drainSuffix()
+		return string(r.State) + ", disk full" + r.drainSuffix()
 	}
-	return r.State + r.drainSuffix()
+	return string(r.State) + r.drainSuffix()
 }
 
 // drainSuffix returns a suffix for StateText if the node is draining, drained or being removed.
@@ -141,11 +141,7 @@ func (o *Cluster) EtcdSummary() string {
 
 // RingSummary describes the size of the ring.
 func (o *Cluster) RingSummary() string {
-	copies := fmt.Sprintf("%d copies", o.Replicas)
-	if o.Replicas == 1 {
-		copies = "one copy"
-	}
-	text := fmt.Sprintf("Ring: epoch %d, %d partitions, %s of each key", o.Epoch, o.Partitions, copies)
+	text := fmt.Sprintf("Ring: epoch %d, %d partitions, %s of each key", o.Epoch, o.Partitions, health.CountCopies(o.Replicas))
 	if o.Replicas < o.WantedReplicas {
 		text += fmt.Sprintf(" (-replicas is %d)", o.WantedReplicas)
 	}

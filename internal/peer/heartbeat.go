@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -97,7 +98,7 @@ const rttSmoothing = 4
 // recordPeerState records the state that the other node reports.
 func (s *session) recordPeerState(state *wire.State) {
 	reported := &State{
-		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), Name: state.GetName(),
+		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), State: health.State(state.GetName()),
 		Stored: register.Time(state.GetStored()), Bound: register.Time(state.GetBound()),
 		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
 		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
@@ -123,7 +124,7 @@ func (p *Peers) state() *wire.State {
 		wall = p.config.Wall().UnixMicro()
 	}
 	return &wire.State{
-		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn(), Wall: wall,
+		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: string(s.State), Mark: p.lsn(), Wall: wall,
 		Stored: uint64(s.Stored), Bound: uint64(s.Bound),
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
 		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind),

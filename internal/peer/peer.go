@@ -50,27 +50,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A State is the current condition of a node. Every answer to a heartbeat carries it.
-type State struct {
-	Ready bool          // the node takes requests
-	Epoch uint64        // epoch of the node's ring table
-	Clock register.Time // time of the node's hybrid logical clock
-	Name  string        // human-readable name of the state
-
-	Stored, Bound register.Time // see replica.ClockReport
-
-	Full        bool            // the node's disk has no room for writes
-	Incomplete  ring.Partitions // see ring.Condition
-	Damaged     ring.Partitions // see ring.Condition
-	Unreachable []ring.NodeID   // the members that the node cannot reach
-	Behind      []ring.NodeID   // the members that have yet to receive writes that they missed, from this node
-}
+// A State is what a node says of itself in each heartbeat.
+type State = health.Report
 
 // Local serves requests from other nodes. It is safe for concurrent use.
 type Local interface {
@@ -254,7 +242,6 @@ type Status struct {
 	Node    ring.NodeID
 	Up      bool          // there is a session
 	Ready   bool          // the peer says that it takes requests; false while it is down
-	State   string        // human-readable state that the peer reports; empty while the peer is down
 	Epoch   uint64        // ring epoch that the peer last reported
 	Start   uint64        // the peer's incarnation number in the current or last session
 	Release string        // the peer's software version
@@ -353,7 +340,7 @@ func (p *Peer) status() Status {
 	}
 	if sess := st.session; sess != nil {
 		state := sess.state()
-		s.Up, s.Ready, s.State, s.Epoch, s.RTT = true, state.Ready, state.Name, state.Epoch, time.Duration(sess.rtt.Load())
+		s.Up, s.Ready, s.Epoch, s.RTT = true, state.Ready, state.Epoch, time.Duration(sess.rtt.Load())
 		s.Report = state
 		s.Queue, _ = sess.outbox.queued()
 		s.Pending, s.Streams = sess.countInFlight()

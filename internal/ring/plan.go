@@ -36,6 +36,16 @@ type Member struct {
 	State  State
 }
 
+// CountHolders counts the nodes that can be assigned partitions.
+func CountHolders(members []Member) (count int) {
+	for _, m := range members {
+		if m.State == Active && m.Weight > 0 {
+			count++
+		}
+	}
+	return count
+}
+
 // Plan makes the target table for the members, with the given number of replicas of each partition. If there are fewer
 // members than replicas, each member holds every partition. The result does not depend on the order of members. Plan
 // follows these rules, the most important first:

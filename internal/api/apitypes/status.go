@@ -1,5 +1,7 @@
 package apitypes
 
+import "github.com/estorajed/estorajed/internal/health"
+
 // A Status is the response body of /_cluster_status: the cluster as this node sees it.
 type Status struct {
 	Cluster        string `json:"cluster"`
@@ -32,9 +34,6 @@ type Status struct {
 	Largest   []Folder   `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
 }
 
-// NotAllServed begins the verdict during an outage.
-const NotAllServed = "Trouble: "
-
 // Repair says how a node's copies compare with those of the others.
 type Repair struct {
 	Digest     string       `json:"digest"` // hash of all local copies; equal on nodes that hold the same data
@@ -55,19 +54,19 @@ type PeerCopies struct {
 // A Member describes one node in a Status. Expected, Storage and Requests are set only for the answering node.
 type Member struct {
 	Node
-	State       string  `json:"state"` // "down", "unknown", or one of observe.States
-	Ready       bool    `json:"ready"`
-	Reason      string  `json:"reason,omitempty"` // why it is not ready
-	DownSeconds float64 `json:"down_seconds,omitempty"`
-	Weight      float64 `json:"weight"`
-	Drained     bool    `json:"drained,omitempty"`   // a drain or a removal is in effect
-	Leaving     bool    `json:"leaves,omitempty"`    // the node is being removed from the cluster
-	Full        bool    `json:"full,omitempty"`      // its disk refuses writes for lack of space
-	GaveBack    bool    `json:"gave_back,omitempty"` // it is drained because its disk filled up while it joined
-	Zone        string  `json:"zone,omitempty"`
-	Version     string  `json:"version"`
-	Start       uint64  `json:"start"`           // how often the node has started on its current data directory
-	Epoch       uint64  `json:"epoch,omitempty"` // epoch of the node's ring table
+	State       health.State `json:"state"`
+	Ready       bool         `json:"ready"`
+	Reason      string       `json:"reason,omitempty"` // why it is not ready
+	DownSeconds float64      `json:"down_seconds,omitempty"`
+	Weight      float64      `json:"weight"`
+	Drained     bool         `json:"drained,omitempty"`   // a drain or a removal is in effect
+	Leaving     bool         `json:"leaves,omitempty"`    // the node is being removed from the cluster
+	Full        bool         `json:"full,omitempty"`      // its disk refuses writes for lack of space
+	GaveBack    bool         `json:"gave_back,omitempty"` // it is drained because its disk filled up while it joined
+	Zone        string       `json:"zone,omitempty"`
+	Version     string       `json:"version"`
+	Start       uint64       `json:"start"`           // how often the node has started on its current data directory
+	Epoch       uint64       `json:"epoch,omitempty"` // epoch of the node's ring table
 
 	Partitions int      `json:"partitions"`                      // partitions that the node holds
 	Incomplete int      `json:"incomplete_partitions,omitempty"` // those of them that it is still filling
@@ -100,22 +99,14 @@ type Index struct {
 
 // Etcd is the state of etcd, as seen by the answering node.
 type Etcd struct {
-	IsVoter   bool     `json:"votes"` // the answering node is a voter
-	Voters    []Voter  `json:"voters"`
-	HasLeader bool     `json:"has_leader"`
-	Connected bool     `json:"connected"` // the answering node has a working watch on etcd
-	Problem   string   `json:"trouble,omitempty"`
-	Alarms    []string `json:"alarms,omitempty"` // such as "CORRUPT for node_2"
-	Revision  int64    `json:"revision"`
-	Bytes     int64    `json:"bytes"`
-}
-
-// A Voter is a node that runs a member of etcd.
-type Voter struct {
-	Name    string `json:"name"`
-	Healthy bool   `json:"healthy"`
-	Leader  bool   `json:"leader,omitempty"`
-	Former  bool   `json:"former,omitempty"` // the node is gone for good; a successor may have its name
+	IsVoter   bool           `json:"votes"` // the answering node is a voter
+	Voters    []health.Voter `json:"voters"`
+	HasLeader bool           `json:"has_leader"`
+	Connected bool           `json:"connected"` // the answering node has a working watch on etcd
+	Problem   string         `json:"trouble,omitempty"`
+	Alarms    []string       `json:"alarms,omitempty"` // such as "CORRUPT for node_2"
+	Revision  int64          `json:"revision"`
+	Bytes     int64          `json:"bytes"`
 }
 
 // Rebalance is the progress of moving partitions between nodes, and of filling their copies.

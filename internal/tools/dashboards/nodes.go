@@ -11,6 +11,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/prometheus"
 	"github.com/grafana/grafana-foundation-sdk/go/table"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/observe"
 )
 
@@ -46,7 +47,7 @@ func nodeStateMapping() dashboard.ValueMapping {
 	}
 	for i, state := range observe.States.Values {
 		colour := "orange"
-		if i == observe.StateServing {
+		if health.State(state) == health.Serving {
 			colour = "green"
 		}
 		byValue[strconv.Itoa(i)] = colouredText{strings.ReplaceAll(state, "_", " "), colour}
