@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/config"
 )
 
@@ -144,4 +145,14 @@ func repoFiles(t *testing.T, pattern string) []string {
 func repoText(t *testing.T, file string) string {
 	t.Helper()
 	return readPage(t, "../"+file)
+}
+
+func TestErrorsOfBalancersHaveCodesOfTheTable(t *testing.T) {
+	for _, file := range []string{"packaging/Caddyfile", "packaging/haproxy.cfg", "packaging/nginx.conf"} {
+		for _, m := range regexp.MustCompile(`"error":"[^"]*"(?:,"code":"([^"]*)")?`).FindAllStringSubmatch(repoText(t, file), -1) {
+			if errcode.Code(m[1]).Status() == 0 && m[1] != "{error_code}" { // the acceptance tests see what Caddy fills in
+				t.Errorf("%s: %s has no code of the table", file, m[0])
+			}
+		}
+	}
 }

@@ -17,6 +17,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/health"
 )
 
@@ -118,7 +119,7 @@ func Routes(c Commands) *http.ServeMux {
 	add("POST /_cluster/resume", clusterCommand(c.Resume))
 	add("POST /_cluster/cancel", clusterCommand(c.Cancel))
 	routes.HandleFunc("POST /_cluster/", func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusNotFound, "error", "there is no such command; nothing was changed")
+		writeError(w, errcode.NoEndpoint, "there is no such command; nothing was changed")
 	})
 	return routes
 }
@@ -152,7 +153,7 @@ func localOnly(next http.Handler) http.Handler {
 		}
 		a, err := netip.ParseAddr(host)
 		if r.Header.Get("Origin") != "" || host != "localhost" && (err != nil || !a.IsLoopback()) {
-			writeJSON(w, http.StatusForbidden, "error", "this port accepts commands from local programs, not from web pages")
+			writeError(w, errcode.LocalOnly, "this port accepts commands from local programs, not from web pages")
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -162,21 +163,24 @@ func localOnly(next http.Handler) http.Handler {
 // writeResult reports the outcome of a command: 202 if the change has started, 409 if it failed, 503 if it may
 // succeed later.
 func writeResult(w http.ResponseWriter, msg string, err error) {
-	if _, notYet := errors.AsType[health.NotYetError](err); notYet {
-		writeJSON(w, http.StatusServiceUnavailable, "error", err.Error())
-		return
+	switch _, notYet := errors.AsType[health.NotYetError](err); {
+	case notYet:
+		writeError(w, errcode.Unavailable, err.Error())
+	case err != nil:
+		writeError(w, errcode.Conflict, err.Error())
+	default:
+		writeJSON(w, http.StatusAccepted, map[string]string{"status": msg})
 	}
-	if err != nil {
-		writeJSON(w, http.StatusConflict, "error", err.Error())
-		return
-	}
-	writeJSON(w, http.StatusAccepted, "status", msg)
 }
 
-func writeJSON(w http.ResponseWriter, status int, name, text string) {
+func writeError(w http.ResponseWriter, code errcode.Code, text string) {
+	writeJSON(w, code.Status(), map[string]string{"error": text, "code": string(code)})
+}
+
+func writeJSON(w http.ResponseWriter, status int, body map[string]string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(map[string]string{name: text}) // fails only if the client has gone
+	_ = e.Encode(body) // fails only if the client has gone
 }

@@ -3,9 +3,9 @@ package api
 import (
 	"errors"
 	"fmt"
-	"net/http"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -44,19 +44,13 @@ func (x *exchange) admitWaiter(sem *semaphore, what string) error {
 	}
 	err := x.acquire(sem)
 	if errors.Is(err, register.ErrOverload) {
-		return &refusal{
-			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
-			text: fmt.Sprintf("this node holds %d %s, which is its limit; nothing was begun; try again in 1s, or try another node", cap(*sem), what),
-		}
+		return new(refusal(tryAgain(errcode.Overloaded, retrySoon, fmt.Sprintf("this node holds %d %s, which is its limit; nothing was begun", cap(*sem), what)).orElsewhere()))
 	}
 	return err
 }
 
 // errTooManyConnections refuses a request whose connection is needed for probes and scrapes.
-var errTooManyConnections = &refusal{
-	status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
-	text: "too many connections are open; nothing was begun; try again in 1s, or try another node",
-}
+var errTooManyConnections = new(refusal(tryAgain(errcode.Overloaded, retrySoon, "too many connections are open; nothing was begun").orElsewhere()))
 
 // noLimit admits every request. It is for cheap answers, which must also come while the node is overloaded.
 func noLimit(*exchange) error { return nil }

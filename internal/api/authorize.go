@@ -3,9 +3,9 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"net/http"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/security"
@@ -60,7 +60,7 @@ func locateKey(x *exchange) error {
 	return x.checkToken(func(t *security.Token) error {
 		k, err := x.keyToLocate()
 		if err != nil {
-			return refuse(http.StatusBadRequest, ReasonBadKey, "%v", err)
+			return refuse(errcode.BadKey, "%v", err)
 		}
 		return checkPrefixes(t, "read", t.Read, string(k))
 	})
@@ -123,7 +123,7 @@ func readMetrics(x *exchange) error {
 // admin allows tokens with the scope admin. If the server has no tokens, it allows only clients on the same machine.
 func admin(x *exchange) error {
 	if x.server.config.Tokens == nil && !x.isLocal() {
-		return refuse(http.StatusForbidden, ReasonBadRequest, "without tokens, only a client on the node's own machine may change the cluster, and it must connect without a proxy; nothing was done")
+		return refuse(errcode.LocalOnly, "without tokens, only a client on the node's own machine may change the cluster, and it must connect without a proxy; nothing was done")
 	}
 	return x.checkToken(func(t *security.Token) error {
 		if !t.Admin {
@@ -137,7 +137,7 @@ func admin(x *exchange) error {
 // reveal itself, and local programs have the admin port.
 func adminToken(x *exchange) error {
 	if x.server.config.Tokens == nil {
-		return refuse(http.StatusForbidden, ReasonBadRequest, "this node has no tokens, so it takes commands only at its admin port: run the command on a node's machine, without -url; nothing was done")
+		return refuse(errcode.LocalOnly, "this node has no tokens, so it takes commands only at its admin port: run the command on a node's machine, without -url; nothing was done")
 	}
 	return admin(x)
 }
@@ -202,7 +202,7 @@ const (
 // unauthorized returns a 401 with the given Bearer challenge. Many clients send their password only after a Basic
 // challenge. But that one opens a browser's dialog, which a page avoids by sending X-Requested-With.
 func (x *exchange) unauthorized(challenge, text string) *refusal {
-	r := &refusal{status: http.StatusUnauthorized, reason: ReasonUnauthorized, challenges: []string{challenge}, text: text + "; nothing was done"}
+	r := &refusal{code: errcode.Unauthorized, challenges: []string{challenge}, text: text + "; nothing was done"}
 	if len(x.request.Header["X-Requested-With"]) == 0 {
 		r.challenges = append(r.challenges, basicChallenge)
 	}
@@ -235,5 +235,5 @@ func checkPrefixes(t *security.Token, scope string, prefixes security.Prefixes, 
 }
 
 func forbidden(t *security.Token, reason string) error {
-	return refuse(http.StatusForbidden, ReasonForbidden, "the token %s %s; nothing was done", t.Name, reason)
+	return refuse(errcode.TokenDenied, "the token %s %s; nothing was done", t.Name, reason)
 }

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 )
 
@@ -92,7 +93,7 @@ func (x *exchange) readShortBody(limit int64) (body []byte, err error) {
 		body, err = io.ReadAll(io.LimitReader(&x.body, limit+1))
 	}
 	if x.request.ContentLength > limit || int64(len(body)) > limit {
-		return nil, refuse(http.StatusRequestEntityTooLarge, ReasonTooLarge, "the body of %s may have at most %d bytes; nothing was done", x.request.Method, limit)
+		return nil, refuse(errcode.TooLarge, "the body of %s may have at most %d bytes; nothing was done", x.request.Method, limit)
 	}
 	return body, err
 }

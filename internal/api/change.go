@@ -4,6 +4,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // These endpoints change the cluster. They require a token with the admin scope. If the server is configured without
@@ -20,7 +22,7 @@ func (x *exchange) command() error {
 func (x *exchange) remove() error {
 	message, err := x.server.config.Remove(x.ctx, x.params.ByName("node"))
 	if err != nil {
-		return refuse(http.StatusConflict, ReasonBadRequest, "%v", err)
+		return refuse(errcode.Conflict, "%v", err)
 	}
 	x.sendJSON(http.StatusAccepted, map[string]string{"status": message})
 	return nil

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -38,7 +39,7 @@ func conditionOf(h http.Header) (c condition, err error) {
 func writeConditionOf(h http.Header) (condition, error) {
 	const name = "If-None-Match"
 	if lines := h[name]; len(lines) == 1 && strings.Trim(lines[0], " \t") == `"*"` {
-		return condition{}, refuse(http.StatusBadRequest, ReasonBadRequest, `%s: "*" in quotes matches nothing: write * without quotes; nothing was changed`, name)
+		return condition{}, refuse(errcode.BadRequest, `%s: "*" in quotes matches nothing: write * without quotes; nothing was changed`, name)
 	}
 	return conditionOf(h)
 }
@@ -115,7 +116,7 @@ func parseTags(h http.Header, name string, allowWeak bool) (register.Tags, error
 }
 
 func badTags(name string) error {
-	return refuse(http.StatusBadRequest, ReasonBadRequest,
+	return refuse(errcode.BadRequest,
 		`%s is malformed: give * or a list of entity tags in double quotes, as in the ETag response header; nothing was changed`, name)
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/dunglas/httpsfv"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // digestFields are the two headers that carry the client's checksum of the request body (RFC 9530). This server stores
@@ -80,7 +82,7 @@ func (d *digests) expectMD5(lines []string) error {
 	}
 	want, err := base64.StdEncoding.DecodeString(strings.Join(lines, ","))
 	if err != nil || len(want) != md5.Size {
-		return refuse(http.StatusBadRequest, ReasonBadRequest, "Content-MD5 must be %d bytes in base64; nothing was stored", md5.Size)
+		return refuse(errcode.BadValue, "Content-MD5 must be %d bytes in base64; nothing was stored", md5.Size)
 	}
 	d.expected = append(d.expected, digest{"Content-MD5", "md5", want})
 	d.hashes = append(d.hashes, sum{"md5", md5.New()})
@@ -109,7 +111,7 @@ func (d *digests) expect(field string, lines []string) error {
 	}
 	members, err := httpsfv.UnmarshalDictionary(lines)
 	if err != nil {
-		return refuse(http.StatusBadRequest, ReasonBadRequest, "%s is malformed (%v): use the form 'sha-256=:<base64>:'; nothing was stored", field, err)
+		return refuse(errcode.BadValue, "%s is malformed (%v): use the form 'sha-256=:<base64>:'; nothing was stored", field, err)
 	}
 	before := len(d.expected)
 	for _, name := range members.Names() {
@@ -121,13 +123,13 @@ func (d *digests) expect(field string, lines []string) error {
 		item, _ := member.(httpsfv.Item)
 		want, _ := item.Value.([]byte)
 		if len(want) != h.Size() {
-			return refuse(http.StatusBadRequest, ReasonBadRequest,
+			return refuse(errcode.BadValue,
 				"%s: %s must be %d bytes in base64 between colons; nothing was stored", field, name, h.Size())
 		}
 		d.expected = append(d.expected, digest{field, name, want})
 	}
 	if len(d.expected) == before {
-		return refuse(http.StatusBadRequest, ReasonBadRequest,
+		return refuse(errcode.BadValue,
 			"%s names no algorithm that is supported here: use sha-256 or sha-512; nothing was stored", field)
 	}
 	return nil
@@ -147,7 +149,7 @@ func (d *digests) verify(trailer http.Header) error {
 	}
 	for _, w := range d.expected {
 		if got := d.sum(w.algorithm).Sum(nil); !bytes.Equal(got, w.want) {
-			return refuse(http.StatusBadRequest, ReasonBadRequest,
+			return refuse(errcode.BadValue,
 				"the body does not match %s: its %s is :%s:; nothing was stored", w.field, w.algorithm, base64.StdEncoding.EncodeToString(got))
 		}
 	}
@@ -164,10 +166,10 @@ func (d *digests) addTrailer(trailer http.Header) error {
 		case !ok:
 			continue
 		case len(lines) == 0:
-			return refuse(http.StatusBadRequest, ReasonBadRequest,
+			return refuse(errcode.BadValue,
 				"%s was announced in the Trailer header but did not come after the body: a proxy may have dropped the trailer; send the digest as a header; nothing was stored", field)
 		case !d.trailerAnnounced:
-			return refuse(http.StatusBadRequest, ReasonBadRequest,
+			return refuse(errcode.BadValue,
 				"%s came in a trailer that was not announced: send 'Trailer: %s' before the body, or send the digest as a header; nothing was stored", field, field)
 		}
 		if err := d.expect(field, lines); err != nil {

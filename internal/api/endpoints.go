@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -42,7 +43,7 @@ func (x *exchange) refuseUnready() (refused bool) {
 	}
 	reason := strings.ReplaceAll(x.server.config.NotReady(), "\n", "; ") // errors.Join separates errors by line breaks
 	if reason != "" {
-		x.sendError(errorResponse{status: http.StatusServiceUnavailable, text: "not ready: " + reason})
+		x.sendError(errorResponse{code: errcode.NotReady, text: "not ready: " + reason})
 	}
 	return reason != ""
 }
@@ -112,7 +113,7 @@ func (x *exchange) keyToLocate() (key.Key, error) {
 func (x *exchange) locate() error {
 	k, err := x.keyToLocate()
 	if err != nil {
-		return refuse(http.StatusBadRequest, ReasonBadKey, "%v", err)
+		return refuse(errcode.BadKey, "%v", err)
 	}
 	placement, err := x.server.config.Locate(k)
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // Events holds callbacks that report what happens to requests. Any callback may be nil. Each call comes from the
@@ -82,6 +84,17 @@ const (
 	ReasonForbidden    = "forbidden"    // the token does not allow the request
 	ReasonQuota        = "quota"        // the key's prefix has no room
 )
+
+// rejections gives the reason under which an error counts as a rejected request. The other codes do not count.
+var rejections = map[errcode.Code]string{
+	errcode.BadKey: ReasonBadKey, errcode.NoEndpoint: ReasonBadKey, errcode.TLSRequired: ReasonMalformed, errcode.MethodNotAllowed: ReasonMethod,
+	errcode.BadRequest: ReasonBadRequest, errcode.BadValue: ReasonBadRequest, errcode.Unsupported: ReasonBadRequest, errcode.LocalOnly: ReasonBadRequest,
+	errcode.DepthRequired: ReasonBadRequest, errcode.NotAcceptable: ReasonBadRequest, errcode.Conflict: ReasonBadRequest,
+	errcode.LockLost: ReasonBadRequest, errcode.LengthRequired: ReasonBadRequest, errcode.UpgradeRequired: ReasonBadRequest,
+	errcode.TooLarge: ReasonTooLarge, errcode.QuotaExceeded: ReasonQuota, errcode.ClientStalled: ReasonSlow, errcode.Overloaded: ReasonOverload,
+	errcode.DiskFull: ReasonFull, errcode.DiskFailed: ReasonFailed, errcode.ShuttingDown: ReasonDraining, errcode.NotReady: ReasonNotReady,
+	errcode.Unauthorized: ReasonUnauthorized, errcode.Forbidden: ReasonForbidden, errcode.TokenDenied: ReasonForbidden,
+}
 
 // Reasons returns all reasons.
 func Reasons() []string {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
@@ -125,7 +126,7 @@ func (x *exchange) respondToPanic() any {
 		x.status = http.StatusInternalServerError
 		return http.ErrAbortHandler
 	}
-	x.sendError(errorResponse{status: http.StatusInternalServerError, text: internalErrorText})
+	x.sendError(errorResponse{code: errcode.Internal, text: internalErrorText})
 	return nil
 }
 
@@ -141,20 +142,20 @@ func (x *exchange) finalStatus() int {
 // started, fail cuts the connection instead.
 func (x *exchange) fail(err error) {
 	resp := responseFor(err)
-	if resp.reason == ReasonFull || resp.reason == ReasonQuota {
+	if resp.code == errcode.DiskFull || resp.code == errcode.QuotaExceeded {
 		resp.text = x.withVersionsAdvice(resp.text)
 	}
-	if x.server.conns.Aborting() && (resp.status == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
+	if x.server.conns.Aborting() && (resp.status() == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
 		resp, err = shutdownResponse, fmt.Errorf("%s: %w", shutdownResponse.text, err)
 	}
-	if resp.reason != "" {
-		x.server.config.Events.rejected(x.ctx, resp.reason)
+	if reason := rejections[resp.code]; reason != "" {
+		x.server.config.Events.rejected(x.ctx, reason)
 	}
 	if resp.report {
 		x.server.config.Events.failed(x.ctx, err)
 	}
-	if x.status != 0 || resp.status == StatusClientGone {
-		x.status = resp.status
+	if x.status != 0 || resp.status() == StatusClientGone {
+		x.status = resp.status()
 		panic(http.ErrAbortHandler)
 	}
 	x.sendError(resp)
@@ -175,17 +176,11 @@ func (x *exchange) sendError(resp errorResponse) {
 	}
 	if resp.body != nil {
 		h["Content-Type"], h["X-Content-Type-Options"] = []string{"application/json"}, nosniff
-		x.WriteHeader(resp.status)
+		x.WriteHeader(resp.status())
 		_, _ = x.Write(resp.body) // fails only if the client has gone
 		return
 	}
-	x.sendJSON(resp.status, errorBody{Error: resp.text, TraceID: x.server.traceID(x.ctx)})
-}
-
-// An errorBody is the JSON body of an error response.
-type errorBody struct {
-	Error   string `json:"error"`
-	TraceID string `json:"trace_id"`
+	x.sendJSON(resp.status(), errcode.Body{Error: resp.text, Code: resp.code, TraceID: x.server.traceID(x.ctx)})
 }
 
 // sendJSON sends a response with v as its JSON body.

@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -179,7 +179,7 @@ func serialOf(head []byte) int64 {
 func (x *exchange) refuseSave(why string) error {
 	cause, _, _ := strings.Cut(why, ": ")
 	x.server.config.Events.failed(x.ctx, errors.New("a state was not saved: "+cause))
-	return refuse(http.StatusConflict, ReasonBadRequest, "the state was not saved: %s; nothing was changed", why)
+	return refuse(errcode.LockLost, "the state was not saved: %s; nothing was changed", why)
 }
 
 // fenceRestored returns the metadata for a state that is put back, or a refusal while a run holds its lock. The restore
@@ -190,7 +190,7 @@ func (x *exchange) fenceRestored(state, earlier *register.Record, head []byte) (
 		case err != nil && !errors.Is(err, errNotALock):
 			return nil, err
 		case held.ID != "":
-			return nil, refuse(http.StatusLocked, "", "a run holds the lock KEY.lock: wait for its end, or force the lock open; nothing was changed")
+			return nil, refuse(errcode.Locked, "a run holds the lock KEY.lock: wait for its end, or force the lock open; nothing was changed")
 		}
 	}
 	metadata := slices.DeleteFunc(slices.Clone(earlier.Metadata), func(f register.Field) bool { return f.Name == writersField })

@@ -11,6 +11,8 @@ import (
 	"mime/multipart"
 	"net/http"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // A form reads a multipart/form-data POST, as sent by browsers and curl -F. The value to store is the form's only file.
@@ -56,7 +58,7 @@ func (x *exchange) openForm() (*form, error) {
 }
 
 func badForm(format string, args ...any) error {
-	return refuse(http.StatusBadRequest, ReasonBadRequest,
+	return refuse(errcode.BadValue,
 		"the form cannot be stored: %s; send one file and nothing else (curl -F file=@FILE), or upload the file without a form (curl -T FILE); nothing was stored",
 		fmt.Sprintf(format, args...))
 }

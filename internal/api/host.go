@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // checkHost guards against DNS rebinding. A web site can point its own name at 127.0.0.1, and its pages then count as
@@ -24,7 +26,7 @@ func (x *exchange) checkHost() error {
 		slices.ContainsFunc(x.server.config.AllowHosts, func(allowed string) bool { return normalHost(allowed) == name }) {
 		return nil
 	}
-	return refuse(http.StatusForbidden, ReasonForbidden,
+	return refuse(errcode.Forbidden,
 		"a browser may not reach this node under the name %.128q, which any web site could point here: use localhost or an IP address, or add the name with -allow-host; nothing was done", name)
 }
 

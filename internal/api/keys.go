@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and
@@ -19,7 +21,7 @@ func wantsEventual(u *url.URL, isWrite bool, allowed ...string) (bool, error) {
 	}
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return false, refuse(http.StatusBadRequest, ReasonBadRequest,
+		return false, refuse(errcode.BadRequest,
 			"the query is malformed: %v; if the key contains a question mark, encode it as %%3F; nothing was done", err)
 	}
 	if isWrite {
@@ -39,13 +41,13 @@ func wantsEventual(u *url.URL, isWrite bool, allowed ...string) (bool, error) {
 	case "eventual":
 		return true, nil
 	default:
-		return false, refuse(http.StatusBadRequest, ReasonBadRequest,
+		return false, refuse(errcode.BadRequest,
 			"consistency=%.64s is not known: leave it out, or use linearizable or eventual; nothing was done", consistency)
 	}
 }
 
 func unknownQueryError(query string) error {
-	return refuse(http.StatusBadRequest, ReasonBadRequest,
+	return refuse(errcode.BadRequest,
 		"?%.64s is not part of the key, and writes accept no query parameter except consistency, ttl (PUT, POST, PATCH) and ID (PUT, POST, UNLOCK): if the key contains a question mark, encode it as %%3F; nothing was done", query)
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -118,13 +119,16 @@ func TestUnknownMethodGetsAllowHeader(t *testing.T) {
 // substr.
 func expectErrorBody(t testing.TB, r response, substr string) {
 	t.Helper()
-	var p errorBody
+	var p errcode.Body
 	if err := json.Unmarshal([]byte(r.body), &p); err != nil {
 		t.Errorf("%d %q is not JSON: %v", r.StatusCode, r.body, err)
 	}
 	if r.Header.Get("Content-Type") != "application/json" || p.TraceID != testTraceID || r.Header.Get("Traceresponse") != testTraceparent ||
 		r.Header.Get("Server-Timing") != `traceparent;desc="`+testTraceparent+`"` {
 		t.Errorf("%d %q with headers %v lacks the JSON content type or the trace ID", r.StatusCode, r.body, r.Header)
+	}
+	if p.Code.Status() != r.StatusCode {
+		t.Errorf("the %d response has the code %q, whose status is %d", r.StatusCode, p.Code, p.Code.Status())
 	}
 	if !strings.Contains(p.Error, substr) {
 		t.Errorf("the %d response has message %q, want it to contain %q", r.StatusCode, p.Error, substr)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/listing"
 )
 
@@ -85,7 +86,7 @@ func (x *exchange) sendList(encoding listEncoding) error {
 // asked for a warning. That is a header if there is still time, and otherwise a trailer.
 func (x *exchange) notePage(page listing.Page) error {
 	if page.MayLackKeys && !x.listing.incomplete {
-		return &refusal{status: http.StatusServiceUnavailable, text: lostKeysWarning + "; add incomplete=true to list the keys that are known"}
+		return &refusal{code: errcode.KeysLost, text: lostKeysWarning + "; add incomplete=true to list the keys that are known"}
 	}
 	x.listing.listed += int64(len(page.Items))
 	h := x.Header()

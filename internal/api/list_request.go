@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 )
@@ -101,7 +102,7 @@ func parseListQuery(raw string) (q listing.Query, incomplete bool, _ error) {
 }
 
 func badListRequest(format string, args ...any) error {
-	return refuse(http.StatusBadRequest, ReasonBadRequest, format+"; nothing was listed", args...)
+	return refuse(errcode.BadRequest, format+"; nothing was listed", args...)
 }
 
 // listFormat returns the form that the Accept header prefers. Of equal weights, the first named type wins. Without an

@@ -103,7 +103,7 @@ func FuzzListQuery(f *testing.F) {
 			t.Errorf("Accept %q gives the format %q", accept, format)
 		}
 		switch q, _, err := parseListQuery(query); {
-		case err != nil && responseFor(err).status != 400, err == nil && q.Limit < 0:
+		case err != nil && responseFor(err).status() != 400, err == nil && q.Limit < 0:
 			t.Errorf("%q gives %+v, %v", query, q, err)
 		case err == nil && q.After != "":
 			checkLineLeadsBack(t, key.Key(q.After))

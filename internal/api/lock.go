@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -151,7 +152,7 @@ func (l heldLock) requireID(id string) error {
 	if l.ID == id {
 		return nil
 	}
-	return &refusal{status: http.StatusLocked, text: "the lock has another holder", body: l.holder}
+	return &refusal{code: errcode.Locked, text: "the lock has another holder", body: l.holder}
 }
 
 // mayBeFromTerraform reports whether a request has the headers that Terraform sends with a state or a lock.
@@ -175,10 +176,10 @@ func isLockRequest(body []byte) bool {
 func (x *exchange) refuseLock(text string) error {
 	text += "; nothing was changed"
 	body, _ := json.Marshal(struct { // strings can always be encoded
-		errorBody
+		errcode.Body
 		ID string
-	}{errorBody{Error: text, TraceID: x.server.traceID(x.ctx)}, "none; " + text})
-	return &refusal{status: http.StatusConflict, reason: ReasonBadRequest, text: text, body: body}
+	}{errcode.Body{Error: text, Code: errcode.Conflict, TraceID: x.server.traceID(x.ctx)}, "none; " + text})
+	return &refusal{code: errcode.Conflict, text: text, body: body}
 }
 
 // readLockRequest checks what LOCK and UNLOCK have in common, and returns the body.
@@ -226,5 +227,5 @@ func unlockID(body []byte, inQuery []string) (string, error) {
 }
 
 func badLockRequest(text string) error {
-	return refuse(http.StatusBadRequest, ReasonBadRequest, "%s; these are Terraform's locks, and WebDAV's are not supported; nothing was changed", text)
+	return refuse(errcode.BadRequest, "%s; these are Terraform's locks, and WebDAV's are not supported; nothing was changed", text)
 }

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // reportMalformed reports input that is not a valid request, and so reaches no handler. respond sends the response, and
@@ -37,23 +39,23 @@ func (s *Server) reportUnreadable(client net.Addr, status, bodyBytes int) {
 // refusePlainText answers plain HTTP on the TLS port with a 400 that tells the client to use HTTPS. net/http never sees
 // such a connection.
 func (s *Server) refusePlainText(c net.Conn) {
-	s.refuseUnread(c, c.RemoteAddr(), http.StatusBadRequest, ReasonMalformed, "this port speaks TLS: write https:// instead of http://; nothing was done")
+	s.refuseUnread(c, c.RemoteAddr(), errcode.TLSRequired, "this port speaks TLS: write https:// instead of http://; nothing was done")
 }
 
 // refuseSlowHeader answers a request whose header has not arrived within Limits.HeaderTimeout.
 func (s *Server) refuseSlowHeader(w io.Writer, client net.Addr) {
 	text := fmt.Sprintf("the request's header did not arrive within %v; nothing was done", s.limits.HeaderTimeout)
-	s.refuseUnread(w, client, http.StatusRequestTimeout, ReasonSlow, text)
+	s.refuseUnread(w, client, errcode.ClientStalled, text)
 }
 
 // refuseUnread writes an error response for a request that reaches no handler.
-func (s *Server) refuseUnread(c io.Writer, client net.Addr, status int, reason, text string) {
-	s.reportMalformed(client, status, reason, func(ctx context.Context) int {
-		// Encoding two strings cannot fail.
-		body, _ := json.Marshal(errorBody{Error: text, TraceID: s.traceID(ctx)})
+func (s *Server) refuseUnread(c io.Writer, client net.Addr, code errcode.Code, text string) {
+	s.reportMalformed(client, code.Status(), rejections[code], func(ctx context.Context) int {
+		// Encoding strings cannot fail.
+		body, _ := json.Marshal(errcode.Body{Error: text, Code: code, TraceID: s.traceID(ctx)})
 		body = append(body, '\n')
 		resp := &http.Response{
-			StatusCode: status, ProtoMajor: 1, ProtoMinor: 1, Close: true,
+			StatusCode: code.Status(), ProtoMajor: 1, ProtoMinor: 1, Close: true,
 			Header:        http.Header{"Date": {time.Now().UTC().Format(http.TimeFormat)}, "Content-Type": {"application/json"}},
 			ContentLength: int64(len(body)), Body: io.NopCloser(bytes.NewReader(body)),
 		}

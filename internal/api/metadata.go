@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -27,7 +28,7 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 			continue
 		}
 		if len(value) > maxMetadataBytes {
-			return nil, refuse(http.StatusBadRequest, ReasonBadRequest,
+			return nil, refuse(errcode.BadValue,
 				"%s is %d bytes; at most %d bytes are allowed for this header; nothing was stored", header.name, len(value), maxMetadataBytes)
 		}
 		fields = append(fields, register.Field{Name: header.field, Value: value})

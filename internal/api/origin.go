@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // This file decides what pages of other origins may do. sandbox.go confines the pages that are stored here.
@@ -42,7 +43,7 @@ func (x *exchange) checkOrigin() error {
 	if crossOrigin.Check(r) == nil || isFromProxyOrigin(r) {
 		return x.checkOwnForm()
 	}
-	return refuse(http.StatusForbidden, ReasonForbidden,
+	return refuse(errcode.Forbidden,
 		"a page of another origin (%.128q) may not send %.32s here, unless -allow-origin names that origin; nothing was done", r.Header.Get("Origin"), r.Method)
 }
 

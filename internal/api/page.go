@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/ui"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/security"
@@ -35,7 +36,7 @@ func (x *exchange) redirectToPage() error {
 func (x *exchange) pageFile() error {
 	name := strings.TrimPrefix(x.params.ByName("file"), "/")
 	if !ui.Serve(x, x.request, name) {
-		return refuse(http.StatusNotFound, ReasonBadRequest, "the page has no file %.64q; open %s", name, ui.Path)
+		return refuse(errcode.NoEndpoint, "the page has no file %.64q; open %s", name, ui.Path)
 	}
 	return nil
 }

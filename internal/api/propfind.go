@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
@@ -71,7 +72,7 @@ func (x *exchange) propfind() error {
 		}
 	}
 	if infinite { // a file has no members, so its depth does not matter (section 10.2)
-		return refuse(http.StatusForbidden, ReasonBadRequest, "PROPFIND of a folder needs the header Depth: 0 or Depth: 1 (propfind-finite-depth); /_keys lists to any depth; nothing was listed")
+		return refuse(errcode.DepthRequired, "PROPFIND of a folder needs the header Depth: 0 or Depth: 1 (propfind-finite-depth); /_keys lists to any depth; nothing was listed")
 	}
 	return x.sendFolder(m, depth == "1")
 }
@@ -90,7 +91,7 @@ func forwardedPrefix(h http.Header) string {
 }
 
 // errNoSuchFolder stands in place of an empty list, with which a sync from a misspelt folder would empty its target.
-var errNoSuchFolder = refuse(http.StatusNotFound, "", "there is no such key, and no key in a folder of that name")
+var errNoSuchFolder = refuse(errcode.NotFound, "there is no such key, and no key in a folder of that name")
 
 // sendFolder sends the status once it is known whether the folder exists, and then each page as it comes. After a later
 // error the connection is cut and the XML lacks its end, so no client takes a part for the whole.
@@ -114,7 +115,7 @@ func (x *exchange) sendFolder(m *multistatus, withMembers bool) error {
 		exists = exists || len(page.Items) > 0
 		switch {
 		case page.MayLackKeys && (withMembers || !exists):
-			return &refusal{status: http.StatusServiceUnavailable, text: lostKeysWarning + "; /_keys?incomplete=true lists the keys that are known"}
+			return &refusal{code: errcode.KeysLost, text: lostKeysWarning + "; /_keys?incomplete=true lists the keys that are known"}
 		case !exists || !withMembers:
 			return nil
 		}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -141,7 +142,7 @@ func (x *exchange) addDigest(value io.ReadSeeker, length int64) error {
 func rangeNotSatisfiable(length int64) error {
 	total := strconv.FormatInt(length, 10)
 	return &refusal{
-		status: http.StatusRequestedRangeNotSatisfiable,
+		code:   errcode.BadRange,
 		header: map[string]string{"Content-Range": "bytes */" + total},
 		text:   "the range lies outside the value, which is " + total + " bytes long",
 	}

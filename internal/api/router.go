@@ -10,6 +10,7 @@ import (
 
 	"github.com/julienschmidt/httprouter"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 )
 
@@ -124,7 +125,7 @@ func (rt *router) refusalRow(r *http.Request, pathErr error) *route {
 	case rt.keys[r.Method] == nil:
 		err = notAllowed(r.Method, "a key", rt.keyMethods())
 	default:
-		err = refuse(http.StatusBadRequest, ReasonBadKey, "%v; nothing was done", pathErr)
+		err = refuse(errcode.BadKey, "%v; nothing was done", pathErr)
 	}
 	return &route{grant: anyToken, limit: noLimit, label: label, handle: func(*exchange) error { return err }}
 }
@@ -139,18 +140,18 @@ func (rt *router) reservedError(r *http.Request, cause error) error {
 	allow := rt.pathMethods(r.URL.Path)
 	switch {
 	case r.Method == http.MethodPut || r.Method == http.MethodPost:
-		return refuse(http.StatusBadRequest, ReasonBadKey, "%v; nothing was written", cause)
+		return refuse(errcode.BadKey, "%v; nothing was written", cause)
 	case allow != "":
 		return notAllowed(r.Method, r.URL.Path, allow)
 	case rt.keys[r.Method] != nil:
-		return refuse(http.StatusNotFound, ReasonBadKey, "there is no endpoint %.64q here; %v", r.URL.Path, cause)
+		return refuse(errcode.NoEndpoint, "there is no endpoint %.64q here; %v", r.URL.Path, cause)
 	}
 	return notAllowed(r.Method, "reserved names", "GET, HEAD, OPTIONS")
 }
 
 func notAllowed(method, target, allow string) error {
 	return &refusal{
-		status: http.StatusMethodNotAllowed, reason: ReasonMethod,
+		code:   errcode.MethodNotAllowed,
 		header: map[string]string{"Allow": allow},
 		text:   fmt.Sprintf("method %.32s is not allowed for %.64s; use one of %s; nothing was done", method, target, allow),
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -34,7 +35,7 @@ func (x *exchange) checkOwnForm() error {
 	if scheme, _, _ := strings.Cut(h.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") || !strings.Contains(h.Get("Accept"), "text/html") {
 		return nil // a script has sent it
 	}
-	return refuse(http.StatusForbidden, ReasonForbidden, "this node needs a login, so it takes a browser's form only from an origin that -allow-origin names; nothing was done")
+	return refuse(errcode.Forbidden, "this node needs a login, so it takes a browser's form only from an origin that -allow-origin names; nothing was done")
 }
 
 // confineValue refuses to serve a value as a script of this origin, and confines it otherwise. The sandbox applies only
@@ -45,7 +46,7 @@ func (x *exchange) confineValue(record *register.Record) error {
 	}
 	h := x.request.Header
 	if len(h["Service-Worker"]) > 0 || slices.Contains(scriptDestinations, h.Get("Sec-Fetch-Dest")) && !x.server.allowsOrigin(x.request) {
-		return refuse(http.StatusForbidden, ReasonForbidden, "this node needs a login, so it serves no stored value as a script or a worker; nothing was done")
+		return refuse(errcode.Forbidden, "this node needs a login, so it serves no stored value as a script or a worker; nothing was done")
 	}
 	mediaType := record.MediaType()
 	if mediaType == "" {

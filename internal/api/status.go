@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/expiry"
@@ -22,14 +24,30 @@ import (
 
 // errorResponse describes the error response to a failed request.
 type errorResponse struct {
-	status     int
+	code       errcode.Code // "" if the client is gone, so that nothing is sent
 	text       string
 	retryAfter time.Duration     // value of the Retry-After header; 0 omits the header
 	header     map[string]string // further headers
 	challenges []string          // the lines of WWW-Authenticate
 	body       []byte            // JSON that replaces the usual body, or nil
-	reason     string            // a Reason constant if the request was refused, otherwise ""
 	report     bool              // whether to report the cause to the operator, through Events.Failed
+}
+
+func (r errorResponse) status() int { return cmp.Or(r.code.Status(), StatusClientGone) }
+
+// tryAgain returns a response that asks the client to repeat its request after a delay.
+func tryAgain(code errcode.Code, after time.Duration, text string) errorResponse {
+	return errorResponse{code: code, retryAfter: after, text: fmt.Sprintf("%s; try again in %ds", text, ceilSeconds(after))}
+}
+
+func (r errorResponse) reported() errorResponse {
+	r.report = true
+	return r
+}
+
+func (r errorResponse) orElsewhere() errorResponse {
+	r.text += ", or try another node"
+	return r
 }
 
 // A refusal is an error that originates in this package. It carries the complete response for the client.
@@ -37,8 +55,8 @@ type refusal errorResponse
 
 func (r *refusal) Error() string { return r.text }
 
-func refuse(status int, reason, format string, args ...any) error {
-	return &refusal{status: status, reason: reason, text: fmt.Sprintf(format, args...)}
+func refuse(code errcode.Code, format string, args ...any) error {
+	return &refusal{code: code, text: fmt.Sprintf(format, args...)}
 }
 
 // A clientGoneError says that the response could not be written: the client left, or stopped reading.
@@ -69,69 +87,49 @@ func responseFor(err error) errorResponse {
 		return errorResponse(*r)
 	}
 	if unknown, ok := errors.AsType[*register.UnknownError](err); ok {
-		return errorResponse{status: http.StatusGatewayTimeout, text: unknown.Error(), report: true}
+		return errorResponse{code: errcode.OutcomeUnknown, text: unknown.Error(), report: true}
 	}
 	if b, ok := errors.AsType[*bodyError](err); ok {
 		return responseForBodyError(b.cause)
 	}
 	if exceeded, ok := errors.AsType[*quota.ExceededError](err); ok {
-		return errorResponse{status: http.StatusRequestEntityTooLarge, reason: ReasonQuota, text: exceeded.Error() + "; nothing was stored"}
+		return errorResponse{code: errcode.QuotaExceeded, text: exceeded.Error() + "; nothing was stored"}
 	}
 	if g, ok := errors.AsType[*clientGoneError](err); ok {
 		if stall, ok := errors.AsType[*httpconn.StallError](g); ok {
 			return responseForStall(stall)
 		}
-		return errorResponse{status: StatusClientGone, text: err.Error()}
+		return errorResponse{text: err.Error()}
 	}
 	// The responses to ErrStateUnknown and ErrFailed blame this node's disk. Skip those two cases if the error is a
 	// QuorumError, because its cause may come from another node.
 	_, noQuorum := errors.AsType[*register.QuorumError](err)
 	switch {
 	case errors.Is(err, register.ErrPrecondition):
-		return errorResponse{
-			status: http.StatusPreconditionFailed,
-			text:   "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key's current state; nothing was changed",
-		}
+		return errorResponse{code: errcode.PreconditionFailed, text: "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key's current state; nothing was changed"}
 	case errors.Is(err, cas.ErrOvertaken): // Terraform tries again after this status
-		return errorResponse{
-			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
-			text: cas.ErrOvertaken.Error() + "; nothing was changed; try again in 1s",
-		}
+		return tryAgain(errcode.Overloaded, retrySoon, cas.ErrOvertaken.Error()+"; nothing was changed")
 	case errors.Is(err, versions.ErrNotKept):
-		return errorResponse{
-			status: http.StatusServiceUnavailable, retryAfter: retrySoon, report: true,
-			text: versions.ErrNotKept.Error() + "; nothing was changed; try again in 1s",
-		}
+		return tryAgain(errcode.Unavailable, retrySoon, versions.ErrNotKept.Error()+"; nothing was changed").reported()
 	case errors.Is(err, register.ErrFull):
 		return errorResponse{
-			status: http.StatusInsufficientStorage, reason: ReasonFull,
+			code: errcode.DiskFull,
 			text: "the disk is full on this node or on too many of the key's replicas; nothing was written; reads and deletes still work, and writes resume when there is room",
 		}
 	case errors.Is(err, register.ErrStateUnknown) && !noQuorum:
 		return errorResponse{
-			status: http.StatusServiceUnavailable, reason: ReasonFailed,
+			code: errcode.DiskFailed,
 			text: "this node's disk failed during an earlier write of this key: the outcome of that write will be known only after the node restarts; nothing was done for this request",
 		}
 	case errors.Is(err, register.ErrFailed) && !noQuorum:
-		return errorResponse{
-			status: http.StatusServiceUnavailable, reason: ReasonFailed,
-			text: "this node's disk failed, so the node takes no more writes; nothing was written; try another node",
-		}
+		return errorResponse{code: errcode.DiskFailed, text: "this node's disk failed, so the node takes no more writes; nothing was written; try another node"}
 	case (errors.Is(err, register.ErrHung) || errors.Is(err, register.ErrClock)) && !noQuorum:
-		return errorResponse{
-			status: http.StatusServiceUnavailable, retryAfter: retryLater, reason: ReasonNotReady,
-			text: strings.TrimSuffix(err.Error(), "; nothing was written") + "; nothing was written; try another node",
-		}
+		text := strings.TrimSuffix(err.Error(), "; nothing was written") + "; nothing was written; try another node"
+		return errorResponse{code: errcode.NotReady, retryAfter: retryLater, text: text}
 	case errors.Is(err, register.ErrPurgesBehind):
-		return errorResponse{
-			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
-			text: "keys are deleted, or expire, faster than this node can purge their tombstones; nothing was begun; try again in 1s",
-		}
+		return tryAgain(errcode.Overloaded, retrySoon, "keys are deleted, or expire, faster than this node can purge their tombstones; nothing was begun")
 	case errors.Is(err, register.ErrOverload):
-		return errorResponse{
-			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
-			text: "too many operations are under way; nothing was begun; try again in 1s",
-		}
+		return tryAgain(errcode.Overloaded, retrySoon, "too many operations are under way; nothing was begun")
 	}
 	return responseForNodeError(err)
 }
@@ -140,60 +138,41 @@ func responseFor(err error) errorResponse {
 // partition.
 func responseForNodeError(err error) errorResponse {
 	if u, ok := errors.AsType[*listing.UnavailableError](err); ok {
-		return errorResponse{
-			status: http.StatusServiceUnavailable, retryAfter: retryLater, report: true,
-			text: fmt.Sprintf("%v; try again in %ds", u, ceilSeconds(retryLater)),
-		}
+		return tryAgain(errcode.NoQuorum, retryLater, u.Error()).reported()
 	}
 	if u, ok := errors.AsType[*expiry.UnavailableError](err); ok {
-		return errorResponse{
-			status: http.StatusServiceUnavailable, retryAfter: retrySoon, report: true,
-			text: u.Why + "; nothing was changed; try again in 1s, or try another node",
-		}
+		return tryAgain(errcode.Unavailable, retrySoon, u.Why+"; nothing was changed").orElsewhere().reported()
 	}
 	if q, ok := errors.AsType[*register.QuorumError](err); ok {
-		retryAfter := q.RetryAfter
-		if retryAfter <= 0 {
-			retryAfter = retryLater
+		code, redacted := errcode.NoQuorum, *q
+		if q.OnlyDamage() {
+			code = errcode.Damaged
 		}
-		redacted := *q
 		if d, ok := errors.AsType[*register.DamageError](q.Cause); ok {
 			redacted.Cause = errors.New(d.What) // only the operator gets to see where the damage is
 		}
-		return errorResponse{
-			status: http.StatusServiceUnavailable, retryAfter: retryAfter, report: true,
-			text: fmt.Sprintf("%v; try again in %ds", &redacted, ceilSeconds(retryAfter)),
-		}
+		return tryAgain(code, cmp.Or(max(q.RetryAfter, 0), retryLater), redacted.Error()).reported()
 	}
 	if d, ok := errors.AsType[*register.DamageError](err); ok {
 		return errorResponse{
-			status: http.StatusServiceUnavailable, report: true,
+			code: errcode.Damaged, report: true,
 			text: fmt.Sprintf("the copy of this key is damaged (%s) and is not served; a PUT, POST or DELETE without a condition makes the key usable again", d.What),
 		}
 	}
 	if n, ok := errors.AsType[*register.NotReadyError](err); ok {
-		return errorResponse{
-			status: http.StatusServiceUnavailable, retryAfter: retrySoon, reason: ReasonNotReady,
-			text: n.Error() + "; nothing was begun; try again in 1s, or try another node",
-		}
+		return tryAgain(errcode.NotReady, retrySoon, n.Error()+"; nothing was begun").orElsewhere()
 	}
 	switch {
 	case errors.Is(err, watch.ErrLostKeys):
-		return errorResponse{status: http.StatusServiceUnavailable, text: err.Error() + "; /_keys?incomplete=true lists those that are known"}
+		return errorResponse{code: errcode.KeysLost, text: err.Error() + "; /_keys?incomplete=true lists those that are known"}
 	case errors.Is(err, register.ErrStopped):
-		return errorResponse{
-			status: http.StatusServiceUnavailable, retryAfter: retrySoon, reason: ReasonDraining,
-			text: "this node is shutting down; nothing was begun; try again in 1s, or try another node",
-		}
+		return tryAgain(errcode.ShuttingDown, retrySoon, "this node is shutting down; nothing was begun").orElsewhere()
 	case errors.Is(err, context.Canceled):
-		return errorResponse{status: StatusClientGone, text: "the client is gone"}
+		return errorResponse{text: "the client is gone"}
 	case errors.Is(err, context.DeadlineExceeded):
-		return errorResponse{
-			status: http.StatusGatewayTimeout, report: true,
-			text: "no answer in time; if this was a write, its outcome is unknown; " + register.RetryAdvice,
-		}
+		return errorResponse{code: errcode.OutcomeUnknown, report: true, text: "no answer in time; if this was a write, its outcome is unknown; " + register.RetryAdvice}
 	}
-	return errorResponse{status: http.StatusInternalServerError, report: true, text: internalErrorText}
+	return errorResponse{code: errcode.Internal, report: true, text: internalErrorText}
 }
 
 // responseForBodyError maps an error from reading the request body to a response. Nothing is stored after such an
@@ -206,41 +185,25 @@ func responseForBodyError(cause error) errorResponse {
 		return responseForStall(stall)
 	}
 	if errors.Is(cause, io.ErrUnexpectedEOF) {
-		return errorResponse{
-			status: http.StatusBadRequest, reason: ReasonBadRequest,
-			text: "the body ended prematurely; nothing was stored",
-		}
+		return errorResponse{code: errcode.BadValue, text: "the body ended prematurely; nothing was stored"}
 	}
 	if _, ok := errors.AsType[*net.OpError](cause); ok {
-		return errorResponse{status: StatusClientGone, text: "the client is gone"}
+		return errorResponse{text: "the client is gone"}
 	}
-	return errorResponse{
-		status: http.StatusBadRequest, reason: ReasonBadRequest,
-		text: fmt.Sprintf("the body cannot be read: %v; nothing was stored", cause),
-	}
+	return errorResponse{code: errcode.BadValue, text: fmt.Sprintf("the body cannot be read: %v; nothing was stored", cause)}
 }
 
 // responseForStall returns the response for a client that made no progress. The stall is also reported to the operator,
 // who can raise -stall-timeout if needed.
 func responseForStall(e *httpconn.StallError) errorResponse {
-	return errorResponse{
-		status: http.StatusRequestTimeout, reason: ReasonSlow, report: true,
-		header: map[string]string{"Connection": "close"},
-		text:   e.Error() + "; nothing was stored",
-	}
+	return errorResponse{code: errcode.ClientStalled, report: true, header: map[string]string{"Connection": "close"}, text: e.Error() + "; nothing was stored"}
 }
 
 // shutdownResponse is the response to a request that was aborted because the node was shutting down.
-var shutdownResponse = errorResponse{
-	status: http.StatusServiceUnavailable, reason: ReasonDraining, report: true,
-	text: "the node stopped before the client had finished sending or receiving",
-}
+var shutdownResponse = errorResponse{code: errcode.ShuttingDown, report: true, text: "the node stopped before the client had finished sending or receiving"}
 
 func tooLarge(limit int64) *refusal {
-	return &refusal{
-		status: http.StatusRequestEntityTooLarge, reason: ReasonTooLarge,
-		text: fmt.Sprintf("the value is longer than %d bytes, the maximum allowed (-max-value-size); nothing was stored", limit),
-	}
+	return &refusal{code: errcode.TooLarge, text: fmt.Sprintf("the value is longer than %d bytes, the maximum allowed (-max-value-size); nothing was stored", limit)}
 }
 
 // ceilSeconds rounds d up to whole seconds, the unit of Retry-After.

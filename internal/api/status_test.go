@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -26,49 +27,47 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		err        error
 		status     int
 		retryAfter int // seconds in Retry-After
-		reason     string
+		code       errcode.Code
 		report     bool
 		wantText   string
 	}{
-		{"condition", register.ErrPrecondition, 412, 0, "", false, "nothing was changed"},
-		{"full", register.ErrFull, 507, 0, ReasonFull, false, "nothing was written"},
-		{"failed", register.ErrFailed, 503, 0, ReasonFailed, false, "another node"},
-		{"state unknown", errors.Join(register.ErrStateUnknown, register.ErrFailed), 503, 0, ReasonFailed, false, "after the node restarts"},
-		{"overload", register.ErrOverload, 429, 1, ReasonOverload, false, "try again in 1s"},
-		{"stopped", register.ErrStopped, 503, 1, ReasonDraining, false, "shutting down"},
-		{"not ready", &register.NotReadyError{Why: "waiting for n2"}, 503, 1, ReasonNotReady, false, "waiting for n2; nothing was begun; try again in 1s"},
-		{"quorum", quorum, 503, 2, "", true, "1 of 3 replicas answered; nothing was written; try again in 2s"},
-		{"no quorum, default retry delay", &register.QuorumError{}, 503, 2, "", true, "try again in 2s"},
+		{"condition", register.ErrPrecondition, 412, 0, errcode.PreconditionFailed, false, "nothing was changed"},
+		{"full", register.ErrFull, 507, 0, errcode.DiskFull, false, "nothing was written"},
+		{"failed", register.ErrFailed, 503, 0, errcode.DiskFailed, false, "another node"},
+		{"state unknown", errors.Join(register.ErrStateUnknown, register.ErrFailed), 503, 0, errcode.DiskFailed, false, "after the node restarts"},
+		{"overload", register.ErrOverload, 429, 1, errcode.Overloaded, false, "try again in 1s"},
+		{"stopped", register.ErrStopped, 503, 1, errcode.ShuttingDown, false, "shutting down"},
+		{"not ready", &register.NotReadyError{Why: "waiting for n2"}, 503, 1, errcode.NotReady, false, "waiting for n2; nothing was begun; try again in 1s"},
+		{"quorum", quorum, 503, 2, errcode.NoQuorum, true, "1 of 3 replicas answered; nothing was written; try again in 2s"},
+		{"no quorum, default retry delay", &register.QuorumError{}, 503, 2, errcode.NoQuorum, true, "try again in 2s"},
 		{
-			"no quorum, with the missing replicas named", detailed, 503, 2, "", true,
+			"no quorum, with the missing replicas named", detailed, 503, 2, errcode.NoQuorum, true,
 			"no quorum for partition 311: 1 of 3 replicas answered (n2 down for 40s, n3 not reached); nothing was written; try again in 2s",
 		},
-		{"no quorum because of a full disk", &register.QuorumError{Cause: register.ErrFull}, 507, 0, ReasonFull, false, "full"},
-		{"no quorum because of damage", &register.QuorumError{Replicas: 3, Cause: damage}, 503, 2, "", true, "0 of 3 replicas answered; nothing was written: bad block"},
-		{"unknown", &register.UnknownError{Cause: errors.New("1 of 2 acks")}, 504, 0, "", true, "outcome unknown: 1 of 2 acks; the write may still land, even after a read: repeat it with the same If-Match"},
-		{"outcome unknown because the client left", &register.UnknownError{Cause: context.Canceled}, 504, 0, "", true, "unknown"},
-		{"outcome unknown because of a full disk", &register.UnknownError{Cause: register.ErrFull}, 504, 0, "", true, "unknown"},
-		{"damage", damage, 503, 0, "", true, "bad block"},
+		{"no quorum because of a full disk", &register.QuorumError{Cause: register.ErrFull}, 507, 0, errcode.DiskFull, false, "full"},
+		{"no quorum because of damage", &register.QuorumError{Replicas: 3, Cause: damage}, 503, 2, errcode.NoQuorum, true, "0 of 3 replicas answered; nothing was written: bad block"},
+		{"only damage prevents a quorum", &register.QuorumError{Replicas: 3, Answered: 1, Damaged: 2}, 503, 2, errcode.Damaged, true, "1 of 3"},
+		{"unknown", &register.UnknownError{Cause: errors.New("1 of 2 acks")}, 504, 0, errcode.OutcomeUnknown, true, "outcome unknown: 1 of 2 acks; the write may still land, even after a read: repeat it with the same If-Match"},
+		{"outcome unknown because the client left", &register.UnknownError{Cause: context.Canceled}, 504, 0, errcode.OutcomeUnknown, true, "unknown"},
+		{"outcome unknown because of a full disk", &register.UnknownError{Cause: register.ErrFull}, 504, 0, errcode.OutcomeUnknown, true, "unknown"},
+		{"damage", damage, 503, 0, errcode.Damaged, true, "bad block"},
 		{"client gone", context.Canceled, StatusClientGone, 0, "", false, ""},
 		{"response not read", &clientGoneError{io.ErrShortWrite}, StatusClientGone, 0, "", false, ""},
-		{"deadline", context.DeadlineExceeded, 504, 0, "", true, "outcome is unknown"},
-		{"anything else", errors.New("secret"), 500, 0, "", true, "log has the cause"},
-		{"a disk's error", &os.PathError{Op: "read", Path: "secret", Err: os.ErrInvalid}, 500, 0, "", true, "log has the cause"},
-		{"body too long", &bodyError{&http.MaxBytesError{Limit: 7}}, 413, 0, ReasonTooLarge, false, "longer than 7 bytes"},
-		{"body too slow", &bodyError{&httpconn.StallError{IdleFor: time.Minute}}, 408, 0, ReasonSlow, true, "no data was transferred for 1m0s (-stall-timeout); nothing was stored"},
-		{"response not read for too long", &clientGoneError{&httpconn.StallError{TooManyStalled: true}}, 408, 0, ReasonSlow, true, "too many other clients"},
-		{"body cut short", &bodyError{io.ErrUnexpectedEOF}, 400, 0, ReasonBadRequest, false, "prematurely; nothing was stored"},
+		{"deadline", context.DeadlineExceeded, 504, 0, errcode.OutcomeUnknown, true, "outcome is unknown"},
+		{"anything else", errors.New("secret"), 500, 0, errcode.Internal, true, "log has the cause"},
+		{"a disk's error", &os.PathError{Op: "read", Path: "secret", Err: os.ErrInvalid}, 500, 0, errcode.Internal, true, "log has the cause"},
+		{"body too long", &bodyError{&http.MaxBytesError{Limit: 7}}, 413, 0, errcode.TooLarge, false, "longer than 7 bytes"},
+		{"body too slow", &bodyError{&httpconn.StallError{IdleFor: time.Minute}}, 408, 0, errcode.ClientStalled, true, "no data was transferred for 1m0s (-stall-timeout); nothing was stored"},
+		{"response not read for too long", &clientGoneError{&httpconn.StallError{TooManyStalled: true}}, 408, 0, errcode.ClientStalled, true, "too many other clients"},
+		{"body cut short", &bodyError{io.ErrUnexpectedEOF}, 400, 0, errcode.BadValue, false, "prematurely; nothing was stored"},
 		{"body reset", &bodyError{&net.OpError{Op: "read", Err: os.ErrClosed}}, StatusClientGone, 0, "", false, ""},
-		{"body garbled", &bodyError{errors.New("bad chunk")}, 400, 0, ReasonBadRequest, false, "bad chunk; nothing was stored"},
-		{"explicit refusal", refuse(418, ReasonBadRequest, "teapot"), 418, 0, ReasonBadRequest, false, "teapot"},
+		{"body garbled", &bodyError{errors.New("bad chunk")}, 400, 0, errcode.BadValue, false, "bad chunk; nothing was stored"},
+		{"explicit refusal", refuse(errcode.Conflict, "teapot"), 409, 0, errcode.Conflict, false, "teapot"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			a := responseFor(fmt.Errorf("write %q: %w", "k", tc.err))
-			if a.status != tc.status || a.reason != tc.reason || a.report != tc.report || ceilSeconds(a.retryAfter) != tc.retryAfter {
+			if a.status() != tc.status || a.code != tc.code || a.report != tc.report || ceilSeconds(a.retryAfter) != tc.retryAfter {
 				t.Errorf("responseFor(%v) = %+v", tc.err, a)
-			}
-			if a.reason != "" && !slices.Contains(Reasons(), a.reason) {
-				t.Errorf("responseFor(%v): Reasons does not list %q", tc.err, a.reason)
 			}
 			if !strings.Contains(a.text, tc.wantText) || strings.Contains(a.text, "secret") {
 				t.Errorf("responseFor(%v) says %q, want it to contain %q and not the word 'secret'", tc.err, a.text, tc.wantText)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/rules"
@@ -29,7 +30,7 @@ func (x *exchange) lifetime() (l register.Lifetime, found bool, err error) {
 	if found = values != nil; found {
 		text := strings.Join(values, ",")
 		if l.TTL, err = rules.ParseTTL(text); err != nil {
-			return l, found, refuse(http.StatusBadRequest, ReasonBadRequest, "ttl=%.64q is not valid: %v; nothing was changed", text, err)
+			return l, found, refuse(errcode.BadRequest, "ttl=%.64q is not valid: %v; nothing was changed", text, err)
 		}
 		if rule.Value.TTL != 0 && l.TTL != 0 && x.request.Header.Get(apitypes.ByRuleHeader) == "true" {
 			rule.Value.Left = l.TTL
@@ -61,7 +62,7 @@ func (x *exchange) patch() error {
 		return err
 	}
 	if !found {
-		return refuse(http.StatusBadRequest, ReasonBadRequest, "PATCH renews a key, and needs a time: add ?ttl=30s or ?ttl=never; nothing was changed")
+		return refuse(errcode.BadRequest, "PATCH renews a key, and needs a time: add ?ttl=30s or ?ttl=never; nothing was changed")
 	}
 	if err := x.renew(lifetime, func(*register.Record) error { return nil }); err != nil {
 		return err
@@ -73,7 +74,7 @@ func (x *exchange) patch() error {
 // renew writes the value again with a new lifetime, unless check returns an error. It sets the response's headers.
 func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record) error) error {
 	if n, _ := x.body.Read(make([]byte, 1)); n > 0 || x.request.ContentLength > 0 {
-		return refuse(http.StatusBadRequest, ReasonBadRequest, "PATCH only renews a key, and takes no body: write a new value with PUT; nothing was changed")
+		return refuse(errcode.BadRequest, "PATCH only renews a key, and takes no body: write a new value with PUT; nothing was changed")
 	}
 	condition, err := writeConditionOf(x.request.Header)
 	if err != nil {
@@ -87,7 +88,7 @@ func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record
 			return err
 		}
 		if lifetime.ByRule && current.MediaType() == lockType { // see exchange.lock
-			return refuse(http.StatusConflict, ReasonBadRequest, "the rules of -expire do not apply to a lock; nothing was changed")
+			return refuse(errcode.Conflict, "the rules of -expire do not apply to a lock; nothing was changed")
 		}
 		err := x.acquireTransfer(current.Value.Length)
 		if err == nil && x.conn.HungUp() {
@@ -96,7 +97,7 @@ func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record
 		return err
 	})
 	if errors.Is(err, expiry.ErrAbsent) {
-		return refuse(http.StatusNotFound, "", "the key has no value: it has expired, was deleted or never existed; nothing was changed")
+		return refuse(errcode.NotFound, "the key has no value: it has expired, was deleted or never existed; nothing was changed")
 	}
 	if err != nil {
 		return err

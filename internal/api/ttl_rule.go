@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
@@ -22,13 +23,13 @@ func (x *exchange) applyRule() error {
 	query, table := x.request.URL.Query(), x.rules()
 	for _, name := range []string{"dry-run", "own"} {
 		if text := strings.Join(query[name], ","); query.Has(name) && text != "true" && text != "false" {
-			return refuse(http.StatusBadRequest, ReasonBadRequest, "%s is %.64q; it must be true or false; nothing was changed", name, text)
+			return refuse(errcode.BadRequest, "%s is %.64q; it must be true or false; nothing was changed", name, text)
 		}
 	}
 	rule, _ := table.Expire.For(x.key)
 	result := apitypes.RuleResult{ExpireSeconds: rule.Value.TTL.Seconds(), Rules: table.Digest()}
 	if query.Has("rules") && query.Get("rules") != result.Rules {
-		return refuse(http.StatusConflict, ReasonBadRequest, "this node's rules for prefixes have changed, or differ from another node's: see 'estorajed status'; the key was not changed")
+		return refuse(errcode.Conflict, "this node's rules for prefixes have changed, or differ from another node's: see 'estorajed status'; the key was not changed")
 	}
 	if rule.Value.TTL != 0 {
 		if err := x.requireUpgrade("-expire, which covers this key,"); err != nil {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
@@ -91,7 +92,7 @@ func (x *exchange) checkPlainRead() error {
 func isS3(h http.Header) bool { return len(h["X-Amz-Content-Sha256"]) > 0 }
 
 func unsupported(what string) error {
-	return refuse(http.StatusBadRequest, ReasonBadRequest, "%s, which is not supported: this is no S3 or WebDAV server; nothing was done", what)
+	return refuse(errcode.Unsupported, "%s, which is not supported: this is no S3 or WebDAV server; nothing was done", what)
 }
 
 // webDAVAgents are parts of the User-Agent of WebDAV clients.
@@ -127,7 +128,7 @@ func (x *exchange) checkNotAFolder() error {
 		if !slices.ContainsFunc(page.Items, func(item listing.Item) bool { return item.Key != x.key }) {
 			return nil
 		}
-		return refuse(http.StatusConflict, ReasonBadRequest,
+		return refuse(errcode.Conflict,
 			"this is a folder with keys, and DELETE removes only one key: delete each of them, for example with 'estorajed delete' or 'rclone delete'; nothing was changed")
 	})
 	if u, ok := errors.AsType[*listing.UnavailableError](err); ok && len(u.Upgrade) > 0 {

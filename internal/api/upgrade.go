@@ -1,8 +1,9 @@
 package api
 
 import (
-	"net/http"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // requireUpgrade refuses a request that needs expiry or waiting while some member's release lacks them. The feature is
@@ -20,6 +21,6 @@ func requireAll(lacking func() []string, feature string) error {
 	if len(old) == 0 {
 		return nil
 	}
-	return refuse(http.StatusNotImplemented, ReasonBadRequest,
+	return refuse(errcode.UpgradeRequired,
 		"%s works only when all nodes support it: upgrade %s; nothing was done", feature, strings.Join(old, ", "))
 }

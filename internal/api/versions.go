@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -33,7 +34,7 @@ func destroyVersions(x *exchange) error {
 // checkVersionedKey is checkToken, after it has made the path's parameter the request's key.
 func (x *exchange) checkVersionedKey(check func(*security.Token) error) (err error) {
 	if x.key, err = x.keyToLocate(); err != nil {
-		return cmp.Or(anyToken(x), refuse(http.StatusBadRequest, ReasonBadKey, "%v; nothing was done", err))
+		return cmp.Or(anyToken(x), refuse(errcode.BadKey, "%v; nothing was done", err))
 	}
 	return x.checkToken(check)
 }
@@ -44,7 +45,7 @@ func (x *exchange) checkKeepable() error {
 	case x.rules().KeepFor(x.key) == 0:
 		return nil
 	case len(x.key) > key.MaxVersioned:
-		return refuse(http.StatusBadRequest, ReasonBadKey, "key is %d bytes; under -keep, at most %d are allowed; nothing was stored", len(x.key), key.MaxVersioned)
+		return refuse(errcode.BadKey, "key is %d bytes; under -keep, at most %d are allowed; nothing was stored", len(x.key), key.MaxVersioned)
 	}
 	return requireAll(x.server.config.ShowingVersions, "-keep, which covers this key,")
 }
@@ -68,7 +69,7 @@ func (x *exchange) wantedVersion(further ...string) (register.Stamp, error) {
 	text := strings.Join(x.request.URL.Query()[etagParameter], ",")
 	version, err := register.ParseStamp(strings.Trim(text, `"`))
 	if err != nil {
-		return version, refuse(http.StatusBadRequest, ReasonBadRequest, "etag is %.64q; it must be the ETag of one version, such as 1a2b-1; nothing was done", text)
+		return version, refuse(errcode.BadRequest, "etag is %.64q; it must be the ETag of one version, such as 1a2b-1; nothing was done", text)
 	}
 	return version, nil
 }
@@ -88,7 +89,7 @@ func (x *exchange) readVersion(version register.Stamp) (register.Record, io.Read
 		}
 	}
 	return register.Record{}, nil, cmp.Or(keyErr,
-		refuse(http.StatusNotFound, "", "the key has no such version: its time is up, an admin has destroyed it, or no rule of -keep has kept it; nothing was done"))
+		refuse(errcode.NotFound, "the key has no such version: its time is up, an admin has destroyed it, or no rule of -keep has kept it; nothing was done"))
 }
 
 // versionsOfKey answers GET and HEAD of /_versions/KEY, with one version or with the list of them all.
@@ -166,9 +167,9 @@ func (x *exchange) prepareRestore(c *condition, earlier *register.Record, head [
 	case err != nil:
 		return change, err
 	case current.MediaType() == lockType:
-		return change, refuse(http.StatusLocked, "", "this key is a lock, which a restore leaves alone; nothing was changed")
+		return change, refuse(errcode.Locked, "this key is a lock, which a restore leaves alone; nothing was changed")
 	case current.Present() && x.rules().KeepFor(x.key) == 0:
-		return change, refuse(http.StatusConflict, ReasonBadRequest, "no rule of -keep covers this key here, so its present value would be lost: add the rule again; nothing was changed")
+		return change, refuse(errcode.Conflict, "no rule of -keep covers this key here, so its present value would be lost: add the rule again; nothing was changed")
 	}
 	if change.Kind = earlier.Kind; !isDamaged {
 		change.Condition = register.Unchanged(&current)
@@ -207,7 +208,7 @@ func (x *exchange) destroy() error {
 	return nil
 }
 
-var errStillCurrent = refuse(http.StatusConflict, ReasonBadRequest, "this is the key's present value, which stays: add current=true to destroy it")
+var errStillCurrent = refuse(errcode.Conflict, "this is the key's present value, which stays: add current=true to destroy it")
 
 // readRecord is a linearizable read without the value.
 func (x *exchange) readRecord(k key.Key) (register.Record, error) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
@@ -70,7 +71,7 @@ func (x *exchange) wait() error {
 		return err
 	}
 	if eventual {
-		return refuse(http.StatusBadRequest, ReasonBadRequest, "a wait is always linearizable: leave out wait or consistency=eventual; nothing was done")
+		return refuse(errcode.BadRequest, "a wait is always linearizable: leave out wait or consistency=eventual; nothing was done")
 	}
 	condition, err := conditionOf(x.request.Header)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
@@ -29,7 +30,7 @@ var errHeadAnswered = errors.New("the headers are sent")
 func parseWatchQuery(raw string) (listing.Query, error) {
 	for pair := range strings.SplitSeq(raw, "&") {
 		if name, _, _ := strings.Cut(pair, "="); pair != "" && name != "prefix" {
-			return listing.Query{}, refuse(http.StatusBadRequest, ReasonBadRequest, "the parameter %.64q is not known: /_watch takes only prefix; nothing was done", name)
+			return listing.Query{}, refuse(errcode.BadRequest, "the parameter %.64q is not known: /_watch takes only prefix; nothing was done", name)
 		}
 	}
 	q, _, err := parseListQuery(raw)
@@ -62,12 +63,13 @@ func (x *exchange) watch() error {
 	if errors.Is(err, register.ErrStopped) {
 		resp.text = "this node is shutting down; connect again"
 	} else {
-		x.status = resp.status
+		x.status = resp.status()
 	}
 	if resp.report {
 		x.server.config.Events.failed(x.ctx, err)
 	}
-	_, _ = x.Write(appendEvent(nil, apitypes.EventError, apitypes.WatchError{Error: resp.text, Status: resp.status, TraceID: x.server.traceID(x.ctx)}))
+	body := errcode.Body{Error: resp.text, Code: cmp.Or(resp.code, errcode.Unavailable), TraceID: x.server.traceID(x.ctx)}
+	_, _ = x.Write(appendEvent(nil, apitypes.EventError, apitypes.WatchError{Body: body, Status: resp.status()}))
 	return nil
 }
 
@@ -120,7 +122,7 @@ func (x *exchange) grantsWatched(t *security.Token) error {
 		return err
 	}
 	if !slices.Equal(now.Ranges(), x.watched.Ranges()) {
-		return &refusal{status: http.StatusServiceUnavailable, text: fmt.Sprintf("the prefixes of the token %s have changed; connect again", t.Name)}
+		return refuse(errcode.Unavailable, "the prefixes of the token %s have changed; connect again", t.Name)
 	}
 	return nil
 }

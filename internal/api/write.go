@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"slices"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -77,7 +78,7 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 		value = bytes.NewReader(body)
 	}
 	if x.rules().KeepFor(x.key) != 0 && slices.Contains(change.Metadata, register.Field{Name: register.ContentType, Value: lockType}) {
-		return register.Outcome{}, refuse(http.StatusBadRequest, ReasonBadRequest, "a value of this type is a lock, which -keep does not keep: send LOCK, or another type; nothing was stored")
+		return register.Outcome{}, refuse(errcode.BadValue, "a value of this type is a lock, which -keep does not keep: send LOCK, or another type; nothing was stored")
 	}
 	var id string
 	if x.request.URL.RawQuery != "" {
@@ -120,11 +121,11 @@ func (x *exchange) precheck(change *register.Change) error {
 		return err
 	}
 	if x.request.Method == http.MethodPut && baseMediaType(h.Get("Content-Type")) == formType {
-		return refuse(http.StatusBadRequest, ReasonBadRequest,
+		return refuse(errcode.BadValue,
 			"PUT stores the body as it is, but this body is a multipart form: send the file itself (curl -T FILE), or send the form by POST; nothing was stored")
 	}
 	if len(h["Content-Range"]) > 0 {
-		return refuse(http.StatusBadRequest, ReasonBadRequest,
+		return refuse(errcode.BadValue,
 			"Content-Range is not supported for writes: send the whole value; nothing was stored")
 	}
 	if x.request.ContentLength > limit && !x.isForm() || x.request.ContentLength > limit+maxFormOverhead {
@@ -166,7 +167,7 @@ func (x *exchange) checkLength() error {
 	}
 	x.conn.LingerOnClose()
 	return &refusal{
-		status: http.StatusLengthRequired, reason: ReasonBadRequest, header: map[string]string{"Connection": "close"},
+		code: errcode.LengthRequired, header: map[string]string{"Connection": "close"},
 		text: "an HTTP/1.0 write needs a Content-Length, so that the server knows where the body ends; nothing was stored",
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
 )
@@ -79,19 +79,13 @@ func (im *importer) put(ctx context.Context, c client.Client, e *tarfile.Entry, 
 			im.changed(e.Key, "replaced")
 		}
 		return resp.Body.Close()
-	case r.Query == nil || !isQueryRefused(err):
+	case r.Query == nil || client.CodeOf(err) != errcode.Unsupported: // the answer of a release that does not know ?ttl
 		return err
 	case expires:
 		return errNoExpiry
 	}
 	im.refusesTTL.Store(true)
 	return im.put(ctx, c, e, header, value)
-}
-
-// isQueryRefused reports whether err is the answer of a release that does not know ?ttl.
-func isQueryRefused(err error) bool {
-	refusal, ok := errors.AsType[*client.StatusError](err)
-	return ok && refusal.Status == http.StatusBadRequest && strings.HasPrefix(refusal.Message, "?ttl=")
 }
 
 func hasExpired(e *tarfile.Entry) bool { return !e.Expires.IsZero() && !time.Now().Before(e.Expires) }

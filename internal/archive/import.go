@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"strings"
 	"sync/atomic"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
 )
@@ -132,11 +132,11 @@ func asUnfit(err error) error {
 	refusal, ok := errors.AsType[*client.StatusError](err)
 	switch {
 	case !ok:
-	case refusal.Status == http.StatusRequestEntityTooLarge:
+	case refusal.Status == http.StatusRequestEntityTooLarge: // a proxy may say so, too
 		return unfitError(cmp.Or(refusal.Message, "it is too large for the server on "+refusal.Address))
-	case refusal.Status == http.StatusBadRequest && strings.HasSuffix(refusal.Message, "nothing was stored"):
+	case refusal.Code == errcode.BadValue, refusal.Code == errcode.BadKey:
 		return unfitError(refusal.Message)
-	case refusal.Status == http.StatusServiceUnavailable && strings.Contains(refusal.Message, "without a condition makes the key usable"):
+	case refusal.Code == errcode.Damaged:
 		return unfitError("the key is damaged in the cluster; -overwrite replaces it")
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 )
@@ -22,19 +23,14 @@ func withAdvice(err error) error {
 	case strings.Contains(err.Error(), "tls: certificate required"):
 		return fmt.Errorf("%w; give a client's certificate with -certs", err)
 	case refusal == nil:
-	case speaksTLS(err):
+	case refusal.Code == errcode.TLSRequired:
 		return fmt.Errorf("%s speaks TLS: run this command with the node's -certs or -config flag, or with -cacert and an https URL", refusal.Address)
 	case refusal.Status == http.StatusUnauthorized:
 		return fmt.Errorf("%s requires a valid token: set %s; 'estorajed token' creates tokens", refusal.Address, config.TokenVariable)
-	case refusal.Status == http.StatusForbidden && strings.HasPrefix(refusal.Message, "the token "):
+	case refusal.Code == errcode.TokenDenied:
 		return fmt.Errorf("%w; put another token into %s", err, config.TokenVariable)
 	}
 	return err
-}
-
-// speaksTLS reports whether err is a node's refusal of a request in plain text.
-func speaksTLS(err error) bool {
-	return client.StatusOf(err) != 0 && strings.Contains(err.Error(), "this port speaks TLS")
 }
 
 // isUntrusted reports whether the server's certificate was refused. Another attempt cannot help then.

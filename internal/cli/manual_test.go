@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/config"
 )
 
@@ -13,6 +14,7 @@ func TestTablesOfTheManualMatchTheCode(t *testing.T) {
 	for _, table := range []struct{ page, name, want string }{
 		{"settings.md", "flags", flagsMarkdown()},
 		{"commands.md", "commands", commandsMarkdown()},
+		{"errors.md", "codes", codesMarkdown()},
 	} {
 		path := "../../packaging/docs/" + table.page
 		begin, end := "<!-- "+table.name+": written by 'make rewrite' -->\n", "<!-- end of "+table.name+" -->\n"
@@ -54,6 +56,16 @@ func flagsMarkdown() string {
 			}
 			fmt.Fprintf(&b, "| `-%s` | `%s` | %s | %s |\n", f.Name, f.EnvName(), fallback, f.Description)
 		}
+	}
+	return b.String()
+}
+
+// codesMarkdown returns the table of all codes of errors for the manual.
+func codesMarkdown() string {
+	var b strings.Builder
+	b.WriteString("| status | code | meaning |\n| --- | --- | --- |\n")
+	for _, row := range errcode.Table {
+		fmt.Fprintf(&b, "| %d | `%s` | %s |\n", row.Status, row.Code, row.Meaning)
 	}
 	return b.String()
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
@@ -86,7 +87,7 @@ func findTarget(in *invocation) (*target, error) {
 	probe := t.connect(t.url, "")
 	defer probe.CloseIdleConnections()
 	probe.Timeout = healthTimeout / 2
-	if _, err = probe.Ready(context.Background()); !speaksTLS(err) {
+	if _, err = probe.Ready(context.Background()); client.CodeOf(err) != errcode.TLSRequired {
 		return t, nil
 	}
 	installed, _ := config.Parse(config.Sources{ReadFile: in.readFile, Installed: addressSettings})

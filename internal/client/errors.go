@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -10,7 +11,10 @@ import (
 	"net"
 	"net/http"
 	"regexp"
+	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // A ConnectionError means that no complete response arrived.
@@ -52,7 +56,8 @@ func (e *ConnectionError) NotSent() bool {
 type StatusError struct {
 	Address string
 	Status  int
-	Message string // the server's explanation; empty if the body is not an error of estorajed
+	Code    errcode.Code // empty if the body has none, and olderCode knows none
+	Message string       // the server's explanation; empty if the body is not an error of estorajed
 }
 
 const maxErrorSize = 64 << 10 // bytes that are read of an error's body
@@ -61,13 +66,33 @@ const maxErrorSize = 64 << 10 // bytes that are read of an error's body
 var plainTextRefusal = regexp.MustCompile(`HTTP request (was sent )?to (an )?HTTPS`)
 
 func newStatusError(address string, resp *http.Response) *StatusError {
-	var body struct{ Error string }
+	var body errcode.Body
 	text, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorSize))
 	_ = json.Unmarshal(text, &body) // the status stands without a message, too
-	if resp.StatusCode == http.StatusBadRequest && plainTextRefusal.Match(text) {
-		body.Error = "this port speaks TLS: write https:// instead of http://"
+	if resp.StatusCode == http.StatusBadRequest && body.Code == "" && plainTextRefusal.Match(text) {
+		body = errcode.Body{Error: "this port speaks TLS: write https:// instead of http://", Code: errcode.TLSRequired}
 	}
-	return &StatusError{Address: address, Status: resp.StatusCode, Message: body.Error}
+	return &StatusError{Address: address, Status: resp.StatusCode, Code: cmp.Or(body.Code, olderCode(resp.StatusCode, body.Error)), Message: body.Error}
+}
+
+// olderCode recognizes the errors of the releases up to 0.3, which send no code. It knows only those that a command
+// treats specially.
+func olderCode(status int, text string) errcode.Code {
+	switch {
+	case status == http.StatusBadRequest && strings.HasPrefix(text, "this port speaks TLS"):
+		return errcode.TLSRequired
+	case status == http.StatusBadRequest && strings.HasSuffix(text, "nothing was stored"):
+		return errcode.BadValue
+	case status == http.StatusBadRequest && strings.HasPrefix(text, "?ttl="):
+		return errcode.Unsupported
+	case status == http.StatusForbidden && strings.HasPrefix(text, "the token "):
+		return errcode.TokenDenied
+	case status == http.StatusNotFound && text != "":
+		return errcode.NoEndpoint
+	case status == http.StatusServiceUnavailable && strings.Contains(text, "without a condition makes the key usable"):
+		return errcode.Damaged
+	}
+	return ""
 }
 
 func (e *StatusError) Error() string {
@@ -83,6 +108,14 @@ func StatusOf(err error) int {
 		return e.Status
 	}
 	return 0
+}
+
+// CodeOf returns the code of the *StatusError in err, or "" if there is none.
+func CodeOf(err error) errcode.Code {
+	if e, ok := errors.AsType[*StatusError](err); ok {
+		return e.Code
+	}
+	return ""
 }
 
 // A ProtocolError is a successful response whose body is not what a node would send.

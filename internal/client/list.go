@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // A ListQuery selects keys. The zero value selects all.
@@ -72,7 +73,7 @@ func (c Client) OpenList(ctx context.Context, q ListQuery, mediaType string) (*h
 		}
 	}
 	resp, err := c.Call(ctx, Request{Path: "/_keys", Query: query, Header: http.Header{"Accept": {mediaType}}})
-	if refusal, ok := errors.AsType[*StatusError](err); ok && refusal.Status == http.StatusNotFound && refusal.Message != "" {
+	if refusal, ok := errors.AsType[*StatusError](err); ok && refusal.Code == errcode.NoEndpoint {
 		refusal.Message = fmt.Sprintf("the server on %s cannot list keys: upgrade that node, or that balancer's Caddyfile", c.address)
 	}
 	if err != nil {

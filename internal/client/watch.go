@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 // An Event is one event of /_watch. For a put or a delete, the entry's Key holds the exact bytes.
@@ -26,7 +27,7 @@ type Event struct {
 // error of yield is returned unchanged, and the stream's own last event becomes a *StatusError.
 func (c Client) Watch(ctx context.Context, prefix string, yield func(Event) error) error {
 	resp, err := c.Call(ctx, Request{Path: "/_watch", Query: url.Values{"prefix": {prefix}}})
-	if refusal, ok := errors.AsType[*StatusError](err); ok && refusal.Status == http.StatusNotFound && refusal.Message != "" {
+	if refusal, ok := errors.AsType[*StatusError](err); ok && refusal.Code == errcode.NoEndpoint {
 		refusal.Message = fmt.Sprintf("the server on %s cannot watch keys: upgrade that node, or that balancer's Caddyfile", c.address)
 	}
 	if err != nil {
@@ -82,7 +83,7 @@ func (c Client) dispatch(name, data string, yield func(Event) error) error {
 	case apitypes.EventError:
 		var end apitypes.WatchError
 		if json.Unmarshal([]byte(data), &end) == nil && end.Error != "" {
-			return &StatusError{Address: c.address, Status: end.Status, Message: end.Error}
+			return &StatusError{Address: c.address, Status: end.Status, Code: end.Code, Message: end.Error}
 		}
 	default:
 		return nil

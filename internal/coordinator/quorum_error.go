@@ -64,12 +64,12 @@ func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *regist
 		quorumErr.Answered++
 	}
 	quorumErr.Detail = strings.Join(silent, ", ")
-	if quorumErr.Damaged > 0 && quorumErr.Answered+quorumErr.Damaged > quorumErr.Replicas/2 {
+	if quorumErr.OnlyDamage() {
 		quorumErr.Detail += "; " + overwriteAdvice
 	}
 }
 
-// overwriteAdvice is added to a quorum error if there would have been a quorum had no copy been damaged.
+// overwriteAdvice is added to a quorum error whose only cause is damage.
 const overwriteAdvice = "a PUT, POST or DELETE without a condition makes the key usable again"
 
 // noAnswerReason returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered,

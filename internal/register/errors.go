@@ -81,6 +81,9 @@ func (e *QuorumError) Error() string {
 
 func (e *QuorumError) Unwrap() error { return e.Cause }
 
+// OnlyDamage reports whether there would have been a quorum had no copy been damaged.
+func (e *QuorumError) OnlyDamage() bool { return e.Damaged > 0 && e.Answered+e.Damaged > e.Replicas/2 }
+
 // A DamageError says that this replica's copy of a key cannot be trusted. The replica answers neither with a value nor
 // with 'absent'.
 type DamageError struct {

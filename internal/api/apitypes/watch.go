@@ -1,5 +1,7 @@
 package apitypes
 
+import "github.com/estorajed/estorajed/internal/api/errcode"
+
 // EventStreamType is the media type of /_watch.
 const EventStreamType = "text/event-stream"
 
@@ -14,7 +16,6 @@ const (
 
 // A WatchError says why a stream has ended.
 type WatchError struct {
-	Error   string `json:"error"`
-	Status  int    `json:"status"` // the HTTP status that a new request would have got for this error
-	TraceID string `json:"trace_id"`
+	errcode.Body
+	Status int `json:"status"` // the HTTP status that a new request would have got for this error
 }

@@ -24,7 +24,7 @@ func TestBalancerSaysThatItHidesThePage(t *testing.T) {
 	n := newFakeNode(t, respondOK)
 	b := startBalancer(t, []string{n.address})
 	for _, path := range pagePaths {
-		expectAnswer(t, b.Address(), "GET", path, "", 404, `"error"`)
+		expectAnswer(t, b.Address(), "GET", path, "", 404, `"code":"no_endpoint"`)
 	}
 	for _, path := range []string{"/", "/_ui/"} {
 		expectAnswer(t, b.Address(), "GET", path, "Accept: text/html,*/*\r\n", 404, "BALANCER_UI=on")
@@ -42,11 +42,11 @@ func TestBalancerOpensThePageAndNothingElse(t *testing.T) {
 	b := startBalancer(t, []string{n.address}, "BALANCER_UI=on")
 	for _, path := range pagePaths {
 		for method, status := range map[string]int{"DELETE": 404, "PUT": 400, "POST": 400} {
-			expectAnswer(t, b.Address(), method, path, "", status, `"error"`)
+			expectAnswer(t, b.Address(), method, path, "", status, map[int]string{400: `"code":"bad_key"`, 404: `"code":"no_endpoint"`}[status])
 		}
 	}
 	for _, path := range []string{"/metrics", "/_ready", "/_cluster_status", "/_nodes_discovery", "/_cluster/pause", "/_uix", "/_token/", "/_overview%0A"} {
-		expectAnswer(t, b.Address(), "GET", path, "", 404, `"error"`)
+		expectAnswer(t, b.Address(), "GET", path, "", 404, `"code":"no_endpoint"`)
 	}
 	if n.requests() != 0 {
 		t.Errorf("the node received %v, want no requests", n.seen)
