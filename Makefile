@@ -18,7 +18,7 @@ VULNDB    ?=
 SHOTS     ?=
 DATA      ?= data-cluster
 TREE      ?= bin/.debian
-# Released versions, by commit. make test-upgrade checks that each works in a cluster with the current code.
+# The commits of the releases 0.1, 0.2 and 0.3. make test-upgrade checks that each works in a cluster with the current code.
 RELEASED  := acff133 7532159 79037c4
 # Go module versions of the third-party programs that are built below. They can differ from the release numbers: module
 # v0.316 is Prometheus 3.16, and module v1.75 contains Jaeger 2.12.
@@ -30,7 +30,8 @@ PROMETHEUS_TAGS    := netgo,remove_all_sd,enable_dns_sd
 NFPM      := v2.45.2
 TOFU      := v1.10.10
 IMAGE     ?= estorajed
-VERSION    = $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+RELEASE   := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' internal/cli/version.go)
+VERSION    = $(RELEASE)+$(shell git describe --always --dirty --abbrev=7 --exclude '*' 2>/dev/null || echo unknown)
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
 TOOL      := go tool -modfile=.ci/tools.mod
 # What 'make cross' builds. These binaries only prove that the code compiles and works, so they are not optimised.

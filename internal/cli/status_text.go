@@ -70,7 +70,7 @@ func writeNodes(w io.Writer, o *overview.Cluster) error {
 	}
 	row("NODE\tSTATE\tPARTITIONS\tEXPECTED\tKEYS\tDATA\tDISK FREE\tREQUESTS/S\tTO REPAIR\tVERSION", "ZONE", "WEIGHT")
 	for _, m := range o.Members {
-		row(fmt.Sprintf("%s\t%s\t%d\t%s\t%s\t%s", printable(m.Name), printable(m.StateText()), m.Partitions, selfReportCells(m), repairCell(m), printable(m.Version)),
+		row(fmt.Sprintf("%s\t%s\t%d\t%s\t%s\t%s", printable(m.Name), printable(m.StateText()), m.Partitions, selfReportCells(m), repairCell(m), printable(m.VersionText())),
 			printable(cmp.Or(m.Zone, "-")), strconv.FormatFloat(m.Weight, 'f', -1, 64))
 	}
 	return table.Flush()

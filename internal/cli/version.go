@@ -10,6 +10,9 @@ import (
 	"strings"
 )
 
+// release is the number of this release. The Makefile reads it from here.
+const release = "0.4"
+
 // A Build identifies the running program.
 type Build struct {
 	Version  string
@@ -17,14 +20,11 @@ type Build struct {
 	Go       string
 }
 
-// NewBuild describes the running program. If the linker set no version or revision, Go's build information is used. A
-// missing value is reported as "unknown".
+// NewBuild describes the running program. Unless the linker has set them, the revision comes from Go's build
+// information, and the version is the release with that revision, such as 0.4+9e826c7.
 func NewBuild(version, revision string) Build {
 	b := Build{Version: version, Revision: revision, Go: runtime.Version()}
 	if info, ok := debug.ReadBuildInfo(); ok {
-		if b.Version == "" {
-			b.Version = strings.Trim(info.Main.Version, "()")
-		}
 		for _, s := range info.Settings {
 			if s.Key == "vcs.revision" && b.Revision == "" {
 				b.Revision = s.Value
@@ -32,7 +32,8 @@ func NewBuild(version, revision string) Build {
 		}
 		b.Revision = cmp.Or(b.Revision, revisionOf(info.Main.Version))
 	}
-	b.Version, b.Revision = cmp.Or(b.Version, "unknown"), cmp.Or(b.Revision, "unknown")
+	b.Revision = cmp.Or(b.Revision, "unknown")
+	b.Version = cmp.Or(b.Version, fmt.Sprintf("%s+%.7s", release, b.Revision))
 	return b
 }
 

@@ -106,12 +106,10 @@ type Member struct {
 	Zone           string      `json:"zone,omitempty"`
 	Weight         float64     `json:"weight"`
 	Version        string      `json:"version"`
-	Scheme         string      `json:"scheme,omitempty"`         // URL scheme of the API: "https", or "" for http
-	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
-	Start          uint64      `json:"start"`                    // number of starts with this data directory
-	SupportsMoves  bool        `json:"moves,omitempty"`          // the node's release can move partitions
-	SupportsExpiry bool        `json:"expiry,omitempty"`         // the node's release has keys that expire, and waiting
-	Level          int         `json:"level,omitempty"`          // what else its release can do; each level includes the lower ones
+	Scheme         string      `json:"scheme,omitempty"` // URL scheme of the API: "https", or "" for http
+	TLS            bool        `json:"tls,omitempty"`    // the node accepts TLS from other nodes
+	Start          uint64      `json:"start"`            // number of starts with this data directory
+	Level          Level       `json:"level,omitempty"`
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
 	Guards         Guards      `json:"guards,omitzero"`
@@ -231,6 +229,3 @@ func (c *Cluster) Stop() {
 		sup.stop()
 	}
 }
-
-// LevelVersions is the Member.Level of the releases that keep earlier versions, and hide them from lists and streams.
-const LevelVersions = 4

@@ -139,7 +139,7 @@ func (n *node) start() error {
 	c.StoredView = n.storedView
 	c.Self = n.self
 	c.Self.Name, c.Self.Directory, c.Self.Start = n.name, n.directory, n.starts
-	c.Self.Host, c.Self.EtcdClientPort, c.Self.Weight, c.Self.Version, c.Self.SupportsMoves = n.host, c.ClientPort, 1, "test", true
+	c.Self.Host, c.Self.EtcdClientPort, c.Self.Weight, c.Self.Version, c.Self.Level = n.host, c.ClientPort, 1, "test", cluster.OwnLevel
 	instance, err := cluster.Start(n.t.Context(), c)
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 			return false, err
 		}
 		for _, m := range members {
-			if !m.SupportsMoves && m.Name != c.config.Name {
+			if m.Level < LevelMoves && m.Name != c.config.Name {
 				c.setWaiting("waiting for %s to be upgraded, as its version cannot give partitions to a node that joins", m.Name)
 				return false, errWaiting
 			}

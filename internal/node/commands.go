@@ -90,7 +90,7 @@ func requestDrain(intent *cluster.Intent, members []cluster.Member, node string,
 
 // checkMoveSupport returns an error if a member runs the first release, which cannot move partitions.
 func checkMoveSupport(members []cluster.Member) error {
-	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.SupportsMoves })
+	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Level >= cluster.LevelMoves })
 	if len(old) == 0 {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func TestDrainRemoveAndWeightRequests(t *testing.T) {
-	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, SupportsMoves: true}, {Node: 2, Name: "b", Weight: 1, SupportsMoves: true}, {Node: 3, Name: "c", Weight: 1, SupportsMoves: true}, {Node: 4, Name: "d", Weight: 1, SupportsMoves: true}}
+	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, Level: cluster.LevelMoves}, {Node: 2, Name: "b", Weight: 1, Level: cluster.LevelMoves}, {Node: 3, Name: "c", Weight: 1, Level: cluster.LevelMoves}, {Node: 4, Name: "d", Weight: 1, Level: cluster.LevelMoves}}
 	old := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1}}, four...)
 	lost := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1, Version: "lost"}}, four...)
 	drained := map[string]cluster.NodeIntent{"a": {Drain: true}}

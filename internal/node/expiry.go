@@ -37,14 +37,10 @@ func (n *Node) initExpiry() {
 // keepFor implements versions.Keeper.KeepFor. Until the last upgrade, the API refuses writes under a rule. An expiry then
 // keeps nothing, as it would at an earlier release.
 func (n *Node) keepFor(k key.Key) time.Duration {
-	if keep := n.ledger.Rules().KeepFor(k); keep != 0 && len(n.showingVersions()) == 0 {
+	if keep := n.ledger.Rules().KeepFor(k); keep != 0 && len(n.membersBelow(cluster.LevelVersions)) == 0 {
 		return keep
 	}
 	return 0
-}
-
-func (n *Node) showingVersions() []string {
-	return n.membersLacking(func(m cluster.Member) bool { return m.Level >= cluster.LevelVersions })
 }
 
 // hearClock passes on a peer's time. A heartbeat may be answered before n.parts is set.
@@ -80,7 +76,7 @@ func (n *Node) isFirstReplica(k key.Key, fit func(report health.Report, part int
 		if id == n.identity.Node {
 			return true
 		}
-		if m, _ := n.member(id); m.SupportsExpiry {
+		if m, _ := n.member(id); m.Level >= cluster.LevelExpiry {
 			if p := n.parts.Load().peers.To(id); p != nil && fit(p.Report(), part) {
 				return false
 			}
@@ -89,11 +85,11 @@ func (n *Node) isFirstReplica(k key.Key, fit func(report health.Report, part int
 	return false
 }
 
-// membersLacking returns the sorted names of the members whose release lacks a feature.
-func (n *Node) membersLacking(has func(cluster.Member) bool) (names []string) {
+// membersBelow returns the sorted names of the members whose release has a lower level.
+func (n *Node) membersBelow(level cluster.Level) (names []string) {
 	if view := n.view.Load(); view != nil {
 		for _, m := range view.Members {
-			if !has(m) && m.Node != n.identity.Node { // this node's own record may be that of its last start
+			if m.Level < level && m.Node != n.identity.Node { // this node's own record may be that of its last start
 				names = append(names, m.Name)
 			}
 		}

@@ -105,7 +105,7 @@ func (n *Node) self() cluster.Member {
 	return cluster.Member{
 		Scheme: scheme, TLS: c.Network != nil, Node: n.identity.Node, Name: n.identity.Name, Directory: n.identity.Directory,
 		Host: c.Host, Port: portOf(n.listener), PeerPort: portOf(n.peerListener), EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort,
-		Zone: c.Zone, Weight: c.Weight, Version: c.Version, Start: n.identity.Start, SupportsMoves: true, SupportsExpiry: true, Level: cluster.LevelVersions,
+		Zone: c.Zone, Weight: c.Weight, Version: c.Version, Start: n.identity.Start, Level: cluster.OwnLevel,
 		Guards: cluster.Guards{Known: true, Tokens: c.Tokens != nil, TLS: c.Certificates != nil && !c.PlainText, ClientCertificates: c.Certificates != nil && c.Mutual},
 	}
 }

@@ -32,7 +32,7 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 		// exception for a dead node that is being removed, because it cannot be upgraded.
 		lost := intent.Nodes[member.Name].Remove && n.isLost(m.ID)
 		r := reports[m.ID]
-		v.Members = append(v.Members, rebalance.Member{Member: m, Up: r.Ready, SupportsMoves: member.SupportsMoves || lost, Full: r.Full, Incomplete: r.Incomplete})
+		v.Members = append(v.Members, rebalance.Member{Member: m, Up: r.Ready, SupportsMoves: member.Level >= cluster.LevelMoves || lost, Full: r.Full, Incomplete: r.Incomplete})
 	}
 	return v, n.cluster.Status().Connected
 }

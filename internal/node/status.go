@@ -228,13 +228,16 @@ func countPartitions(t *ring.Table) (held, primary map[ring.NodeID]int) {
 
 // memberStatus builds a status from a member's registration. If the member is this node, the live state is added.
 func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
-	member := apitypes.Member{Node: toAPINode(m), State: health.Unknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
-	if m.Name != n.identity.Name {
+	isSelf := m.Name == n.identity.Name
+	if isSelf { // its record may be that of its last start
+		m.Version, m.Level, m.Start = n.config.Version, cluster.OwnLevel, n.identity.Start
+	}
+	member := apitypes.Member{Node: toAPINode(m), State: health.Unknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Release: m.Release(), Start: m.Start}
+	if !isSelf {
 		return member
 	}
 	fit := n.fitness()
 	member.State, member.Ready, member.Reason = fit.State, fit.Ready(), fit.NotReady
-	member.Version, member.Start = n.config.Version, n.identity.Start
 	if parts := n.parts.Load(); parts != nil {
 		status := parts.store.Status()
 		member.Epoch = n.table().Epoch

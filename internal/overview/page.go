@@ -51,7 +51,7 @@ func ForPage(s Sources) *apitypes.Overview {
 	o := Merge(s.Own, statuses, s.Now)
 	page := &apitypes.Overview{Status: o.Status, Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring}
 	for _, m := range o.Members {
-		member := apitypes.OverviewMember{Member: m.Member, Missed: m.Missed, CatchingUp: m.CatchingUp, StateText: m.StateText()}
+		member := apitypes.OverviewMember{Member: m.Member, Missed: m.Missed, CatchingUp: m.CatchingUp, StateText: m.StateText(), VersionText: m.VersionText()}
 		if r, ok := reports[m.Name]; ok {
 			member.Traffic = &r.Traffic
 			if !r.CertificateExpires.IsZero() {

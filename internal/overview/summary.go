@@ -95,6 +95,14 @@ func (r *Member) StateText() string {
 	return string(r.State) + r.drainSuffix()
 }
 
+// VersionText names the node's release and build, also if its version is only a commit.
+func (r *Member) VersionText() string {
+	if strings.HasPrefix(r.Version, r.Release) {
+		return r.Version
+	}
+	return r.Release + "+" + r.Version
+}
+
 // drainSuffix returns a suffix for StateText if the node is draining, drained or being removed.
 func (r *Member) drainSuffix() string {
 	switch {

@@ -1,18 +1,10 @@
 #!/bin/sh
-# version.sh VERSION TIME prints a Debian package version. VERSION is the output of 'git describe', and TIME is the
-# commit time. Debian sorts the resulting versions from oldest to newest. Examples:
+# version.sh VERSION TIME prints a Debian package version. VERSION is the release and the commit, and TIME is the commit
+# time. So Debian sorts packages by release, and then by time. The releases before 0.4 have the number 0 there.
 #
-#   v1.2.0-rc1          1.2.0~rc1-1
-#   v1.2.0              1.2.0-1
-#   v1.2.0-14-g9e826c7  1.2.0+20261218155338.9e826c7-1
-#   9e826c7             0+20261218155338.9e826c7-1        (no tag yet)
+#   0.4+9e826c7        0.4+20261218155338.9e826c7-1
+#   0.4+9e826c7-dirty  0.4+20261218155338.9e826c7.dirty-1
+#   1.0-rc1+9e826c7    1.0~rc1+20261218155338.9e826c7-1
 set -eu
 
-echo "$1" | sed -E "
-	s/^([0-9a-f]+)(-dirty)?\$/0+$2.\1\2/
-	s/-[0-9]+-g([0-9a-f]+)/+$2.\1/
-	s/^([^+]*)-dirty\$/\1+$2-dirty/
-	s/-dirty\$/.dirty/
-	s/^v//
-	s/-/~/
-	s/\$/-1/"
+echo "$1" | sed -E "s/\+/+$2./; s/-dirty\$/.dirty/; s/^v//; s/-/~/; s/\$/-1/"

@@ -37,6 +37,7 @@ type OverviewMember struct {
 	Missed             int      `json:"missed_keys"` // keys whose writes the node has yet to receive
 	CatchingUp         bool     `json:"catching_up"`
 	StateText          string   `json:"state_text"`
+	VersionText        string   `json:"version_text"`
 	CertificateExpires string   `json:"certificate_expires,omitempty"` // RFC 3339; empty without TLS
 	Traffic            *Traffic `json:"traffic,omitempty"`             // nil if the node gave no report
 }

@@ -65,8 +65,9 @@ type Member struct {
 	GaveBack    bool         `json:"gave_back,omitempty"` // it is drained because its disk filled up while it joined
 	Zone        string       `json:"zone,omitempty"`
 	Version     string       `json:"version"`
-	Start       uint64       `json:"start"`           // how often the node has started on its current data directory
-	Epoch       uint64       `json:"epoch,omitempty"` // epoch of the node's ring table
+	Release     string       `json:"release,omitempty"` // such as "0.3"; the releases before 0.4 do not send it
+	Start       uint64       `json:"start"`             // how often the node has started on its current data directory
+	Epoch       uint64       `json:"epoch,omitempty"`   // epoch of the node's ring table
 
 	Partitions int      `json:"partitions"`                      // partitions that the node holds
 	Incomplete int      `json:"incomplete_partitions,omitempty"` // those of them that it is still filling

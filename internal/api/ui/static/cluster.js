@@ -48,7 +48,7 @@ function nodesCard({ members, node, partitions }, palette) {
       twoLines(percent(partitions && member.partitions / partitions), `${count(member.partitions)} of ${count(partitions)}`),
       member.storage ? twoLines(count(member.storage.keys), bytes(member.storage.bytes)) : none,
       disk(member),
-      h("span", { class: "version", title: member.version }, member.version || none),
+      h("span", { class: "version", title: member.version_text }, member.version_text || none),
       certificate(member),
     ],
   }));
