@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Each further attempt means that another write has succeeded. The pause before it is random, and grows by pauseStep.
@@ -70,9 +71,7 @@ func (v Value) Write(ctx context.Context, prepare func() (register.Change, error
 		if outcome, err := write(change, v.Reader()); !IsOvertaken(err) {
 			return outcome, err
 		}
-		select {
-		case <-time.After(time.Duration(rand.Float64() * float64(attempts) * float64(pauseStep))):
-		case <-ctx.Done():
+		if sleep.For(ctx, time.Duration(rand.Float64()*float64(attempts)*float64(pauseStep))) != nil {
 			return register.Outcome{}, ErrOvertaken
 		}
 	}

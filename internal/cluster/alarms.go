@@ -17,6 +17,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/encoding/prototext"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // etcd raises an alarm when it cannot go on safely, and accepts no changes until somebody disarms it. The node that runs
@@ -87,7 +89,7 @@ func corruptAlarm(server *etcdserver.EtcdServer) (found *pb.AlarmMember) {
 // watchCorruption handles CORRUPT alarms while this node's etcd is the leader.
 func (c *Cluster) watchCorruption(ctx context.Context) error {
 	down := downtimes{}
-	for sleep(ctx, pollPeriod) == nil {
+	for sleep.For(ctx, pollPeriod) == nil {
 		embedded := c.localEtcd().running()
 		if embedded == nil || embedded.Server.Leader() != embedded.Server.MemberID() {
 			clear(down) // without a leader, every voter looks unhealthy

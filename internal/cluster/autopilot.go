@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A voter is a node that runs a voting etcd member. The autopilot adds and removes voters as nodes come and go. It runs
@@ -200,7 +201,7 @@ type autopilot struct {
 // runAutopilot runs the autopilot while this node's etcd is the leader.
 func (c *Cluster) runAutopilot(ctx context.Context) error {
 	var p *autopilot
-	for sleep(ctx, autopilotInterval) == nil {
+	for sleep.For(ctx, autopilotInterval) == nil {
 		running := c.localEtcd().running()
 		if running == nil || running.Server.Leader() != running.Server.MemberID() || corruptAlarm(running.Server) != nil {
 			p = nil

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Timeouts and size limits for the HTTP requests between voters during bootstrap.
@@ -192,7 +194,7 @@ func (c *Cluster) meetVoters(ctx context.Context) error {
 			list = append(list, waitReasons[v.Name])
 		}
 		c.setWaiting("waiting for %s", strings.Join(list, "; "))
-		if err := sleep(ctx, askRetryDelay); err != nil {
+		if err := sleep.For(ctx, askRetryDelay); err != nil {
 			return err
 		}
 	}
@@ -226,14 +228,4 @@ func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Init
 	}
 	wg.Wait()
 	return waitReasons, refusal
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

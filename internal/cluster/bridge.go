@@ -15,6 +15,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // etcd dials only the addresses in its member list, and changing that list takes a quorum. Two voters can talk as long
@@ -33,7 +35,7 @@ func (c *Cluster) bridgeVoters(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	var open sync.Map // the addresses and members of the present bridges
-	for sleep(ctx, retryDelay) == nil {
+	for sleep.For(ctx, retryDelay) == nil {
 		embedded := c.localEtcd().running()
 		if embedded == nil || embedded.Server.Lead() != 0 {
 			continue
@@ -50,7 +52,7 @@ func (c *Cluster) bridgeVoters(ctx context.Context) error {
 				wg.Go(func() {
 					defer open.Delete(id)
 					bridge(ctx, client, embedded.Server, m, address)
-					_ = sleep(ctx, time.Second) // limits the rate of attempts
+					_ = sleep.For(ctx, time.Second) // limits the rate of attempts
 				})
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Form makes this node a member of a new cluster or, if Config.Join is set, of an existing one. It returns once the
@@ -54,7 +55,7 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 		if etcdErr != nil {
 			c.setWaiting("waiting for this node's etcd, which keeps failing and restarting: %v", etcdErr)
 		}
-		if err := sleep(ctx, retryDelay); err != nil {
+		if err := sleep.For(ctx, retryDelay); err != nil {
 			return View{}, Member{}, err
 		}
 	}

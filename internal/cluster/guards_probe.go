@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Older releases register no Guards, so this node asks their API as a client without a token would.
@@ -68,7 +69,7 @@ func (c *Cluster) watchGuards(ctx context.Context) error {
 		c.mu.Lock()
 		c.state.guardGaps = describeGaps(c.probes.complete(c.state.view.Members))
 		c.mu.Unlock()
-		if sleep(ctx, pollPeriod) != nil {
+		if sleep.For(ctx, pollPeriod) != nil {
 			return nil
 		}
 	}

@@ -8,6 +8,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Each node shows that it is alive by keeping a leased key in etcd, under alivePrefix. The key disappears if the lease
@@ -31,7 +33,7 @@ func (c *Cluster) keepAlive(ctx context.Context) error {
 		if !errors.Is(err, errNoVoter) {
 			c.leaseLost(err)
 		}
-		if sleep(ctx, leaseRetryDelay) != nil {
+		if sleep.For(ctx, leaseRetryDelay) != nil {
 			return nil
 		}
 	}
@@ -51,7 +53,7 @@ func (c *Cluster) holdLease(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for expiry := time.Now().Add(leaseTTL); sleep(ctx, renewPeriod) == nil; {
+	for expiry := time.Now().Add(leaseTTL); sleep.For(ctx, renewPeriod) == nil; {
 		if expiry, err = c.renewBefore(ctx, id, expiry); err != nil {
 			return err
 		}
@@ -80,7 +82,7 @@ func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, expiry t
 		if errors.Is(err, errOtherCluster) || errors.Is(err, rpctypes.ErrLeaseNotFound) || time.Now().After(expiry) {
 			return expiry, err
 		}
-		if sleep(ctx, retryDelay) != nil {
+		if sleep.For(ctx, retryDelay) != nil {
 			return expiry, nil
 		}
 	}

@@ -11,6 +11,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Thresholds and timing of defragmentation. etcd compacts its database automatically, but that only frees pages inside
@@ -28,7 +30,7 @@ const (
 // defragmentation, so the voters (the nodes that run etcd) defragment one at a time.
 func (c *Cluster) maintain(ctx context.Context) error {
 	for {
-		if sleep(ctx, maintenancePeriod) != nil {
+		if sleep.For(ctx, maintenancePeriod) != nil {
 			return nil
 		}
 		embedded := c.localEtcd().running()
@@ -81,7 +83,7 @@ func (c *Cluster) defragment(ctx context.Context, embedded *embed.Etcd) {
 func (c *Cluster) watchQuota(ctx context.Context) error {
 	wasFull := false
 	for {
-		if sleep(ctx, pollPeriod) != nil {
+		if sleep.For(ctx, pollPeriod) != nil {
 			return nil
 		}
 		if c.localEtcd() == nil {
@@ -103,7 +105,7 @@ func (c *Cluster) watchQuota(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil && c.config.Events.SpaceReclaimed != nil {
 			c.config.Events.SpaceReclaimed(err)
 		}
-		if err != nil && sleep(ctx, reclaimRetryDelay) != nil {
+		if err != nil && sleep.For(ctx, reclaimRetryDelay) != nil {
 			return nil
 		}
 	}
@@ -171,7 +173,7 @@ func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachab
 				minSize, maxSize = min(minSize, r.DbSizeInUse), max(maxSize, r.DbSizeInUse)
 			}
 		}
-		if len(reachable) == len(voters) && maxSize <= 2*minSize || time.Since(began) > compactTimeout || sleep(ctx, retryDelay) != nil {
+		if len(reachable) == len(voters) && maxSize <= 2*minSize || time.Since(began) > compactTimeout || sleep.For(ctx, retryDelay) != nil {
 			return reachable
 		}
 	}

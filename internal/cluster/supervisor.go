@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Bounds of the exponential backoff between restarts of etcd. The backoff resets once etcd has run for restartWaitMax.
@@ -110,7 +112,7 @@ func (s *supervisor) run() {
 			wait, tries = restartWaitMin, 0
 		}
 		s.cluster.etcdFailed(f.err, wait)
-		if sleep(s.ctx, wait) != nil {
+		if sleep.For(s.ctx, wait) != nil {
 			return
 		}
 		s.cluster.etcdRetried()

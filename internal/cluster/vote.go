@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // errNotMember means that this node's etcd stopped by itself. The likely cause is its removal from the etcd cluster.
@@ -57,7 +59,7 @@ func (c *Cluster) self() (Member, bool) {
 // followAutopilot carries out the decisions of the autopilot (autopilot.go), which chooses the voters. It starts this
 // node's etcd when the node is chosen. It deletes etcd's files after the node has been removed from the voters.
 func (c *Cluster) followAutopilot(ctx context.Context) error {
-	for sleep(ctx, autopilotInterval) == nil {
+	for sleep.For(ctx, autopilotInterval) == nil {
 		etcd, err := c.etcdClient()
 		if err != nil {
 			continue

@@ -13,6 +13,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // watchPeriod is how long a watch is trusted. A watch may fall behind without failing, so the whole cluster state is
@@ -70,7 +72,7 @@ func (c *Cluster) pollVoters(ctx context.Context) error {
 			c.updatePeerURL(ctx, etcd)
 			c.registerVote(ctx, etcd)
 		}
-		if sleep(ctx, pollPeriod) != nil {
+		if sleep.For(ctx, pollPeriod) != nil {
 			return nil
 		}
 	}
@@ -127,7 +129,7 @@ func (c *Cluster) watchLoop(ctx context.Context) error {
 			wait = retryDelay
 		}
 		c.watchLost(err)
-		if sleep(ctx, wait) != nil {
+		if sleep.For(ctx, wait) != nil {
 			return nil
 		}
 		wait = min(2*wait, retryDelayMax)

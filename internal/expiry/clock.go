@@ -8,6 +8,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -87,7 +88,7 @@ func (c *Clock) Start(ctx context.Context) (time.Time, error) {
 		if now := c.read(); now.trusted {
 			return now.upper, nil
 		}
-		if !sleep(ctx, clockPoll) {
+		if sleep.For(ctx, clockPoll) != nil {
 			return time.Time{}, ctx.Err()
 		}
 	}

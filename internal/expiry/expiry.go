@@ -172,13 +172,3 @@ func (e *Expirer) expire(ctx context.Context, k key.Key, version register.Stamp,
 	})
 	return err
 }
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

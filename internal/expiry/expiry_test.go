@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 var aMinute = register.Lifetime{TTL: time.Minute}
@@ -51,7 +52,7 @@ func TestReadersShareOneDelete(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		r.put("k", aMinute)
 		pass(time.Minute)
-		r.beforeWrite = func() { sleep(t.Context(), time.Second) }
+		r.beforeWrite = func() { _ = sleep.For(t.Context(), time.Second) }
 		var readers sync.WaitGroup
 		for range 20 {
 			readers.Go(func() { r.get("k") })

@@ -10,6 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -35,7 +36,7 @@ func (e *Expirer) Stored(k key.Key, rec *register.Record) {
 }
 
 func (e *Expirer) sweepLoop(ctx context.Context) {
-	for more := false; ctx.Err() == nil && (more || sleep(ctx, sweepInterval)); {
+	for more := false; ctx.Err() == nil && (more || sleep.For(ctx, sweepInterval) == nil); {
 		more = e.sweep(ctx)
 	}
 }
@@ -87,7 +88,7 @@ func (e *Expirer) leftToOthers(c entry, now time.Time) bool {
 
 // scanLoop fills the queue from the index: after a start, and before a deadline that the queue had no place for.
 func (e *Expirer) scanLoop(ctx context.Context) {
-	for pause := time.Duration(0); sleep(ctx, pause); {
+	for pause := time.Duration(0); sleep.For(ctx, pause) == nil; {
 		began, now := time.Now(), e.config.Clock.read().lower
 		if e.queue.advance(deadlineAt(now.Add(scanLead)), deadlineAt(now.Add(horizon))) && e.scan(ctx, now) != nil {
 			e.queue.lack(0) // the index is being built

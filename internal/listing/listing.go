@@ -27,6 +27,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -136,9 +137,7 @@ func (l *Lister) gather(parent context.Context, cursor *Cursor) (*Round, error) 
 		if !round.Stale() && l.config.Table().Epoch == table.Epoch {
 			return nil, round.Failure(l.config.Name)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if sleep.For(ctx, pause) != nil {
 			if err := parent.Err(); err != nil {
 				return nil, err
 			}

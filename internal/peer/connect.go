@@ -14,6 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // connect dials the peer and completes the handshake. The resulting link is called a session. connect fails if it takes
@@ -123,10 +124,7 @@ func (p *Peer) run(ctx context.Context) {
 			p.recordConnectError(err)
 			timeout = min(2*timeout, connectTimeoutMax)
 		}
-		select {
-		case <-time.After(backoff):
-		case <-ctx.Done():
-		}
+		_ = sleep.For(ctx, backoff)
 		backoff = min(2*backoff, connectBackoffMax)
 	}
 }

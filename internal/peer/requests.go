@@ -12,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A requestStream serves the stream on which another node sends its requests in batches.
@@ -156,10 +157,8 @@ func (rs *requestStream) applyBackpressure() error {
 		if n, _ := rs.outbox.queued(); n < answersMax {
 			return nil
 		}
-		select {
-		case <-time.After(silenceCheckInterval):
-		case <-rs.ctx.Done():
-			return rs.ctx.Err()
+		if err := sleep.For(rs.ctx, silenceCheckInterval); err != nil {
+			return err
 		}
 	}
 }

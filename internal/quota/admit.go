@@ -9,6 +9,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -169,7 +170,7 @@ func (u *Upload) await(cost int64) *ExceededError {
 		poll := roomPoll * time.Duration(1+a.waiting/roomPollers)
 		a.mu.Unlock()
 		poll = poll/2 + rand.N(poll) // or the same writes would always come last
-		if refusal := u.try(cost); refusal == nil || !mayGetRoom || !pause(u.ctx, poll, nil) {
+		if refusal := u.try(cost); refusal == nil || !mayGetRoom || sleep.For(u.ctx, poll) != nil {
 			return refusal
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // The pause after a count is a multiple of its duration, so counting takes a fixed share of the time at any size.
@@ -42,14 +43,18 @@ func (l *Ledger) keep(ctx context.Context, b *book, a *account) {
 		victims, err := l.count(ctx, b, a)
 		took := time.Since(began)
 		if err != nil {
-			pause(ctx, max(failureRest, took), nil)
+			_ = sleep.For(ctx, max(failureRest, took))
 			continue
 		}
 		l.evict(ctx, a, victims)
 		ended := time.Now()
 		rested := func() bool { return time.Since(ended) >= max(busyRest*took, busyRestMin) || a.isUrgent() }
-		pause(ctx, min(max(idleRest*took, idleRestMin), idleRestMax), a.wake)
-		for !rested() && pause(ctx, busyRestMin, nil) {
+		select {
+		case <-time.After(min(max(idleRest*took, idleRestMin), idleRestMax)):
+		case <-a.wake:
+		case <-ctx.Done():
+		}
+		for !rested() && sleep.For(ctx, busyRestMin) == nil {
 		}
 	}
 }
@@ -104,15 +109,4 @@ func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entr
 	a.last, a.change, a.spared = c, a.change-counted, spared
 	a.stuck = a.stuck && order.entries == 0
 	return order.oldest(), nil
-}
-
-// pause waits for d, or for a signal. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-time.After(d):
-	case <-wake:
-	case <-ctx.Done():
-		return false
-	}
-	return true
 }

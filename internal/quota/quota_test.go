@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -185,7 +186,7 @@ func (c *pauseCounter) Done() <-chan struct{} {
 
 func TestManyWritesThatWaitForRoomPollNoMoreThanAFew(t *testing.T) {
 	runRig(t, "c/=30d", "c/=40KiB,evict", true, func(r *rig) {
-		r.beforeDelete = func(key.Key) { pause(r.t.Context(), time.Second, nil) }
+		r.beforeDelete = func(key.Key) { _ = sleep.For(r.t.Context(), time.Second) }
 		for i := range 10 {
 			r.mustPut(fmt.Sprint("c/", i), small)
 		}
@@ -208,11 +209,11 @@ func TestManyWritesThatWaitForRoomPollNoMoreThanAFew(t *testing.T) {
 
 func TestEvictionKeepsUpOnABusyCluster(t *testing.T) {
 	runRig(t, "c/=30d", "c/=4000KiB,evict", true, func(r *rig) {
-		r.beforeDelete = func(key.Key) { pause(r.t.Context(), 500*time.Millisecond, nil) }
+		r.beforeDelete = func(key.Key) { _ = sleep.For(r.t.Context(), 500*time.Millisecond) }
 		var wg sync.WaitGroup
 		var refused atomic.Int64
 		for i := range 6000 { // 150 a second, so the cache turns over in seven
-			pause(r.t.Context(), time.Second/150, nil)
+			_ = sleep.For(r.t.Context(), time.Second/150)
 			wg.Go(func() {
 				if r.put(fmt.Sprint("c/", i), small) != nil {
 					refused.Add(1)

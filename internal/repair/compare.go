@@ -10,6 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 // compareLoop compares this node's copies with those of the other nodes, one node after the other, and pulls
 // what this node lacks.
 func (r *Repairer) compareLoop(ctx context.Context) {
-	for sleep(ctx, pollInterval) {
+	for sleep.For(ctx, pollInterval) == nil {
 		up := r.peersUp()
 		r.mu.Lock()
 		r.schedule.updatePeers(time.Now(), up)
@@ -110,7 +111,7 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 				}
 			}
 		case AwaitWrites:
-			sleep(ctx, recheckDelay)
+			_ = sleep.For(ctx, recheckDelay)
 			c.Awaited()
 		case AskEntries:
 			err = r.exchangeLists(ctx, node, c)

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -31,7 +32,7 @@ type sweep struct {
 // example because other nodes are down.
 func (r *Repairer) sweepLoop(ctx context.Context) {
 	wait := sweepIntervalMin
-	for sleep(ctx, wait) {
+	for sleep.For(ctx, wait) == nil {
 		sw := &sweep{damaged: map[key.Key]bool{}, blocked: map[Obstacle]int{}}
 		keys := r.damagedKeys()
 		for _, k := range keys {

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -41,7 +42,7 @@ func (r *Repairer) PurgesBehind() bool {
 // each partition, only the first node of the replica set starts purges.
 func (r *Repairer) purgeLoop(ctx context.Context) {
 	visited := map[int]time.Time{} // the interval in which each partition was last scanned for tombstones
-	for sleep(ctx, pollInterval) {
+	for sleep.For(ctx, pollInterval) == nil {
 		sets, pass := r.config.Table().Sets, &purgePass{began: time.Now(), tombstones: r.config.Tombstones()}
 		r.purgePass.Store(pass)
 		var g errgroup.Group // spans partitions, because each has only a few tombstones

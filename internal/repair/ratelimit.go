@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Repair has no rate limit, unless the operator sets one.
@@ -94,7 +95,7 @@ func (r *Repairer) acquireTokens(ctx context.Context, a amount) bool {
 	}
 	for unpaid := 1.0; unpaid > 0; {
 		var wait, paid time.Duration
-		if wait, paid, unpaid = r.reserve(a, unpaid); wait > 0 && !sleep(ctx, wait) {
+		if wait, paid, unpaid = r.reserve(a, unpaid); wait > 0 && sleep.For(ctx, wait) != nil {
 			r.refund(paid)
 			return false
 		}

@@ -262,15 +262,3 @@ func (r *Repairer) isUp(node ring.NodeID) bool {
 	p := r.config.Peer(node)
 	return p != nil && p.Up()
 }
-
-// sleep waits for d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -11,13 +11,14 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // replayLoop sends missed writes to each replica as soon as that replica is reachable. Each replica has a goroutine of
 // its own, so that a slow replica does not delay the others.
 func (r *Repairer) replayLoop(ctx context.Context) {
 	var wg sync.WaitGroup
-	for sleep(ctx, pollInterval) {
+	for sleep.For(ctx, pollInterval) == nil {
 		for _, node := range r.claimReplays() {
 			wg.Go(func() {
 				r.replayTo(ctx, node)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Copying has one rule for its clients. While they are served slowly, on this node or on a peer, it rests for the first
@@ -21,7 +22,7 @@ var slowLoad = inventory.Load{Busy: true, Slowdown: 100}
 // restLoop notes whether clients are served slowly. While this node copies, it also asks its peers: every answer to a
 // DigestRequest has the load.
 func (r *Repairer) restLoop(ctx context.Context) {
-	for sleep(ctx, restPeriod) {
+	for sleep.For(ctx, restPeriod) == nil {
 		load := inventory.Load{}
 		if r.config.Slow() {
 			load = slowLoad

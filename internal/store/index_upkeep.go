@@ -11,6 +11,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/store/index"
 )
 
@@ -54,7 +55,7 @@ func (s *Store) runIndexer(ctx context.Context) {
 			return ctx.Err()
 		}
 		defer func() { began = time.Now() }()
-		return sleep(ctx, min(worked/2, indexRestMax))
+		return sleep.For(ctx, min(worked/2, indexRestMax))
 	}}
 	defer ix.endBuild()
 	working := false

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // This file runs the scrub, which reads all key files in the background to find damage. One reading of all files is a
@@ -34,7 +36,7 @@ func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 		if now.Sub(p.plannedAt) >= scrubPlanInterval {
 			p.plannedAt, p.rate = now, pace.rate(s.totals())
 		}
-		return sleep(ctx, p.reserve(now, bytes))
+		return sleep.For(ctx, p.reserve(now, bytes))
 	}
 	for ctx.Err() == nil {
 		if sc.status.Done == 1 {
@@ -42,7 +44,7 @@ func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 			if wait > pace.Period { // the last pass has a start time in the future: the clock was wrong, so do not wait
 				wait = 0
 			}
-			if sleep(ctx, wait) != nil {
+			if sleep.For(ctx, wait) != nil {
 				break
 			}
 			sc.status = ScrubStatus{Finished: sc.status.Finished}
@@ -55,7 +57,7 @@ func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 			if f := s.cfg.Events.ScrubFailed; f != nil {
 				f(err)
 			}
-			_ = sleep(ctx, scrubRetryPause)
+			_ = sleep.For(ctx, scrubRetryPause)
 		}
 	}
 	return nil
@@ -128,20 +130,6 @@ func (s *Store) totals() (bytes, files int64) {
 		files += p.Keys + p.Tombstones
 	}
 	return bytes, files
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
 }
 
 // publish makes the progress visible in Status.

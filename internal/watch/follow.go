@@ -8,6 +8,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -54,7 +55,7 @@ func (h *Hub) followAll(ctx context.Context) {
 		starting.Wait()
 		announce()
 	})
-	for reread := time.Now(); sleep(ctx, memberInterval); {
+	for reread := time.Now(); sleep.For(ctx, memberInterval) == nil; {
 		announce()
 		if h.endIfIdle() {
 			return
@@ -126,17 +127,8 @@ func (h *Hub) follow(ctx context.Context, node ring.NodeID, asked func()) {
 		}
 		at = page.Next
 		asked()
-		if !sleep(ctx, interval-time.Since(began)) {
+		if sleep.For(ctx, interval-time.Since(began)) != nil {
 			return
 		}
 	}
-}
-
-// sleep waits for d, and reports whether ctx is still alive.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 
@@ -130,10 +131,7 @@ func (c *HistoryClient) Run(ctx context.Context, maxPause, maxBackoff time.Durat
 		} else if !c.do(context.WithoutCancel(ctx), operationKinds[c.rng.IntN(len(operationKinds))], n, c.recorder.generation(n)) {
 			wait = maxBackoff
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(RandomDuration(c.rng, wait)):
-		}
+		_ = sleep.For(ctx, RandomDuration(c.rng, wait))
 	}
 	c.client.API.CloseIdleConnections()
 }

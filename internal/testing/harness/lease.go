@@ -14,6 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -51,7 +52,7 @@ func (l *Lock) Contend(ctx context.Context, server Server, rng *rand.Rand) error
 	c := NewClient(server, 1)
 	c.API.Timeout = l.Timeout
 	defer c.API.CloseIdleConnections()
-	for pause(ctx, RandomDuration(rng, leasePause)) {
+	for sleep.For(ctx, RandomDuration(rng, leasePause)) == nil {
 		if rng.IntN(8) == 0 {
 			l.writeWitness(ctx, c, fmt.Sprintf("%s/witness/%x", l.Key, rng.Uint64()))
 		}
@@ -82,7 +83,7 @@ func (l *Lock) keep(ctx context.Context, c Client, rng *rand.Rand, h *hold, etag
 		if rng.IntN(4) == 0 {
 			wait = time.Until(h.until) - RandomDuration(rng, 4*leaseSlack)
 		}
-		if !pause(ctx, wait) {
+		if sleep.For(ctx, wait) != nil {
 			break
 		}
 		kind, method, ttl := "renew", http.MethodPatch, leaseTTL
@@ -133,15 +134,6 @@ func (l *Lock) send(ctx context.Context, c Client, kind, method, key string, ttl
 	}
 	l.OnRequest(r)
 	return resp, r
-}
-
-// pause waits for d. It returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }
 
 // CheckHolders returns how often the lock was held. The error is a Violation unless the holders followed each other in

@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A LedgerClient is a test client that works on many keys of its own. Most keys are written once and left alone, and a
@@ -64,10 +66,7 @@ func (lc *LedgerClient) Run(ctx context.Context, maxPause, maxBackoff time.Durat
 			}
 			wait = maxBackoff
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(RandomDuration(lc.rng, wait)):
-		}
+		_ = sleep.For(ctx, RandomDuration(lc.rng, wait))
 	}
 	return nil
 }

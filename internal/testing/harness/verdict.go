@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -84,7 +85,7 @@ func NewVerdictChecker(node Server) *VerdictChecker {
 
 // Watch checks the node again and again, until ctx ends. It passes each result to report.
 func (c *VerdictChecker) Watch(ctx context.Context, report func(Judgement)) {
-	for c.pause(ctx) == nil {
+	for sleep.For(ctx, c.steady/pollsPerPeriod) == nil {
 		if j := c.Check(ctx); ctx.Err() == nil {
 			report(j)
 		}
@@ -163,18 +164,16 @@ func judge(v Verdict, p probes) (Finding, error) {
 
 // holdSteady waits for one steady period. It returns an error unless the node then still makes the same claim.
 func (c *VerdictChecker) holdSteady(ctx context.Context, want claim) error {
-	select {
-	case <-ctx.Done():
+	if sleep.For(ctx, c.steady) != nil {
 		return context.Cause(ctx)
-	case <-time.After(c.steady):
-		return c.checkClaim(ctx, want)
 	}
+	return c.checkClaim(ctx, want)
 }
 
 // awaitChange returns an error as soon as the node makes another claim, or none.
 func (c *VerdictChecker) awaitChange(ctx context.Context, want claim) (err error) {
 	for err == nil {
-		if err = c.pause(ctx); err == nil {
+		if err = sleep.For(ctx, c.steady/pollsPerPeriod); err == nil {
 			err = c.checkClaim(ctx, want)
 		}
 	}
@@ -187,16 +186,6 @@ func (c *VerdictChecker) checkClaim(ctx context.Context, want claim) error {
 		err = fmt.Errorf("the verdict changed to %q", v.Text)
 	}
 	return err
-}
-
-// pause waits until the next poll.
-func (c *VerdictChecker) pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(c.steady / pollsPerPeriod):
-		return nil
-	}
 }
 
 // Verdict returns what the node says now.

@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -147,12 +148,10 @@ func (w *Waiter) see(key, etag string) error {
 }
 
 func (w *Waiter) pause(ctx context.Context) {
-	select {
-	case <-time.After(waiterRetryPause):
+	if sleep.For(ctx, waiterRetryPause) == nil {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.failures++
-	case <-ctx.Done():
 	}
 }
 

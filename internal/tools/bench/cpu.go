@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A cpuComparison holds the CPU time per request of several clusters (sides). The first side is the baseline.
@@ -89,10 +91,8 @@ func (s *side) cpuMillisDuring(ctx context.Context, d time.Duration) (float64, e
 	if err != nil {
 		return 0, err
 	}
-	select {
-	case <-ctx.Done():
-		return 0, ctx.Err()
-	case <-time.After(d):
+	if err := sleep.For(ctx, d); err != nil {
+		return 0, err
 	}
 	after, err := s.cpuMillis()
 	return after - before, err

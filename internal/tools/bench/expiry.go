@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -72,10 +73,8 @@ func (b *bench) printExpiryRows(ctx context.Context, s *side, began time.Time, f
 	fmt.Println("| time, s | expiries a second | oldest due key, s | keys | tombstones | files | failed writes | processor ms a key |\n| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	lastExpired, lastUsed, lastAt := 0.0, 0.0, began
 	for row := 1; row <= expiryRows; row++ {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Until(began.Add(time.Duration(row*expiryRowLengths) * b.duration))):
+		if err := sleep.For(ctx, time.Until(began.Add(time.Duration(row*expiryRowLengths)*b.duration))); err != nil {
+			return err
 		}
 		var expired, overdue, keys, tombstones float64
 		for i := range numNodes {

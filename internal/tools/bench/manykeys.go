@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -83,7 +84,7 @@ func (b *bench) measureAtSize(ctx context.Context, d *harness.Daemon, present in
 // scans the whole index. Nothing else keeps the daemon busy.
 func (b *bench) measureColdStart(ctx context.Context, d *harness.Daemon) error {
 	var used float64
-	for before := -1.0; used-before > settledShare && sleepFor(ctx, time.Second); {
+	for before := -1.0; used-before > settledShare && sleep.For(ctx, time.Second) == nil; {
 		now, err := scrapeMetric(d.URL("metrics"), "process_cpu_seconds_total", "")
 		if err != nil {
 			return err
@@ -122,7 +123,7 @@ func (b *bench) measureIndexRebuild(ctx context.Context, d *harness.Daemon) erro
 		return err
 	}
 	for listErr := errors.New("no list yet"); listErr != nil; _, listErr = fetch(ctx, d.URL("_keys")+"?limit=1", nil) {
-		if !sleepFor(ctx, time.Second) || time.Since(began) > loadTimeout {
+		if sleep.For(ctx, time.Second) != nil || time.Since(began) > loadTimeout {
 			return fmt.Errorf("the index is not rebuilt: %w", listErr)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -186,14 +187,7 @@ func (r *refiller) awaitRefilled(ctx context.Context, meanwhile func(context.Con
 }
 
 // pause waits until the next poll.
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(refillPollInterval):
-		return nil
-	}
-}
+func pause(ctx context.Context) error { return sleep.For(ctx, refillPollInterval) }
 
 // sumMetric adds up a metric of several servers.
 func sumMetric(servers []server, name, label string) (sum float64, err error) {

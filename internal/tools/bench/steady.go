@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -74,7 +75,7 @@ func (r *refiller) findLimit(ctx context.Context, clients *fixedLoad) (peak int)
 	length := steadyStepLength * r.duration
 	step := func(rate int) (served int) {
 		stop := clients.start(ctx, rate, everydayMix)
-		sleepFor(ctx, length)
+		_ = sleep.For(ctx, length)
 		go stop()
 		t := clients.take()
 		served = int(float64(len(t.served)) / length.Seconds())
@@ -129,7 +130,7 @@ func (r *refiller) runSteadily(ctx context.Context, clients *fixedLoad, rate int
 				return err
 			}
 		}
-		if !sleepFor(ctx, time.Until(began.Add(time.Duration(row)*r.steadyTime/steadyRows))) {
+		if sleep.For(ctx, time.Until(began.Add(time.Duration(row)*r.steadyTime/steadyRows))) != nil {
 			return ctx.Err()
 		}
 		t, length := clients.take(), time.Since(last)
@@ -184,14 +185,4 @@ func (r *refiller) restartLastNode(ctx context.Context, clients *fixedLoad, newD
 		return err
 	}
 	return r.servers[newNode].awaitServing(ctx, nodeURL(newNode, r.targetSettings.Port)+"/_ready")
-}
-
-// sleepFor returns false if ctx ends first.
-func sleepFor(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

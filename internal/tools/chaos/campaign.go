@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -222,7 +223,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	if err := c.readHotKeys(ctx, finished); err != nil {
 		return err
 	}
-	if err := sleep(ctx, stepPause); err != nil {
+	if err := sleep.For(ctx, stepPause); err != nil {
 		return err
 	}
 	if err := c.checkLivingKeys(ctx, living, s); err != nil {
@@ -274,7 +275,7 @@ func (c *campaign) readHotKeys(ctx context.Context, h stepHistory) error {
 // runFaults injects the faults of a step, heals them, and waits until the cluster is healthy again. The error is a
 // violation if the product broke one of its guarantees.
 func (c *campaign) runFaults(ctx context.Context, s step) (injected, healed, recovered time.Time, err error) {
-	if err = sleep(ctx, s.warmup); err != nil {
+	if err = sleep.For(ctx, s.warmup); err != nil {
 		return injected, healed, recovered, err
 	}
 	if err = c.checkLogs(false, "before injecting "+s.String()); err != nil {
@@ -287,7 +288,7 @@ func (c *campaign) runFaults(ctx context.Context, s step) (injected, healed, rec
 		}
 	}
 	inEffect := time.Now()
-	if err = sleep(ctx, s.duration); err != nil {
+	if err = sleep.For(ctx, s.duration); err != nil {
 		return injected, healed, recovered, err
 	}
 	for _, f := range s.faults {
@@ -309,7 +310,7 @@ func (c *campaign) runFaults(ctx context.Context, s step) (injected, healed, rec
 	if err = c.checkLogs(true, s.String()); err != nil {
 		return injected, healed, recovered, err
 	}
-	return injected, healed, recovered, sleep(ctx, s.cooldown)
+	return injected, healed, recovered, sleep.For(ctx, s.cooldown)
 }
 
 // checkLogs checks what the nodes have logged since the previous check.

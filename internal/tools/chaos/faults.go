@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
@@ -227,7 +228,7 @@ func (t *targets) rollBackDataDir(ctx context.Context, m *member) error {
 	if err := m.AwaitReady(readyCtx); err != nil {
 		return violationf("%s is not ready after its restart: %w", m, err)
 	}
-	if err := sleep(ctx, rollbackAge); err != nil {
+	if err := sleep.For(ctx, rollbackAge); err != nil {
 		return err
 	}
 	m.Kill()
@@ -278,14 +279,4 @@ func (t *targets) checkRefusalAndRestore(ctx context.Context, m *member, dirStat
 // restoreDataDir restores the data directory that was set aside before the fault, and starts the node.
 func (m *member) restoreDataDir() error {
 	return errors.Join(os.RemoveAll(m.DataPath), os.Rename(m.siblingPath("kept"), m.DataPath), m.Launch())
-}
-
-// sleep returns after d, or when ctx ends.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }

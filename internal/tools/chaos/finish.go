@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // runFinalChecks makes the final checks: all damage is repaired, every key can be read through every node, and every
@@ -98,7 +100,7 @@ func (c *campaign) awaitRepaired(ctx context.Context) error {
 		if repairCtx.Err() == nil {
 			lastErr = err
 		}
-		if sleep(repairCtx, repairPollInterval) != nil {
+		if sleep.For(repairCtx, repairPollInterval) != nil {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
