@@ -51,7 +51,7 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 }
 
 func TestTokenDecidesWhatARequestMayDo(t *testing.T) {
-	c, bearer := configWithTokens(t, newEventRecorder(),
+	c, bearer := configWithTokens(t, new(eventRecorder),
 		security.Token{Name: "reader", Read: security.Prefixes{""}},
 		security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a b"}, Write: security.Prefixes{"orders/"}},
 		security.Token{Name: "prometheus", Metrics: true},
@@ -106,7 +106,7 @@ func TestTokenDecidesWhatARequestMayDo(t *testing.T) {
 }
 
 func TestRefusalsNameWhatIsMissing(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c, bearer := configWithTokens(t, events, security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a\"\n"}})
 	addr := startServer(t, c)
 	for _, tc := range []struct {

@@ -40,7 +40,7 @@ func TestOversizedBodyIsNotStored(t *testing.T) {
 		{1 << 20, 10, true, 413},
 	} {
 		keys := &memKeys{}
-		c := testConfig(keys, newEventRecorder())
+		c := testConfig(keys, new(eventRecorder))
 		c.MaxValueSize = int64(tc.limit)
 		addr := startServer(t, c)
 		r := upload(t, addr, strings.Repeat("x", tc.length), "", tc.chunked)
@@ -62,7 +62,7 @@ func TestTruncatedBodyIsNotStored(t *testing.T) {
 		"PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n12345\r\n",
 		"PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nwhat\r\n",
 	} {
-		keys, events := &memKeys{}, newEventRecorder()
+		keys, events := &memKeys{}, new(eventRecorder)
 		addr := startServer(t, testConfig(keys, events))
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
@@ -91,7 +91,7 @@ func TestTruncatedBodyIsNotStored(t *testing.T) {
 
 func TestClientDisconnectIsNotAFailure(t *testing.T) {
 	entered := make(chan bool)
-	keys, events := &memKeys{}, newEventRecorder()
+	keys, events := &memKeys{}, new(eventRecorder)
 	keys.beforeRead = func(ctx context.Context) error {
 		close(entered)
 		<-ctx.Done()
@@ -133,7 +133,7 @@ func Test100ContinueIsSentOnlyForAcceptableBodies(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			keys := &memKeys{}
-			c := testConfig(keys, newEventRecorder())
+			c := testConfig(keys, new(eventRecorder))
 			c.MaxValueSize, c.Writable = 100, nil
 			addr := startServer(t, c)
 			doRequest(t, addr, "PUT", "/there", nil, "old")

@@ -70,7 +70,7 @@ func FuzzRange(f *testing.F) {
 }
 
 func TestRangesAreServed(t *testing.T) {
-	s := newTestServer(t, testConfig(&memKeys{}, newEventRecorder()))
+	s := newTestServer(t, testConfig(&memKeys{}, new(eventRecorder)))
 	value := strings.Repeat("0123456789", chunkBytes/5)
 	callHandler(s, "PUT", "/k", nil, strings.NewReader(value))
 	for _, tc := range []struct {

@@ -14,7 +14,7 @@ import (
 // machine may send it.
 func TestRemovalIsForThisMachineOnly(t *testing.T) {
 	gotNode := ""
-	c := testConfig(&memKeys{}, newEventRecorder())
+	c := testConfig(&memKeys{}, new(eventRecorder))
 	c.Remove = func(_ context.Context, node string) (string, error) {
 		if gotNode = node; node == "nobody" {
 			return "", errors.New("there is no such node")
@@ -56,7 +56,7 @@ func TestRemovalIsForThisMachineOnly(t *testing.T) {
 }
 
 func TestCommandsAreRefusedWithoutTokens(t *testing.T) {
-	c := testConfig(&memKeys{}, newEventRecorder())
+	c := testConfig(&memKeys{}, new(eventRecorder))
 	c.Commands = http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the command ran") })
 	r, w := httptest.NewRequest(http.MethodPost, "/_cluster/pause", nil), httptest.NewRecorder()
 	r.RemoteAddr = "127.0.0.1:5000" // it may be a proxy

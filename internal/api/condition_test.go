@@ -130,7 +130,7 @@ func TestConditionsAreEvaluated(t *testing.T) {
 		{"DELETE", true, "If-None-Match", "what", 400},
 	} {
 		keys := &memKeys{}
-		s := newTestServer(t, testConfig(keys, newEventRecorder()))
+		s := newTestServer(t, testConfig(keys, new(eventRecorder)))
 		if tc.exists {
 			callHandler(s, "PUT", "/k", nil, strings.NewReader("old"))
 		}

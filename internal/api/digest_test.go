@@ -51,7 +51,7 @@ func TestContentDigestIsChecked(t *testing.T) {
 		for _, chunked := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, chunked %v", tc.name, chunked), func(t *testing.T) {
 				keys := &memKeys{}
-				addr := startServer(t, testConfig(keys, newEventRecorder()))
+				addr := startServer(t, testConfig(keys, new(eventRecorder)))
 				r := upload(t, addr, tc.body, "Content-Digest: "+tc.digest+"\r\n", chunked)
 				if r.StatusCode != tc.status {
 					t.Errorf("PUT = %d %s, want %d", r.StatusCode, r.body, tc.status)
@@ -88,7 +88,7 @@ func TestDigestInTrailerIsChecked(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			keys := &memKeys{}
-			r := sendRaw(t, startServer(t, testConfig(keys, newEventRecorder())), "PUT",
+			r := sendRaw(t, startServer(t, testConfig(keys, new(eventRecorder))), "PUT",
 				"PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n"+tc.header+"\r\n5\r\nhello\r\n0\r\n"+tc.trailer+"\r\n")
 			if r.StatusCode != tc.status {
 				t.Errorf("PUT = %d %s, want %d", r.StatusCode, r.body, tc.status)
@@ -191,7 +191,7 @@ func TestDigestInHTTP2TrailerIsVerified(t *testing.T) {
 	for _, value := range []string{"hello", strings.Repeat("x", 3*chunkBytes)} {
 		for digest, want := range map[string]int{sha256Of(value): 201, sha256Of("other"): 400} {
 			keys := &memKeys{}
-			address := startServer(t, withTLS(testConfig(keys, newEventRecorder())))
+			address := startServer(t, withTLS(testConfig(keys, new(eventRecorder))))
 			r, err := http.NewRequestWithContext(t.Context(), "PUT", "https://"+address+"/k", strings.NewReader(value))
 			if err != nil {
 				t.Fatal(err)

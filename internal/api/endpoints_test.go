@@ -18,7 +18,7 @@ func TestEndpointsAnswer(t *testing.T) {
 	var located key.Key
 	var healthErr, readyErr error
 	problemText := ""
-	c := testConfig(&memKeys{}, newEventRecorder())
+	c := testConfig(&memKeys{}, new(eventRecorder))
 	c.Health = func() error { return healthErr }
 	c.Ready = func() error { return readyErr }
 	c.Problem = func() string { return problemText }
@@ -96,7 +96,7 @@ func TestEndpointsAnswer(t *testing.T) {
 }
 
 func TestUnencodableStatusIsLogged(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c := testConfig(&memKeys{}, events)
 	c.Status = func(func(string) bool) any { return func() {} }
 	callHandler(newTestServer(t, c), "GET", "/_cluster_status", nil, nil)
@@ -106,7 +106,7 @@ func TestUnencodableStatusIsLogged(t *testing.T) {
 }
 
 func TestErrorsOfHTTPLibraryBecomeEvents(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c := testConfig(&memKeys{}, events)
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(200)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // memKeys implements Keys with a map, without replication. The func fields are optional hooks that Read and Write call.
@@ -124,10 +125,7 @@ type eventRecorder struct {
 	rejected []string
 	failed   []error
 	panicked []any
-	notify   chan bool // signalled when a request has finished
 }
-
-func newEventRecorder() *eventRecorder { return &eventRecorder{notify: make(chan bool, 1)} }
 
 func (rec *eventRecorder) events() Events {
 	locked := func(f func()) {
@@ -142,10 +140,6 @@ func (rec *eventRecorder) events() Events {
 		},
 		Finished: func(_ context.Context, s Summary) {
 			locked(func() { rec.finished = append(rec.finished, s) })
-			select {
-			case rec.notify <- true:
-			default:
-			}
 		},
 		Rejected: func(_ context.Context, reason string) { locked(func() { rec.rejected = append(rec.rejected, reason) }) },
 		Failed:   func(_ context.Context, err error) { locked(func() { rec.failed = append(rec.failed, err) }) },
@@ -160,19 +154,16 @@ type testTraceKey struct{}
 // waitFinished waits for the n-th request to finish, and returns its summary.
 func (rec *eventRecorder) waitFinished(t *testing.T, n int) Summary {
 	t.Helper()
-	for deadline := time.After(5 * time.Second); ; {
+	var finished []Summary
+	poll.Until(t, 5*time.Second, func() error {
 		rec.mu.Lock()
-		finished := rec.finished
-		rec.mu.Unlock()
-		if len(finished) >= n {
-			return finished[n-1]
+		defer rec.mu.Unlock()
+		if finished = rec.finished; len(finished) < n {
+			return fmt.Errorf("%d requests finished, want %d: %+v", len(finished), n, finished)
 		}
-		select {
-		case <-rec.notify:
-		case <-deadline:
-			t.Fatalf("%d requests finished, want %d: %+v", len(finished), n, finished)
-		}
-	}
+		return nil
+	})
+	return finished[n-1]
 }
 
 func testConfig(keys Keys, rec *eventRecorder) Config {

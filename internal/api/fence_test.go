@@ -208,7 +208,7 @@ func md5Of(text string) string {
 }
 
 func TestRefusedSaveNamesTheHolderOnlyToThoseWhoMayReadTheLock(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c, bearer := configWithTokens(t, events,
 		security.Token{Name: "team", Read: security.Prefixes{"s"}, Write: security.Prefixes{"s"}}, security.Token{Name: "blind", Write: security.Prefixes{"s"}})
 	s := newTestServer(t, c)

@@ -64,7 +64,7 @@ func TestUploadFormStoresItsFile(t *testing.T) {
 		for _, chunked := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, chunked %v", tc.name, chunked), func(t *testing.T) {
 				keys := &memKeys{}
-				c := testConfig(keys, newEventRecorder())
+				c := testConfig(keys, new(eventRecorder))
 				c.MaxValueSize = 1 << 20
 				addr := startServer(t, c)
 				contentType, body := buildForm(t, tc.parts...)
@@ -117,7 +117,7 @@ func TestUnusualAndBrokenForms(t *testing.T) {
 			if tc.digest != "" {
 				h.Set("Content-Digest", tc.digest)
 			}
-			r := doRequest(t, startServer(t, testConfig(keys, newEventRecorder())), tc.method, "/k", h, tc.body)
+			r := doRequest(t, startServer(t, testConfig(keys, new(eventRecorder))), tc.method, "/k", h, tc.body)
 			v, exists := keys.get("k")
 			if r.StatusCode != tc.status || exists != (tc.status == 201) || exists && v != tc.want {
 				t.Errorf("%s = %d %s, and the key holds %q; want %d", tc.method, r.StatusCode, r.body, v, tc.status)

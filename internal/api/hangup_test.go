@@ -9,7 +9,7 @@ import (
 
 // The requests and their closes wait in the kernel before the server starts, as they do while a node is paused.
 func TestWriteOfAClientThatHasHungUpIsNotBegun(t *testing.T) {
-	keys, events := &memKeys{}, newEventRecorder()
+	keys, events := &memKeys{}, new(eventRecorder)
 	s := newTestServer(t, testConfig(keys, events))
 	callHandler(s, "PUT", "/k", nil, strings.NewReader("kept"))
 	callHandler(s, "LOCK", "/held", nil, strings.NewReader(alice))

@@ -23,7 +23,7 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 		called = true
 		return nil
 	}}
-	c := testConfig(keys, newEventRecorder())
+	c := testConfig(keys, new(eventRecorder))
 	c.Hop = func(ctx context.Context) (string, int) {
 		if !called || ctx.Value(testTraceKey{}) != testTraceparent {
 			return "", 0
@@ -69,7 +69,7 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 // Headers must not leak between the responses on one connection. The test mixes errors, a 100 Continue, and values that
 // themselves look like HTTP responses.
 func TestResponsesHaveTheirOwnTraceAndCoordinatorHeaders(t *testing.T) {
-	c := testConfig(&memKeys{}, newEventRecorder())
+	c := testConfig(&memKeys{}, new(eventRecorder))
 	c.Hop = func(context.Context) (string, int) { return "node\r\nX-Injected: 2", 1 }
 	conn, err := net.Dial("tcp", startServer(t, c))
 	if err != nil {
@@ -118,7 +118,7 @@ func TestResponsesHaveTheirOwnTraceAndCoordinatorHeaders(t *testing.T) {
 
 // A handler sees the trace headers only if they are in http.Header, and not added to the bytes on the connection.
 func TestTraceHeadersGoThroughHeader(t *testing.T) {
-	c := testConfig(&memKeys{}, newEventRecorder())
+	c := testConfig(&memKeys{}, new(eventRecorder))
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, w.Header().Get("Traceresponse")) })
 	r := doRequest(t, startServer(t, c), "GET", "/metrics", nil, "")
 	if r.body != testTraceparent || r.Header.Get("Traceresponse") != testTraceparent {

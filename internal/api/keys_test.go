@@ -51,7 +51,7 @@ func TestEachPathIsASeparateKey(t *testing.T) {
 }
 
 func TestMethodsOnKeys(t *testing.T) {
-	s := newTestServer(t, testConfig(&memKeys{}, newEventRecorder()))
+	s := newTestServer(t, testConfig(&memKeys{}, new(eventRecorder)))
 	etag := ""
 	for _, tc := range []struct {
 		method, path, body string
@@ -95,7 +95,7 @@ func TestMethodsOnKeys(t *testing.T) {
 }
 
 func TestUnknownMethodGetsAllowHeader(t *testing.T) {
-	addr := startServer(t, testConfig(&memKeys{}, newEventRecorder()))
+	addr := startServer(t, testConfig(&memKeys{}, new(eventRecorder)))
 	for _, tc := range []struct{ method, target, allow string }{
 		{"TRACE", "/k", keyMethods},
 		{"CONNECT", "host:80", keyMethods},
@@ -133,7 +133,7 @@ func expectErrorBody(t testing.TB, r response, substr string) {
 }
 
 func TestInvalidKeysAreRefused(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	keys := &memKeys{beforeWrite: func(context.Context) error {
 		t.Error("a write with an invalid key reached Keys.Write")
 		return nil
@@ -215,7 +215,7 @@ func TestUnknownConsistencyIsRefused(t *testing.T) {
 // overwrite the key "p", so it refuses them.
 func TestUnescapedQuestionMarkIsRefused(t *testing.T) {
 	keys := &memKeys{}
-	s := newTestServer(t, testConfig(keys, newEventRecorder()))
+	s := newTestServer(t, testConfig(keys, new(eventRecorder)))
 	callHandler(s, "PUT", "/p", nil, strings.NewReader("old"))
 	for _, method := range []string{"PUT", "POST", "DELETE"} {
 		for _, query := range []string{"?1.jpg", "?a=b", "?", "?consistancy=eventual", "?consistency=eventual&v=2", "?a;b", "?%zz", "?Consistency=eventual"} {
@@ -239,7 +239,7 @@ func TestUnescapedQuestionMarkIsRefused(t *testing.T) {
 }
 
 func TestOptionsListsAllowedMethods(t *testing.T) {
-	c := testConfig(&memKeys{}, newEventRecorder())
+	c := testConfig(&memKeys{}, new(eventRecorder))
 	var readyErr error
 	c.Ready = func() error { return readyErr }
 	c.Limits.InFlight = 1

@@ -61,7 +61,7 @@ func listConfig(events *eventRecorder, list listFunc) Config {
 var errNoListQuorum = &listing.UnavailableError{Partition: 3, Detail: "b: its release cannot list keys", Upgrade: []string{"b", "c"}}
 
 func TestListHasOneEscapedKeyALine(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	s := newTestServer(t, listConfig(events, listPages(pageOf("a b+c", "a/~._-"), pageOf(), pageOf("x\n\xff%?"))))
 	r := callHandler(s, "GET", "/_keys", nil, nil)
 	if want := "a%20b%2Bc\na/~._-\nx%0A%FF%25%3F\n"; r.Code != 200 || r.Body.String() != want {
@@ -258,7 +258,7 @@ func TestListsHaveALimitOfTheirOwn(t *testing.T) {
 }
 
 func TestStalledListBlocksNoOtherAndIsCutOff(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c := listConfig(events, listPages(pageOf("a")))
 	c.Limits.Lists, c.Limits.StallTimeout = 1, time.Minute
 	inBubble(t, c, func(t *testing.T, p *pipeListener) {

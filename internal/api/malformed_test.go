@@ -48,7 +48,7 @@ func TestMalformedRequestsAreReportedButNotRewritten(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			events := newEventRecorder()
+			events := new(eventRecorder)
 			addr := startServer(t, testConfig(&memKeys{}, events))
 			r := sendRaw(t, addr, "GET", tc.text)
 			if r.StatusCode != tc.status || !r.Close {
@@ -111,7 +111,7 @@ func TestHTTP10BodyNeedsContentLength(t *testing.T) {
 		{"PUT", "Content-Length: 3\r\nExpect: 100-continue\r\n", "new", 200, "new"},
 	} {
 		keys := &memKeys{}
-		addr := startServer(t, testConfig(keys, newEventRecorder()))
+		addr := startServer(t, testConfig(keys, new(eventRecorder)))
 		doRequest(t, addr, "PUT", "/k", nil, "precious")
 		r := sendRaw(t, addr, tc.method, tc.method+" /k HTTP/1.0\r\n"+tc.header+"\r\n"+tc.body)
 		if v, _ := keys.get("k"); r.StatusCode != tc.status || v != tc.want {
@@ -183,7 +183,7 @@ func TestETagHeaderSpelling(t *testing.T) {
 }
 
 func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
-	addr := startServer(t, testConfig(&memKeys{}, newEventRecorder()))
+	addr := startServer(t, testConfig(&memKeys{}, new(eventRecorder)))
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)

@@ -138,7 +138,7 @@ func TestDateConditionsAreEvaluated(t *testing.T) {
 		{"DELETE", true, headers("If-Unmodified-Since", writeTime), 204},
 		{"DELETE", false, headers("If-Unmodified-Since", before), 204},
 	} {
-		s := newTestServer(t, testConfig(&memKeys{}, newEventRecorder()))
+		s := newTestServer(t, testConfig(&memKeys{}, new(eventRecorder)))
 		if tc.exists {
 			callHandler(s, "PUT", "/k", nil, strings.NewReader("old"))
 		}

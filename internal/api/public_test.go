@@ -11,7 +11,7 @@ import (
 )
 
 func TestEverybodyReadsAPublicPrefixAndNothingElse(t *testing.T) {
-	c, bearer := configWithTokens(t, newEventRecorder(),
+	c, bearer := configWithTokens(t, new(eventRecorder),
 		security.Token{Name: "owner", Write: security.Prefixes{""}}, security.Token{Name: "other", Read: security.Prefixes{"x/"}})
 	bearer["nobody"], bearer["revoked"] = nil, headers("Authorization", "Bearer wrong")
 	c.Ledger = quota.New(quota.Config{})
@@ -81,7 +81,7 @@ func TestBrowserIsRefusedUnderAForeignName(t *testing.T) {
 }
 
 func TestStrangersLeaveRoomForClientsWithTokens(t *testing.T) {
-	c, bearer := configWithTokens(t, newEventRecorder(), security.Token{Name: "team", Read: security.Prefixes{"pub/"}})
+	c, bearer := configWithTokens(t, new(eventRecorder), security.Token{Name: "team", Read: security.Prefixes{"pub/"}})
 	c.Ledger, c.Limits.Lists = quota.New(quota.Config{}), 2
 	c.Ledger.SetRules(&rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}})
 	s := newTestServer(t, c)

@@ -69,7 +69,7 @@ func TestDamagedValueIsNeverServedAsComplete(t *testing.T) {
 		{"at the last byte", 4*chunkBytes - 1, 4 * chunkBytes, 200},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			keys, events := &memKeys{}, newEventRecorder()
+			keys, events := &memKeys{}, new(eventRecorder)
 			keys.wrap = func(r io.ReadSeeker) io.ReadSeeker { return &failingReader{r, tc.offset, damage} }
 			addr := startServer(t, testConfig(keys, events))
 			doRequest(t, addr, "PUT", "/k", nil, strings.Repeat("x", tc.total))

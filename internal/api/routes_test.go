@@ -24,7 +24,7 @@ func examplePath(pattern string) string {
 func TestEveryRouteIsGuarded(t *testing.T) {
 	needNoToken := []string{"/_health", "/_ready", "/_ui", "/_ui/*file", "OPTIONS /"}
 	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "OPTIONS " + keyPattern, "PROPFIND /"}
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c, bearer := configWithTokens(t, events,
 		security.Token{Name: "stranger", Read: security.Prefixes{"other/"}, Write: security.Prefixes{"other/"}},
 		security.Token{Name: "root", Read: security.Prefixes{""}, Write: security.Prefixes{""}, Metrics: true, Admin: true},

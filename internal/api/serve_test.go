@@ -87,7 +87,7 @@ func TestShutdownLetsRequestsFinish(t *testing.T) {
 }
 
 func TestRequestsCutOffByShutdownAreReportedAsSuch(t *testing.T) {
-	keys, events := &memKeys{}, newEventRecorder()
+	keys, events := &memKeys{}, new(eventRecorder)
 	callHandler(newTestServer(t, testConfig(keys, nil)), "PUT", "/k", nil, strings.NewReader(strings.Repeat("x", 10*chunkBytes)))
 	synctest.Test(t, func(t *testing.T) {
 		p := newPipeListener()

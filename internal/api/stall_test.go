@@ -70,7 +70,7 @@ func TestStalledUploadIsRefused(t *testing.T) {
 		{"before the last byte", length - 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			keys, events := &memKeys{}, newEventRecorder()
+			keys, events := &memKeys{}, new(eventRecorder)
 			inBubble(t, testConfig(keys, events), func(t *testing.T, p *pipeListener) {
 				c := p.dial()
 				began := time.Now()
@@ -146,7 +146,7 @@ func TestSlowOrPausingUploadIsAccepted(t *testing.T) {
 // Stalled clients must not block short requests or use up all slots for long transfers. The server tolerates only a
 // limited number of stalled clients.
 func TestStalledClientsDoNotBlockOthers(t *testing.T) {
-	keys, events := &memKeys{}, newEventRecorder()
+	keys, events := &memKeys{}, new(eventRecorder)
 	c := testConfig(keys, events)
 	c.Limits.InFlight, c.Limits.Transfers, c.Limits.Stalled = 2, 3, 2
 	callHandler(newTestServer(t, testConfig(keys, nil)), "PUT", "/long", nil, strings.NewReader(strings.Repeat("x", 10*chunkBytes)))
@@ -216,7 +216,7 @@ func TestRefusedBodyIsNotAwaitedForLong(t *testing.T) {
 }
 
 func TestClientThatStopsReadingIsCutOff(t *testing.T) {
-	keys, events := &memKeys{}, newEventRecorder()
+	keys, events := &memKeys{}, new(eventRecorder)
 	callHandler(newTestServer(t, testConfig(keys, nil)), "PUT", "/k", nil, strings.NewReader(strings.Repeat("x", 10*chunkBytes)))
 	inBubble(t, testConfig(keys, events), func(t *testing.T, p *pipeListener) {
 		c := p.dial()

@@ -87,7 +87,7 @@ func TestErrorsAreSentToClientAndReported(t *testing.T) {
 		{register.ErrFull, 507, 0},
 		{&register.QuorumError{Replicas: 3}, 503, 1},
 	} {
-		events := newEventRecorder()
+		events := new(eventRecorder)
 		keys := &memKeys{beforeWrite: func(context.Context) error { return tc.err }}
 		addr := startServer(t, testConfig(keys, events))
 		r := doRequest(t, addr, "PUT", "/k", nil, "v")
@@ -102,7 +102,7 @@ func TestErrorsAreSentToClientAndReported(t *testing.T) {
 }
 
 func TestPanicIs500AndCounted(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c := testConfig(&memKeys{beforeWrite: func(context.Context) error { panic("bug") }}, events)
 	addr := startServer(t, c)
 	r := doRequest(t, addr, "PUT", "/k", nil, "v")
@@ -116,7 +116,7 @@ func TestPanicIs500AndCounted(t *testing.T) {
 }
 
 func TestPanicDuringResponseClosesConnection(t *testing.T) {
-	events, keys := newEventRecorder(), &memKeys{}
+	events, keys := new(eventRecorder), &memKeys{}
 	keys.wrap = func(r io.ReadSeeker) io.ReadSeeker { return &panickingReader{r, 2} }
 	addr := startServer(t, testConfig(keys, events))
 	doRequest(t, addr, "PUT", "/k", nil, strings.Repeat("x", 4*chunkBytes))
@@ -143,7 +143,7 @@ func (p *panickingReader) Read(b []byte) (int, error) {
 }
 
 func TestRequestEventsDescribeTheRequest(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	addr := startServer(t, testConfig(&memKeys{}, events))
 	doRequest(t, addr, "PUT", "/k", nil, "12345")
 	doRequest(t, addr, "GET", "/k", nil, "")

@@ -85,7 +85,7 @@ func TestTLSServesBothVersionsOfHTTP(t *testing.T) {
 	value := strings.Repeat("0123456789abcdef", 1<<18) // 4 MiB
 	for _, useHTTP2 := range []bool{false, true} {
 		t.Run(fmt.Sprintf("HTTP/2 %v", useHTTP2), func(t *testing.T) {
-			events := newEventRecorder()
+			events := new(eventRecorder)
 			address := startServer(t, withTLS(testConfig(&memKeys{}, events)))
 			c := newHTTPSClient(t, useHTTP2, nil)
 			url := "https://" + address + "/k"
@@ -105,7 +105,7 @@ func TestTLSServesBothVersionsOfHTTP(t *testing.T) {
 
 func TestTLSKeepsOldVersionsAndPlainTextOut(t *testing.T) {
 	refused := make(chan error, 10)
-	c := withTLS(testConfig(&memKeys{}, newEventRecorder()))
+	c := withTLS(testConfig(&memKeys{}, new(eventRecorder)))
 	c.Events.TLSHandshakeFailed = func(_ net.Addr, err error) { refused <- err }
 	address := startServer(t, c)
 	old := clientTLS()
@@ -133,7 +133,7 @@ func TestTLSKeepsOldVersionsAndPlainTextOut(t *testing.T) {
 }
 
 func TestMalformedRequestOverTLSIsReported(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	address := startServer(t, withTLS(testConfig(&memKeys{}, events)))
 	c, err := tls.Dial("tcp", address, clientTLS())
 	if err != nil {
@@ -211,7 +211,7 @@ func TestSlowUploadOverTLS(t *testing.T) {
 			{"a pause beyond the timeout", stallTimeout + time.Minute, 408},
 		} {
 			t.Run(fmt.Sprintf("%s, HTTP/2 %v", tc.name, useHTTP2), func(t *testing.T) {
-				events := newEventRecorder()
+				events := new(eventRecorder)
 				inBubble(t, withTLS(testConfig(&memKeys{}, events)), func(t *testing.T, p *pipeListener) {
 					c := newHTTPSClient(t, useHTTP2, func(context.Context, string, string) (net.Conn, error) { return p.dial(), nil })
 					resp, text := roundTrip(t, c, "PUT", "https://node/k", &slowBody{[]string{"he", "llo"}, tc.pause})
@@ -243,7 +243,7 @@ func TestSlowReaderOverTLS(t *testing.T) {
 			{"a pause beyond the timeout", 2 * stallTimeout, false},
 		} {
 			t.Run(fmt.Sprintf("%s, HTTP/2 %v", tc.name, useHTTP2), func(t *testing.T) {
-				events := newEventRecorder()
+				events := new(eventRecorder)
 				inBubble(t, withTLS(testConfig(keys, events)), func(t *testing.T, p *pipeListener) {
 					c := p.http2Client(t)
 					if !useHTTP2 {
@@ -274,7 +274,7 @@ func TestSlowReaderOverTLS(t *testing.T) {
 
 func TestStalledStreamsDoNotBlockOthers(t *testing.T) {
 	keys := &memKeys{}
-	c := withTLS(testConfig(keys, newEventRecorder()))
+	c := withTLS(testConfig(keys, new(eventRecorder)))
 	c.Limits.InFlight, c.Limits.Stalled = 2, 2
 	inBubble(t, c, func(t *testing.T, p *pipeListener) {
 		h2Client := p.http2Client(t)
@@ -299,7 +299,7 @@ func TestStalledStreamsDoNotBlockOthers(t *testing.T) {
 }
 
 func TestShortStallTimeoutHoldsForStreams(t *testing.T) {
-	c := withTLS(testConfig(&memKeys{}, newEventRecorder()))
+	c := withTLS(testConfig(&memKeys{}, new(eventRecorder)))
 	c.Limits.StallTimeout = 2 * time.Second
 	inBubble(t, c, func(t *testing.T, p *pipeListener) {
 		h2Client := p.http2Client(t)

@@ -21,7 +21,7 @@ func ttlConfig(t *testing.T, keys *memKeys) Config {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := testConfig(keys, newEventRecorder())
+	c := testConfig(keys, new(eventRecorder))
 	c.Ledger = quota.New(quota.Config{})
 	c.Ledger.SetRules(&rules.Table{Expire: expire})
 	c.TimeLeft = func(r *register.Record) (time.Duration, bool) {

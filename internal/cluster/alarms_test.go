@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const soundValue = "a value with all its bits"
@@ -40,7 +41,7 @@ func runDamaged(t *testing.T, nodes []*node, key string, outdated bool) (damaged
 	victim := nodes[len(nodes)-1]
 	client := etcdClient(t, []*node{victim})
 	put := func(value string) {
-		waitUntil(t, "the victim has applied a write", func() bool {
+		poll.UntilTrue(t, waitTimeout, "the victim has applied a write", func() bool {
 			r, err := client.Put(t.Context(), key, value)
 			if err == nil {
 				damagedID = r.Header.MemberId
@@ -73,7 +74,7 @@ func runDamaged(t *testing.T, nodes []*node, key string, outdated bool) (damaged
 func compact(t *testing.T, nodes []*node) {
 	t.Helper()
 	client := etcdClient(t, nodes)
-	waitUntil(t, "etcd has compacted", func() bool {
+	poll.UntilTrue(t, waitTimeout, "etcd has compacted", func() bool {
 		r, err := client.Put(t.Context(), "other", "")
 		if err == nil {
 			_, err = client.Compact(t.Context(), r.Header.Revision)
@@ -96,7 +97,7 @@ func TestVoterWithAFlippedBitIsReplaced(t *testing.T) {
 			t.Parallel()
 			nodes, damagedID := damagedCluster(t, 3, tc.key, false)
 			if anyVoter := etcdClient(t, nodes); tc.leads {
-				waitUntil(t, "the damaged voter leads", func() bool {
+				poll.UntilTrue(t, waitTimeout, "the damaged voter leads", func() bool {
 					_, err := anyVoter.MoveLeader(t.Context(), damagedID) // only the leader accepts this
 					return err == nil
 				})
@@ -105,7 +106,7 @@ func TestVoterWithAFlippedBitIsReplaced(t *testing.T) {
 				compact(t, nodes)
 			}
 			client := etcdClient(t, nodes[:1])
-			waitUntil(t, "a new voter has taken the damaged one's place", func() bool {
+			poll.UntilTrue(t, waitTimeout, "a new voter has taken the damaged one's place", func() bool {
 				list, err := client.MemberList(t.Context())
 				if err == nil && len(list.Members) < 2 {
 					t.Fatalf("a sound voter was removed, too: %v", list.Members)
@@ -114,7 +115,7 @@ func TestVoterWithAFlippedBitIsReplaced(t *testing.T) {
 			})
 			for i, n := range nodes {
 				client := etcdClient(t, nodes[i:i+1])
-				waitUntil(t, n.name+" has the sound value, and no problem", func() bool {
+				poll.UntilTrue(t, waitTimeout, n.name+" has the sound value, and no problem", func() bool {
 					r, err := client.Get(t.Context(), tc.key)
 					return err == nil && string(r.Kvs[0].Value) == soundValue && n.instance.Status().Problem() == ""
 				})
@@ -140,7 +141,7 @@ func TestDamagedVoterStaysUntilTheUpgradeIsFinished(t *testing.T) {
 			const advice = "first release runs on node_1: finish the upgrade"
 			if key == "bit" {
 				compact(t, nodes)
-				waitUntil(t, "the leader waits", func() bool {
+				poll.UntilTrue(t, waitTimeout, "the leader waits", func() bool {
 					return slices.ContainsFunc(nodes, func(n *node) bool {
 						n.mu.Lock()
 						defer n.mu.Unlock()
@@ -148,11 +149,11 @@ func TestDamagedVoterStaysUntilTheUpgradeIsFinished(t *testing.T) {
 					})
 				})
 			}
-			waitUntil(t, "the status says what to do", func() bool {
+			poll.UntilTrue(t, waitTimeout, "the status says what to do", func() bool {
 				return slices.ContainsFunc(nodes, func(n *node) bool { return strings.Contains(n.instance.Status().Problem(), advice) })
 			})
 			client := etcdClient(t, nodes[1:2])
-			waitUntil(t, "all voters are there, and only etcd has raised an alarm", func() bool {
+			poll.UntilTrue(t, waitTimeout, "all voters are there, and only etcd has raised an alarm", func() bool {
 				list, err := client.MemberList(t.Context())
 				alarms, alarmErr := client.AlarmList(t.Context())
 				return err == nil && alarmErr == nil && len(list.Members) == 3 && (len(alarms.Alarms) > 0) == (key == "bit")
@@ -163,7 +164,7 @@ func TestDamagedVoterStaysUntilTheUpgradeIsFinished(t *testing.T) {
 			for _, n := range nodes[1:] {
 				n.instance.Learn(old.instance.Announcement()) // as the peers' handshake does
 			}
-			waitUntil(t, "a new voter has taken the damaged one's place", func() bool {
+			poll.UntilTrue(t, waitTimeout, "a new voter has taken the damaged one's place", func() bool {
 				list, err := client.MemberList(t.Context())
 				return err == nil && len(list.Members) == 3 && !slices.ContainsFunc(list.Members, func(m *pb.Member) bool { return m.ID == damagedID || m.IsLearner })
 			})
@@ -176,14 +177,14 @@ func TestAlarmWithoutAMajorityStaysUntilRescue(t *testing.T) {
 	nodes, _ := damagedCluster(t, 2, "bit", false)
 	compact(t, nodes)
 	first := nodes[0]
-	waitUntil(t, "the leader has given up", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the leader has given up", func() bool {
 		return slices.ContainsFunc(nodes, func(n *node) bool {
 			n.mu.Lock()
 			defer n.mu.Unlock()
 			return strings.Contains(strings.Join(n.logged, ""), "no majority of the 2 voters has the same data")
 		})
 	})
-	waitUntil(t, "the status names the way out", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the status names the way out", func() bool {
 		return strings.Contains(first.instance.Status().Problem(), "if the alarm stays, stop all nodes and run 'estorajed rescue'")
 	})
 	for _, n := range nodes {
@@ -204,7 +205,7 @@ func TestAlarmIsDisarmedIfTheDamageWasCompactedAway(t *testing.T) {
 	compact(t, nodes)
 	raiseAlarm(t, nodes, pb.AlarmType_CORRUPT)
 	client := etcdClient(t, nodes)
-	waitUntil(t, "etcd takes changes again", func() bool {
+	poll.UntilTrue(t, waitTimeout, "etcd takes changes again", func() bool {
 		_, err := client.Put(t.Context(), "other", "changed")
 		return err == nil
 	})
@@ -214,7 +215,7 @@ func TestUnknownAlarmIsShown(t *testing.T) {
 	t.Parallel()
 	nodes := runCluster(t, 1)
 	raiseAlarm(t, nodes, 7)
-	waitUntil(t, "the status shows the alarm", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the status shows the alarm", func() bool {
 		return strings.Contains(nodes[0].instance.Status().Problem(), "the unknown alarm 7")
 	})
 }
@@ -222,7 +223,7 @@ func TestUnknownAlarmIsShown(t *testing.T) {
 func raiseAlarm(t *testing.T, nodes []*node, alarm pb.AlarmType) {
 	t.Helper()
 	client := pb.NewMaintenanceClient(etcdClient(t, nodes).ActiveConnection())
-	waitUntil(t, "the alarm is raised", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the alarm is raised", func() bool {
 		_, err := client.Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: alarm})
 		return err == nil
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestMain runs more tests in parallel than there are processors. This is fine, because the tests mostly wait for an
@@ -208,23 +209,11 @@ func formCluster(t *testing.T, nodes []*node) {
 	}
 }
 
-// waitUntil polls cond until it returns true, and fails the test on a timeout.
-func waitUntil(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !cond(); {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out after %v waiting until %s", waitTimeout, what)
-		}
-		tick := time.NewTimer(20 * time.Millisecond)
-		<-tick.C
-	}
-}
-
 // waitConnected waits until each node has read the cluster state from etcd and is watching it for changes.
 func waitConnected(t *testing.T, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
-		waitUntil(t, n.name+" is connected", func() bool { return n.instance.Status().Connected })
+		poll.UntilTrue(t, waitTimeout, n.name+" is connected", func() bool { return n.instance.Status().Connected })
 	}
 }
 

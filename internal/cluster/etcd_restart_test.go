@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
@@ -43,16 +45,16 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 			undo := tc.injectFault(t, faulty)
 			faulty.restart()
 			waitConnected(t, faulty)
-			waitUntil(t, "the node reports why its etcd failed", func() bool {
+			poll.UntilTrue(t, waitTimeout, "the node reports why its etcd failed", func() bool {
 				s := faulty.instance.Status()
 				return s.Failed != nil && !s.FailedPermanently && strings.Contains(s.Problem(), tc.want) && strings.Contains(s.Problem(), "next try in")
 			})
 			undo()
-			waitUntil(t, "the node votes again", func() bool {
+			poll.UntilTrue(t, waitTimeout, "the node votes again", func() bool {
 				s := faulty.instance.Status()
 				return s.IsVoter && s.Failed == nil && s.Tries > 0 && s.Problem() == ""
 			})
-			waitUntil(t, "node_1 sees three healthy voters", func() bool {
+			poll.UntilTrue(t, waitTimeout, "node_1 sees three healthy voters", func() bool {
 				healthy := 0
 				for _, v := range nodes[0].instance.Status().Voters {
 					if v.Healthy {
@@ -79,11 +81,11 @@ func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 	broken := nodes[0]
 	redirectWAL(t, broken.config.Dir, "/dev/full")
 	client := etcdClient(t, nodes[1:])
-	waitUntil(t, "the node notices that its etcd failed", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the node notices that its etcd failed", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "x")
 		return err == nil && broken.instance.Status().Failed != nil
 	})
-	waitUntil(t, "the node treats the failure as final", func() bool { return broken.instance.Status().FailedPermanently })
+	poll.UntilTrue(t, waitTimeout, "the node treats the failure as final", func() bool { return broken.instance.Status().FailedPermanently })
 	s := broken.instance.Status()
 	for _, want := range []string{"no space left", "while etcd was being closed, failed to close Raft storage", "start the node again"} {
 		if !strings.Contains(s.Problem(), want) {

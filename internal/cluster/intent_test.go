@@ -8,6 +8,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestIntentReachesAllNodes(t *testing.T) {
@@ -34,7 +35,7 @@ func TestIntentReachesAllNodes(t *testing.T) {
 		t.Errorf("UpdateIntent returned %v, want the callback's error", err)
 	}
 	for _, n := range nodes {
-		waitUntil(t, n.name+" knows the whole intent", func() bool { return len(n.instance.Intent().Nodes) == 3 })
+		poll.UntilTrue(t, waitTimeout, n.name+" knows the whole intent", func() bool { return len(n.instance.Intent().Nodes) == 3 })
 	}
 }
 
@@ -51,7 +52,7 @@ func TestTableHasOneSuccessor(t *testing.T) {
 		t.Error("a second successor of the same table was published; want an error")
 	}
 	for _, n := range nodes {
-		waitUntil(t, n.name+" knows the table", func() bool { v, _ := n.lastView(); return v.Table.Epoch == next.Epoch })
+		poll.UntilTrue(t, waitTimeout, n.name+" knows the table", func() bool { v, _ := n.lastView(); return v.Table.Epoch == next.Epoch })
 	}
 }
 
@@ -91,7 +92,7 @@ func TestTableMayKeepRemovedNodeThatItHolds(t *testing.T) {
 	if _, err := etcdClient(t, nodes).Put(t.Context(), "/estorajed/agreed/expelled", "[9]"); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the node knows the table", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the node knows the table", func() bool {
 		view, _ = nodes[0].lastView()
 		return view.Table != nil && view.Table.HasNode(9)
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // Each partition has three copies, and two of the five nodes are lost at once. Some partitions are left with a single
@@ -22,7 +23,7 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	nodes[4].stop()
 	forget := func(name string, confirmed bool) (loss ring.Loss) {
 		t.Helper()
-		waitUntil(t, name+" can be forgotten", func() (done bool) { // the node's lease may not have expired yet
+		poll.UntilTrue(t, waitTimeout, name+" can be forgotten", func() (done bool) { // the node's lease may not have expired yet
 			var err error
 			loss, err = nodes[0].instance.Forget(t.Context(), []string{name}, confirmed)
 			return err == nil
@@ -46,7 +47,7 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	if loss := forget("node_5", true); !strings.Contains(loss.String(), "which may lack the newest writes") {
 		t.Errorf("the loss is described as: %v; want a warning about the newest writes", loss)
 	}
-	waitUntil(t, "node_3 knows that two nodes are gone", func() bool {
+	poll.UntilTrue(t, waitTimeout, "node_3 knows that two nodes are gone", func() bool {
 		v, _ := nodes[2].lastView()
 		return len(v.Members) == 3 && slices.Equal(v.Former, []string{"node_4", "node_5"}) && !slices.ContainsFunc(v.Table.Sets, onBoth)
 	})
@@ -85,7 +86,7 @@ func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 	replaced := nodes[3].self.Node
 	successor, formed := start(nodes[3]), make(chan error, 1)
 	go func() { formed <- successor.form(t.Context()) }()
-	waitUntil(t, "the successor waits", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the successor waits", func() bool {
 		select {
 		case err := <-formed:
 			t.Fatalf("a node that is alive was replaced: %v", err)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // checkRefused checks that err is a RefusalError whose text is a single line containing want.
@@ -64,7 +65,7 @@ func TestWipedVoterIsRefusedBeforeItVotes(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- w.form(ctx) }()
-	waitUntil(t, "the wiped node waits for the others", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the wiped node waits for the others", func() bool {
 		return strings.Contains(w.instance.Waiting(), "node_2 (") && strings.Contains(w.instance.Waiting(), "node_3 (")
 	})
 	if _, err := os.Stat(w.config.Dir); err == nil {
@@ -95,7 +96,7 @@ func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
 	nodes[0].stop()
 	nodes[0].starts = 0
 	nodes[0].restart()
-	waitUntil(t, "Run ends", func() bool { return len(nodes[0].done) == 1 })
+	poll.UntilTrue(t, waitTimeout, "Run ends", func() bool { return len(nodes[0].done) == 1 })
 	checkRefused(t, <-nodes[0].done, "is an older copy")
 	nodes[0].cancel()
 	nodes[0].cancel = nil
@@ -114,7 +115,7 @@ func TestOtherFlagsAreRefused(t *testing.T) {
 		go func() { done <- n.form(ctx) }()
 	}
 	checkRefused(t, nodes[3].form(ctx), "-partitions is 32 here, but 16 in the cluster")
-	waitUntil(t, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
+	poll.UntilTrue(t, waitTimeout, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
 	nodes[3].config.Wanted.Partitions = 16 // the operator corrects the flag and starts the node again
 	nodes[3].stop()
 	nodes[3].mustStart()
@@ -145,7 +146,7 @@ func TestImpossibleSettingsCanBeCorrectedBeforeBootstrap(t *testing.T) {
 		n.mustStart()
 		go func() { done <- n.form(t.Context()) }()
 	}
-	waitUntil(t, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
+	poll.UntilTrue(t, waitTimeout, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
 	// An earlier release could propose these invalid settings, because it did not validate them.
 	proposed := `{"cluster":"c","hash_seed":1,"partitions":131072,"replicas":3,"max_voters":5}`
 	if _, err := etcdClient(t, nodes[:3]).Put(t.Context(), "/estorajed/agreed/settings", proposed); err != nil {
@@ -182,10 +183,10 @@ func TestDifferingInitialClusterListsAreReported(t *testing.T) {
 	for _, n := range nodes {
 		begin(n)
 	}
-	waitUntil(t, "node_1 says what is wrong with node_2", func() bool {
+	poll.UntilTrue(t, waitTimeout, "node_1 says what is wrong with node_2", func() bool {
 		return strings.Contains(nodes[0].instance.Waiting(), "node_2 (") && strings.Contains(nodes[0].instance.Waiting(), "started with a different -initialCluster (it lacks node_3=")
 	})
-	waitUntil(t, "node_2 says what is wrong with node_1", func() bool {
+	poll.UntilTrue(t, waitTimeout, "node_2 says what is wrong with node_1", func() bool {
 		return strings.Contains(nodes[1].instance.Waiting(), "node_1 (") && strings.Contains(nodes[1].instance.Waiting(), "started with a different -initialCluster (it has node_3=")
 	})
 	cancel()
@@ -277,7 +278,7 @@ func TestSingleNodeCannotJoinOtherCluster(t *testing.T) {
 	for _, n := range nodes[:3] {
 		go func() { done <- n.form(ctx) }()
 	}
-	waitUntil(t, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
+	poll.UntilTrue(t, waitTimeout, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
 	checkRefused(t, nodes[3].form(ctx), "the data directory of node_4 belongs to the cluster")
 	cancel()
 	for range 3 {

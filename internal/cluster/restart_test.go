@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // runCluster forms a cluster of n nodes and runs them all.
@@ -68,7 +69,7 @@ func TestStateSurvivesRestarts(t *testing.T) {
 			}
 			waitConnected(t, nodes...)
 			for _, n := range nodes {
-				waitUntil(t, n.name+" sees that all nodes have restarted", func() bool {
+				poll.UntilTrue(t, waitTimeout, n.name+" sees that all nodes have restarted", func() bool {
 					v, _ := n.lastView()
 					for _, m := range v.Members {
 						if m.Start != 2 {
@@ -103,7 +104,7 @@ func TestStartDoesNotWaitForOtherNodes(t *testing.T) {
 	if took := time.Since(began); took > 2*time.Second {
 		t.Errorf("the start took %v, want at most 2s", took)
 	}
-	waitUntil(t, "the node reports that it is not connected", func() bool { return alone.instance.Status().LastError != nil })
+	poll.UntilTrue(t, waitTimeout, "the node reports that it is not connected", func() bool { return alone.instance.Status().LastError != nil })
 	s := alone.instance.Status()
 	if s.Connected || s.HasLeader || !s.IsVoter || s.Epoch != 1 || s.Members != 3 || s.Primary+s.Replicas != 16 {
 		t.Errorf("the lone node's status is %+v; want a disconnected voter that remembers the members and the ring", s)
@@ -134,7 +135,7 @@ func TestAllNodesSeeChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitForEpoch := func(n *node, epoch uint64) {
-		waitUntil(t, fmt.Sprintf("%s sees epoch %d", n.name, epoch), func() bool {
+		poll.UntilTrue(t, waitTimeout, fmt.Sprintf("%s sees epoch %d", n.name, epoch), func() bool {
 			v, _ := n.lastView()
 			return v.Table != nil && v.Table.Epoch == epoch
 		})
@@ -170,7 +171,7 @@ func TestAllNodesSeeChanges(t *testing.T) {
 	if _, err = client.Put(t.Context(), "/estorajed/agreed/ring", string(value)); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "node_4 reports an error", func() bool { return offline.instance.Status().LastError != nil })
+	poll.UntilTrue(t, waitTimeout, "node_4 reports an error", func() bool { return offline.instance.Status().LastError != nil })
 	if v, _ := offline.lastView(); v.Table.Epoch != 3 {
 		t.Errorf("%s went back to epoch %d, want 3", offline.name, v.Table.Epoch)
 	}
@@ -187,11 +188,11 @@ func TestClusterSurvivesLossOfAVoter(t *testing.T) {
 	rest := []*node{nodes[1], nodes[2], nodes[4]}
 	waitConnected(t, rest...)
 	for _, n := range rest {
-		waitUntil(t, n.name+" sees that "+nodes[1].name+" was started again", func() bool {
+		poll.UntilTrue(t, waitTimeout, n.name+" sees that "+nodes[1].name+" was started again", func() bool {
 			v, _ := n.lastView()
 			return len(v.Members) == 5 && v.Members[nodes[1].self.Node-1].Start == 2
 		})
-		waitUntil(t, n.name+" sees a leader and three healthy voters of five", func() bool {
+		poll.UntilTrue(t, waitTimeout, n.name+" sees a leader and three healthy voters of five", func() bool {
 			s := n.instance.Status()
 			healthy := 0
 			for _, v := range s.Voters {
@@ -222,7 +223,7 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 			moving.restart()
 			waitConnected(t, nodes...)
 			for _, other := range nodes {
-				waitUntil(t, other.name+" finds the voter at its new ports", func() bool {
+				poll.UntilTrue(t, waitTimeout, other.name+" finds the voter at its new ports", func() bool {
 					v, _ := other.lastView()
 					healthy := 0
 					for _, v := range other.instance.Status().Voters {
@@ -234,7 +235,7 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 				})
 			}
 			client, want := etcdClient(t, nodes), "http://"+net.JoinHostPort(moving.host, strconv.Itoa(ports[1]))
-			waitUntil(t, "etcd's member list has the voter's new peer URL", func() bool {
+			poll.UntilTrue(t, waitTimeout, "etcd's member list has the voter's new peer URL", func() bool {
 				list, err := client.MemberList(t.Context())
 				if err != nil {
 					return false
@@ -266,11 +267,11 @@ func TestForeignEtcdAtVoterAddressIsIgnored(t *testing.T) {
 	nodes[0].stop()
 	nodes[0].restart()
 	for _, n := range []*node{nodes[0], nodes[2]} {
-		waitUntil(t, n.name+" sees its own cluster's changes", func() bool {
+		poll.UntilTrue(t, waitTimeout, n.name+" sees its own cluster's changes", func() bool {
 			v, _ := n.lastView()
 			return len(v.Members) == 3 && v.Members[nodes[0].self.Node-1].Start == 2
 		})
-		waitUntil(t, n.name+" sees two healthy voters", func() bool {
+		poll.UntilTrue(t, waitTimeout, n.name+" sees two healthy voters", func() bool {
 			var healthy strings.Builder
 			for _, v := range n.instance.Status().Voters {
 				if v.Healthy {
@@ -296,9 +297,9 @@ func TestLeaseEndsWithTheNode(t *testing.T) {
 		}
 		return string(r.Kvs[0].Value)
 	}
-	waitUntil(t, "node_1 is alive", func() bool { return alive() == "1" })
+	poll.UntilTrue(t, waitTimeout, "node_1 is alive", func() bool { return alive() == "1" })
 	// etcd may know of the lease before the node does.
-	waitUntil(t, "node_1 knows of its lease", func() bool { return nodes[0].instance.Status().Lease > 0 })
+	poll.UntilTrue(t, waitTimeout, "node_1 knows of its lease", func() bool { return nodes[0].instance.Status().Lease > 0 })
 	if left := nodes[0].instance.Status().Lease; left > 10*time.Second {
 		t.Errorf("the lease has %v left, want at most 10s", left)
 	}
@@ -318,7 +319,7 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 	broken := nodes[0]
 	redirectWAL(t, broken.config.Dir, os.DevNull)
 	client := etcdClient(t, nodes[1:])
-	waitUntil(t, "the node notices that its etcd failed", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the node notices that its etcd failed", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "x") // makes etcd write to its log
 		return err == nil && broken.instance.Status().Failed != nil
 	})
@@ -326,7 +327,7 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 	if s.IsVoter || !s.FailedPermanently || !strings.Contains(s.Failed.Error(), "failed to save") {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
-	waitUntil(t, "Events.FailedPermanently is called", func() bool {
+	poll.UntilTrue(t, waitTimeout, "Events.FailedPermanently is called", func() bool {
 		broken.mu.Lock()
 		defer broken.mu.Unlock()
 		return broken.fatal != nil
@@ -335,7 +336,7 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 	// The node continues as a client of the other voters.
 	nodes[1].stop()
 	nodes[1].restart()
-	waitUntil(t, "node_1 sees that node_2 was started again", func() bool {
+	poll.UntilTrue(t, waitTimeout, "node_1 sees that node_2 was started again", func() bool {
 		v, _ := broken.lastView()
 		return len(v.Members) == 3 && v.Members[nodes[1].self.Node-1].Start == 2
 	})
@@ -389,11 +390,11 @@ func TestNodeStartsWithDamagedEtcd(t *testing.T) {
 	}
 	broken.restart()
 	waitConnected(t, broken)
-	waitUntil(t, "the node reports that its etcd failed", func() bool { return broken.instance.Status().Failed != nil })
+	poll.UntilTrue(t, waitTimeout, "the node reports that its etcd failed", func() bool { return broken.instance.Status().Failed != nil })
 	if s := broken.instance.Status(); !s.FailedPermanently {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
-	waitUntil(t, "etcd's peer port is closed, so that clients fail at once", func() bool {
+	poll.UntilTrue(t, waitTimeout, "etcd's peer port is closed, so that clients fail at once", func() bool {
 		conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort)))
 		if err == nil {
 			conn.Close()

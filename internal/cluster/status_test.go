@@ -8,6 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestProblemNamesTheRemedy(t *testing.T) {
@@ -69,14 +70,14 @@ func testQuotaRecovery(t *testing.T, numRunning int) {
 		_, err := client.Put(t.Context(), "/elsewhere", value)
 		return err != nil && strings.Contains(err.Error(), "space exceeded")
 	}
-	waitUntil(t, "etcd is full", full)
-	waitUntil(t, "a node reports that etcd is full", func() bool { return nodes[0].instance.Status().Full || nodes[1].instance.Status().Full })
-	waitUntil(t, "etcd accepts writes again", func() bool {
+	poll.UntilTrue(t, waitTimeout, "etcd is full", full)
+	poll.UntilTrue(t, waitTimeout, "a node reports that etcd is full", func() bool { return nodes[0].instance.Status().Full || nodes[1].instance.Status().Full })
+	poll.UntilTrue(t, waitTimeout, "etcd accepts writes again", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "y")
 		return err == nil
 	})
 	for _, n := range nodes {
-		waitUntil(t, n.name+" reports a small database and no problem", func() bool { return n.instance.Status().Problem() == "" && n.instance.Status().Size < 2<<20 })
+		poll.UntilTrue(t, waitTimeout, n.name+" reports a small database and no problem", func() bool { return n.instance.Status().Problem() == "" && n.instance.Status().Size < 2<<20 })
 	}
 	if r, err := client.Get(t.Context(), "/estorajed/agreed", clientv3.WithPrefix()); err != nil || len(r.Kvs) == 0 {
 		t.Errorf("the cluster state is missing from etcd after the compaction: %v", err)

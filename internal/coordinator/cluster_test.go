@@ -331,20 +331,6 @@ func (m *member) expect(t testing.TB, k key.Key, value string) register.Record {
 	return rec
 }
 
-// waitFor polls until ok returns true. It fails the test after 5 seconds.
-func waitFor(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	timeout, ticker := time.After(5*time.Second), time.NewTicker(time.Millisecond)
-	defer ticker.Stop()
-	for !ok() {
-		select {
-		case <-ticker.C:
-		case <-timeout:
-			t.Fatal("timed out waiting for " + what)
-		}
-	}
-}
-
 type errReader struct{ err error }
 
 func (r errReader) Read([]byte) (int, error) { return 0, r.err }

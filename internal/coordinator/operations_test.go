@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestReadReturnsWhatWasWritten(t *testing.T) {
@@ -143,7 +145,7 @@ func TestWriteReturnsErrorOfBody(t *testing.T) {
 func TestRequestsSucceedWithMinorityDown(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.nodes[0].mustPut(t, "k", "one")
-	waitFor(t, "the third copy", func() bool {
+	poll.UntilTrue(t, 5*time.Second, "the third copy is stored", func() bool {
 		rec, _, err := c.nodes[2].Replica.Read(t.Context(), "k")
 		return err == nil && rec.Present()
 	})

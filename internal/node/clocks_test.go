@@ -23,17 +23,17 @@ func TestNodeWhoseClockWasAheadComesBack(t *testing.T) {
 
 	ahead := startNode(t, configs[2]())
 	<-ahead.peersReady
-	ahead.eventually("/_ready", 503, "clock is too far ahead")
+	ahead.awaitAnswer("/_ready", 503, "clock is too far ahead")
 	ahead.expect("PUT", "/k", "refused", 503, "clock is too far ahead")
 	ahead.expect("GET", "/metrics", "", 200, `estorajed_state{state="clock_ahead"} 1`)
-	nodes[0].eventually("/_cluster_status", 200, "clock is too far ahead: n3")
+	nodes[0].awaitAnswer("/_cluster_status", 200, "clock is too far ahead: n3")
 
 	second := startNode(t, configs[1]()).waitReady()
 	ahead.waitReady()
 	if err := second.stop(); err != nil {
 		t.Fatal(err)
 	}
-	nodes[0].eventually("/k", 200, "before")
+	nodes[0].awaitAnswer("/k", 200, "before")
 	ahead.expect("PUT", "/k", "after", 200, "") // needs the vote of the node that was ahead
 	if err := ahead.stop(); err != nil {
 		t.Fatal(err)
@@ -53,11 +53,11 @@ func TestWriteThatWasStoredAheadStaysWritable(t *testing.T) {
 	}
 
 	ahead := startNode(t, configs[2]())
-	nodes[0].eventually("/_cluster_status", 200, "the clocks were once ahead")
+	nodes[0].awaitAnswer("/_cluster_status", 200, "the clocks were once ahead")
 	ahead.waitReady()
 	if err := nodes[1].stop(); err != nil {
 		t.Fatal(err)
 	}
-	nodes[0].eventually("/k", 200, "before")
+	nodes[0].awaitAnswer("/k", 200, "before")
 	nodes[0].expect("PUT", "/ahead", "after", 201, "") // needs the vote of the node with the record
 }

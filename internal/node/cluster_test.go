@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // threeNodeConfigs configures a cluster of three nodes in this process, each with an address of its own.
@@ -48,18 +49,15 @@ func startThreeNodes(t *testing.T) (configs []func() Config, nodes []*testNode) 
 	return configs, nodes
 }
 
-// eventually waits until the node answers a GET of path with the given status and a body that contains the given text.
-func (s *testNode) eventually(path string, status int, want string) {
+// awaitAnswer waits until the node answers a GET of path with this status, and a body that contains the text.
+func (s *testNode) awaitAnswer(path string, status int, want string) {
 	s.t.Helper()
-	for deadline := time.Now().Add(5 * time.Second); ; {
-		got, text := s.call("GET", path, "")
-		if got == status && strings.Contains(text, want) {
-			return
+	poll.Until(s.t, 5*time.Second, func() error {
+		if got, text := s.call("GET", path, ""); got != status || !strings.Contains(text, want) {
+			return fmt.Errorf("%s: %d %q, want %d %q", path, got, text, status, want)
 		}
-		if time.Now().After(deadline) {
-			s.t.Fatalf("%s: %d %q, want %d %q", path, got, text, status, want)
-		}
-	}
+		return nil
+	})
 }
 
 // waitForDiscovery waits until the node lists exactly the given nodes as serving the API. The list can lag, because
@@ -71,23 +69,19 @@ func (s *testNode) waitForDiscovery(nodes ...*testNode) {
 		want = append(want, n.Address())
 	}
 	slices.Sort(want)
-	for deadline := time.Now().Add(5 * time.Second); ; {
+	poll.Until(s.t, 5*time.Second, func() error {
 		_, plain := s.call("GET", "/_nodes_discovery_plain", "")
-		got := strings.Fields(plain)
-		slices.Sort(got)
-		if slices.Equal(got, want) {
-			return
+		if got := slices.Sorted(strings.FieldsSeq(plain)); !slices.Equal(got, want) {
+			return fmt.Errorf("discovery lists %q, want %q", got, want)
 		}
-		if time.Now().After(deadline) {
-			s.t.Fatalf("discovery lists %q, want %q", got, want)
-		}
-	}
+		return nil
+	})
 }
 
 func TestThreeNodesFormOneStore(t *testing.T) {
 	configs := threeNodeConfigs(t)
 	first := startNode(t, configs[2]())
-	first.eventually("/_ready", 503, "waiting")
+	first.awaitAnswer("/_ready", 503, "waiting")
 	first.expect("GET", "/k", "", 503, "nothing was begun")
 	first.expect("GET", "/_health", "", 200, "")
 	first.expect("GET", "/metrics", "", 200, `estorajed_ring_impaired_partitions{state="unavailable"} 0`)
@@ -96,7 +90,7 @@ func TestThreeNodesFormOneStore(t *testing.T) {
 		n.waitReady()
 	}
 	nodes[2].waitForDiscovery(nodes...)
-	nodes[2].eventually("/metrics", 200, `estorajed_ring_impaired_partitions{state="degraded"} 0`)
+	nodes[2].awaitAnswer("/metrics", 200, `estorajed_ring_impaired_partitions{state="degraded"} 0`)
 	nodes[2].expect("GET", "/metrics", "", 200, `estorajed_ring_expected_partitions{role="primary"} 5.3333`)
 	for i, n := range nodes {
 		n.expect("PUT", fmt.Sprintf("/k%d", i), fmt.Sprintf("v%d", i), 201, "")
@@ -120,7 +114,7 @@ func TestThreeNodesFormOneStore(t *testing.T) {
 	nodes[2].expect("GET", "/k1", "", 404, "")
 	nodes[0].expect("GET", "/k1", "", 404, "")
 	for _, n := range nodes { // the digests match once the restarted node has caught up
-		n.eventually("/_cluster_status", 200, `"digest":"`+nodes[0].digest())
+		n.awaitAnswer("/_cluster_status", 200, `"digest":"`+nodes[0].digest())
 	}
 }
 

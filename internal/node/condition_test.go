@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 	"unsafe"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // The watchdog restarts a node whose Condition method does not return. For the watchdog to detect a deadlock, Condition
@@ -16,11 +18,7 @@ import (
 func TestConditionWaitsForLocks(t *testing.T) {
 	s := startNode(t, config(t, t.TempDir())).waitReady()
 	p := s.parts.Load()
-	for deadline := time.Now().Add(20 * time.Second); s.Condition() != "serving"; runtime.Gosched() { // etcd may still be starting
-		if time.Now().After(deadline) {
-			t.Fatalf("Condition() = %q, want serving", s.Condition())
-		}
-	}
+	poll.UntilTrue(t, 20*time.Second, "etcd has started and the node serves", func() bool { return s.Condition() == "serving" })
 	for lock, part := range map[string]any{
 		"Coordinator.turns.mu": p.coord, "Replica.mu": p.replica, "Repairer.mu": p.repair, "Peers.mu": p.peers, "Store.mu": p.store,
 	} {
@@ -36,13 +34,12 @@ func TestConditionWaitsForLocks(t *testing.T) {
 			result := make(chan string, 1)
 			mu.Lock()
 			go func() { result <- s.Condition() }()
-			for deadline := time.Now().Add(10 * time.Second); !conditionHangs("(*" + path[0] + ").Status("); {
-				if len(result) > 0 || time.Now().After(deadline) {
-					t.Error("Condition did not block on the held lock")
-					break
-				}
-			}
-			mu.Unlock()
+			func() {
+				defer mu.Unlock() // also if the test fails, or the node could not stop
+				poll.UntilTrue(t, 10*time.Second, "Condition blocks on the held lock", func() bool {
+					return conditionHangs("(*" + path[0] + ").Status(")
+				})
+			}()
 			if got := <-result; got != "serving" {
 				t.Errorf("after the unlock, Condition() = %q, want serving", got)
 			}

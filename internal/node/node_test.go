@@ -19,17 +19,16 @@ import (
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestMain(m *testing.M) {
 	code := m.Run()
 	// A connection between two etcd members may outlive both by up to 5 seconds, its read timeout. So retry the leak
 	// check for a while.
-	leaks := goleak.Find()
-	for deadline := time.Now().Add(15 * time.Second); leaks != nil && time.Now().Before(deadline); {
-		leaks = goleak.Find() // Find itself also waits a little
-	}
-	if leaks != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Second)
+	defer cancel()
+	if leaks := poll.Await(ctx, func() error { return goleak.Find() }); leaks != nil {
 		fmt.Fprintln(os.Stderr, leaks)
 		code = 1
 	}
@@ -88,15 +87,13 @@ func startNode(t *testing.T, c Config) *testNode {
 // waitReady waits until the node serves.
 func (s *testNode) waitReady() *testNode {
 	s.t.Helper()
-	for deadline := time.Now().Add(30 * time.Second); ; {
-		status, body := s.call("GET", "/_ready", "")
-		if status == 200 {
-			return s
+	poll.Until(s.t, 30*time.Second, func() error {
+		if status, body := s.call("GET", "/_ready", ""); status != 200 {
+			return fmt.Errorf("/_ready says %d %s", status, body)
 		}
-		if time.Now().After(deadline) {
-			s.t.Fatalf("/_ready still says %d %s", status, body)
-		}
-	}
+		return nil
+	})
+	return s
 }
 
 // call sends one request on a connection of its own, and returns status and body.

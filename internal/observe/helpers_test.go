@@ -218,23 +218,6 @@ func hasLabels(series *dto.Metric, labels []string) bool {
 	return true
 }
 
-// eventually polls check until it returns nil. On timeout, it fails the test with the last error.
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	deadline := time.After(testTimeout)
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		select {
-		case <-deadline:
-			t.Fatal(err)
-		case <-time.After(2 * time.Millisecond):
-		}
-	}
-}
-
 // logBuffer collects JSON log lines.
 type logBuffer struct {
 	mu sync.Mutex

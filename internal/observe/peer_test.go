@@ -20,6 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A fakeEndpoint has the methods that fakePeer and fakeLocal share.
@@ -180,7 +181,7 @@ func connectPeers(t *testing.T, o *observe.Observer, local *fakeLocal) (coordina
 	runInBackground(t, func(ctx context.Context) error { return server.Serve(ctx, l) })
 	t.Cleanup(client.Close)
 	conn := client.To(2)
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if !conn.Up() {
 			return errors.New("the peer is not up")
 		}
@@ -217,7 +218,7 @@ func TestOneTraceSpansBothNodes(t *testing.T) {
 	sendRequests(o.Extract(t.Context(), unsampledTraceparent, ""))
 	sendRequests(o.Extract(t.Context(), sampledTraceparent, "vendor=x"))
 	names := []string{"peer ask look", "peer ask prepare", "peer ask accept", "peer ask learn", "peer carry", "peer stage"}
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if n := s.endedSpans(); n < float64(2*len(names)) {
 			return fmt.Errorf("%v spans have ended", n)
 		}
@@ -288,7 +289,7 @@ func TestPeersAreCountedAndScraped(t *testing.T) {
 			t.Errorf("%s: %v frames of %v bytes, want at least 20 frames and a byte per frame", direction, frames, bytes)
 		}
 	}
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if metricValue(t, s.metrics, "peer_round_trip_seconds", "peer", "n2") <= 0 {
 			return errors.New("no round trip was measured")
 		}

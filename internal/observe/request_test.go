@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestLabelsMatchNamesOfTheAPI(t *testing.T) {
@@ -43,7 +44,7 @@ func TestRequestsAreCounted(t *testing.T) {
 	s.do(t, "PUT", "/_x", "")
 	s.do(t, "PUT", "/k", "", "If-Match", `"1-1"`)
 	entries := func() float64 { return metricValue(t, s.metrics, "journal_batch_entries") }
-	eventually(t, func() error { // poll, because a journal batch is counted only after its writes were answered
+	poll.Until(t, testTimeout, func() error { // poll, because a journal batch is counted only after its writes were answered
 		if waited := metricValue(t, s.metrics, "journal_wait_seconds"); waited != entries() {
 			return fmt.Errorf("%v of %v entries have waited", waited, entries())
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -74,7 +75,7 @@ func TestSpansOfRequestFormOneTree(t *testing.T) {
 			if got.status != tc.status || got.traceID() != traceID {
 				t.Fatalf("status %d, trace %s: %s", got.status, got.traceID(), got.body)
 			}
-			eventually(t, func() error { return checkSpansEnded(s, tc.want) })
+			poll.Until(t, testTimeout, func() error { return checkSpansEnded(s, tc.want) })
 			s.flush(t)
 			spans := sink.spansOfTrace(traceID)
 			for i, path := range spanPaths(spans) {
@@ -186,7 +187,7 @@ func TestBatchAndItsMembersLinkToEachOther(t *testing.T) {
 		wg.Go(func() { s.do(t, "PUT", fmt.Sprintf("/k%d", i), "value") })
 	}
 	wg.Wait()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if n := metricValue(t, s.metrics, "journal_batch_entries"); n == 0 || s.endedSpans() < 6*writers+n {
 			return fmt.Errorf("%v spans have ended, of %v batches", s.endedSpans(), n)
 		}
@@ -266,7 +267,7 @@ func TestFailedSyncMarksSpansButMissingKeyDoesNot(t *testing.T) {
 	if got := s.do(t, "PUT", "/k", "value", "Traceparent", sampledTraceparent); got.status < 500 {
 		t.Fatalf("status %d, want 5xx", got.status)
 	}
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if n := s.endedSpans(); n < 2+7 {
 			return fmt.Errorf("%v spans have ended", n)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // acceptAsync sends an accept with AskAsync, and sends its error to errs.
@@ -126,7 +127,7 @@ func TestAsyncRequestGetsExactlyOneTrueResult(t *testing.T) {
 			results[i].Add(1)
 		})
 	}
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		for i := range results {
 			if results[i].Load() == 0 {
 				return fmt.Errorf("request %d has no result", i)

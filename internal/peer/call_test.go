@@ -14,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestWaitingRequestsShareFrames(t *testing.T) {
@@ -221,7 +222,7 @@ func TestExcessRequestsAreRefused(t *testing.T) {
 	for range handlersMax {
 		wg.Go(func() { _ = ask(ctx) })
 	}
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if n := len(began); n < handlersMax {
 			return fmt.Errorf("only %d handlers have started", n)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestLongValuesAreFetched(t *testing.T) {
@@ -76,7 +77,7 @@ func TestRangeReadTransfersLittleMore(t *testing.T) {
 		t.Error("a seek before the start succeeded; want an error")
 	}
 	body.Close()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if !source.closed.Load() {
 			return errors.New("the server has not closed the value")
 		}
@@ -99,7 +100,7 @@ func TestFetchWaitsForReader(t *testing.T) {
 	if _, err := io.CopyN(io.Discard, body, 100); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if source.offset.Load() < streamWindow {
 			return errors.New("the server has not read a full stream window ahead")
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestForeignNodesAreRefused(t *testing.T) {
@@ -47,7 +48,7 @@ func TestForeignNodesAreRefused(t *testing.T) {
 			if c.Node == 2 {
 				peer = stranger.To(3)
 			}
-			eventually(t, func() error { // on a slow machine, the first attempt may time out before the refusal
+			poll.Until(t, testTimeout, func() error { // on a slow machine, the first attempt may time out before the refusal
 				if err := <-failed; !strings.Contains(err.Error(), "refused: ") {
 					return fmt.Errorf("connecting failed with %w, want a refusal", err)
 				}
@@ -101,7 +102,7 @@ func TestLaterIncarnationDisconnectsEarlierOne(t *testing.T) {
 	defer late.Close()
 	waitUp(t, late.To(2))
 	checkLost(t, errs)
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if cause := early.To(2).link.Load().cause; cause == nil || !strings.Contains(cause.Error(), "start number 1") {
 			return fmt.Errorf("the earlier instance got %v, want a refusal that names its incarnation number", cause)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -174,7 +175,7 @@ func (n *network) start(c Config) *node {
 		address = known
 	}
 	var l net.Listener
-	eventually(n.t, func() (err error) {
+	poll.Until(n.t, testTimeout, func() (err error) {
 		l, err = net.Listen("tcp", address)
 		return err
 	})
@@ -230,29 +231,13 @@ func startPair(t testing.TB, change func(c *Config)) (*node, *Peer) {
 // waitUp waits until a peer is up.
 func waitUp(t testing.TB, p *Peer) *Peer {
 	t.Helper()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if !p.Up() {
 			return fmt.Errorf("%v is not up: %v", p.node, p.link.Load().cause)
 		}
 		return nil
 	})
 	return p
-}
-
-// eventually polls until check returns nil.
-func eventually(t testing.TB, check func() error) {
-	t.Helper()
-	deadline := time.Now().Add(testTimeout)
-	for tick := time.NewTicker(time.Millisecond); ; <-tick.C {
-		err := check()
-		if err == nil {
-			tick.Stop()
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
 }
 
 // A fakeBody is an in-memory body that records whether it was closed.

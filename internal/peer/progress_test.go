@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestOutdatedDirectoryIsDetected(t *testing.T) {
@@ -122,7 +123,7 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 		t.Errorf("Recall = %+v, %v; want the waiting node's Config.Known", got, err)
 	}
 	peer := client.To(2)
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if cause := peer.link.Load().cause; !strings.Contains(cause.Error(), "it is starting") {
 			return cause
 		}
@@ -196,7 +197,7 @@ func TestLaterIncarnationEndsSessionWithEarlierOne(t *testing.T) {
 	later := New(network.configWithProgress(2, 2, 1, 10)) // the new instance does not listen at the known address
 	defer later.Close()
 	waitUp(t, later.To(1))
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if !first.ended() {
 			return errors.New("the session with the old instance is still open")
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // refusalRecorder counts what a node refused, by reason.
@@ -55,7 +56,7 @@ func (r *refusalRecorder) String() string {
 
 func (r *refusalRecorder) await(t *testing.T, reason string) {
 	t.Helper()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if r.count(reason) == 0 {
 			return fmt.Errorf("no refusal with reason %q; got %v", reason, r)
 		}
@@ -116,7 +117,7 @@ func TestGarbageOnPortIsRefused(t *testing.T) {
 			t.Errorf("%q: %v", garbage, err)
 		}
 		c.Close()
-		eventually(t, func() error {
+		poll.Until(t, testTimeout, func() error {
 			if n := seen.count(ReasonGarbage); n != i+1 {
 				return fmt.Errorf("%d connections were refused, want %d", n, i+1)
 			}
@@ -237,7 +238,7 @@ func TestShutdownWaitsForOperations(t *testing.T) {
 		<-began
 	}
 	server.cancelServer()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if peer.Up() {
 			return errors.New("the stopping peer still counts as up")
 		}
@@ -270,14 +271,14 @@ func TestShutdownWaitsForTransfers(t *testing.T) {
 		}
 		staged <- err
 	}()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if source.offset.Load() < mebibyte {
 			return errors.New("the upload has not reached 1 MiB")
 		}
 		return nil
 	})
 	server.cancelServer()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if peer.Up() {
 			return errors.New("the stopping peer still counts as up")
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // startProxiedPair is like startPair, with a proxy between node 1 and node 2. It also records why node 1's sessions
@@ -165,7 +166,7 @@ func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
 	peer := waitUp(t, client.To(2))
 	for start := range uint64(5) {
 		server.kill(t)
-		eventually(t, func() error {
+		poll.Until(t, testTimeout, func() error {
 			if peer.Up() {
 				return errors.New("the peer still counts as up")
 			}
@@ -191,7 +192,7 @@ func TestHeartbeatsCarryStateOfCopies(t *testing.T) {
 	last := ring.NewPartitions([]int{ring.PartitionsMax - 1})
 	server.local.copies.Store(&State{Full: true, Incomplete: last, Damaged: last, Unreachable: []ring.NodeID{3, 4}})
 	peer := waitUp(t, network.start(network.config(1, 1)).To(2))
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if r := peer.status().Report; !r.Full || r.Incomplete != last || r.Damaged != last || !slices.Equal(r.Unreachable, []ring.NodeID{3, 4}) {
 			return fmt.Errorf("full: %v; %d incomplete, %d damaged; unreachable: %v", r.Full, r.Incomplete.Len(), r.Damaged.Len(), r.Unreachable)
 		}
@@ -208,14 +209,14 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 	peer := waitUp(t, network.start(clientConfig).To(2))
 	server.local.epoch.Store(7)
 	server.local.ready.Store(false)
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if s := peer.status(); !s.Up || s.Ready || s.Epoch != 7 || s.RTT == 0 || !peer.Up() || peer.Ready() {
 			return fmt.Errorf("unexpected peer status %+v", s)
 		}
 		return nil
 	})
 	server.local.ready.Store(true)
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if !peer.Ready() {
 			return errors.New("the peer still counts as not ready")
 		}
@@ -241,7 +242,7 @@ func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {
 		})
 	}
 	end := time.Now().Add(3 * DownAfter)
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if time.Now().Before(end) {
 			return errors.New("not yet")
 		}

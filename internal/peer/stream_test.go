@@ -15,6 +15,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A patternReader is a generated body in which each byte is computed from its offset. It records how far it has been
@@ -118,7 +119,7 @@ func TestStagingWaitsForDisk(t *testing.T) {
 		}
 		done <- err
 	}()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if body.offset.Load() < streamWindow {
 			return errors.New("the client has not read a full stream window of the body")
 		}
@@ -310,7 +311,7 @@ func TestAbandonedValueIsClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	body.Close()
-	eventually(t, func() error {
+	poll.Until(t, testTimeout, func() error {
 		if !source.closed.Load() {
 			return errors.New("the server has not closed the value")
 		}

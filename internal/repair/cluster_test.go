@@ -173,19 +173,6 @@ func (c *cluster) converged() bool {
 // sleep lets virtual time advance by d.
 func (c *cluster) sleep(d time.Duration) { time.Sleep(d) }
 
-// waitUntil polls ok until it returns true, and returns how long that took. It fails the test after d of virtual time.
-func (c *cluster) waitUntil(d time.Duration, what string, ok func() bool) time.Duration {
-	c.Helper()
-	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		if ok() {
-			return time.Since(began)
-		}
-		if time.Since(began) > d {
-			c.Fatalf("timed out after %v waiting until %s", d, what)
-		}
-	}
-}
-
 func (n *node) put(t testing.TB, k key.Key, value []byte) {
 	t.Helper()
 	if _, err := n.Write(t.Context(), k, register.Change{Kind: register.Data}, bytes.NewReader(value), int64(len(value))); err != nil {

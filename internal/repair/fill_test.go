@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // preload gives all nodes but the last one the same keys, before the cluster starts.
@@ -48,7 +49,7 @@ func TestEmptyNodeIsFilledByLeaf(t *testing.T) {
 		}
 	}, func(t *testing.T, c *cluster) {
 		last := c.nodes[2]
-		c.waitUntil(time.Second, "the last node is complete", last.complete)
+		poll.UntilTrue(t, time.Second, "the last node is complete", last.complete)
 		if !c.converged() || len(last.localValue(t, testKey(7))) != size {
 			t.Error("the last node is complete, but its copies differ")
 		}
@@ -83,7 +84,7 @@ func TestPaceOfAFill(t *testing.T) {
 		}, func(t *testing.T, c *cluster) {
 			c.sleep(3 * time.Second)
 			c.nodes[2].down.Store(false)
-			if took := c.waitUntil(time.Minute, "the last node is complete", c.nodes[2].complete); took < tc.min || took > tc.max {
+			if took := poll.UntilTrue(t, time.Minute, "the last node is complete", c.nodes[2].complete); took < tc.min || took > tc.max {
 				t.Errorf("%s: %d keys took %v, want %v to %v", tc.name, keys, took, tc.min, tc.max)
 			}
 		})
@@ -94,15 +95,15 @@ func TestPaceOfAFill(t *testing.T) {
 func TestCatchingUpEndsWhileCopiesDiffer(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		last := c.nodes[2]
-		c.waitUntil(time.Second, "the last node is complete", last.complete)
+		poll.UntilTrue(t, time.Second, "the last node is complete", last.complete)
 		last.down.Store(true)
-		c.waitUntil(time.Second, "the node that is cut off is incomplete", func() bool { return len(last.Incomplete()) == partitions })
+		poll.UntilTrue(t, time.Second, "the node that is cut off is incomplete", func() bool { return len(last.Incomplete()) == partitions })
 		if !c.nodes[0].complete() {
 			t.Error("a node of the majority is incomplete")
 		}
 		last.down.Store(false)
 		i := 0
-		c.waitUntil(2*time.Second, "the last node has caught up", func() bool {
+		poll.UntilTrue(t, 2*time.Second, "the last node has caught up", func() bool {
 			i++
 			stamp := register.Stamp{Time: register.TimeOf(time.Now()), Node: 9}
 			last.putRecord(t, testKey(i), register.Record{Ballot: stamp, Version: stamp, Kind: register.Tombstone})

@@ -7,6 +7,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // purgeTimeout bounds how long it takes to purge a tombstone that all nodes hold. It covers the minimum tombstone age,
@@ -28,11 +29,11 @@ func TestTombstoneIsPurgedOnceAllReplicasHoldIt(t *testing.T) {
 			t.Fatalf("%d tombstones at two nodes, want 10 each: the third still holds the values", n)
 		}
 		last.down.Store(false)
-		c.waitUntil(5*time.Second, "the copies are equal", c.converged)
+		poll.UntilTrue(t, 5*time.Second, "the copies are equal", c.converged)
 		if n := c.tombstones(); n != 3*10 {
 			t.Errorf("%d tombstones at three nodes, want 10 each", n)
 		}
-		took := c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		took := poll.UntilTrue(t, purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		t.Logf("tombstones were purged %v after the last replica had them", took)
 		for i := range 20 {
 			k := testKey(i)
@@ -71,7 +72,7 @@ func TestYoungTombstonesAreKept(t *testing.T) {
 		if n := c.tombstones(); n != 3 {
 			t.Errorf("%d tombstones after %v, want 3", n, repair.TombstoneAge)
 		}
-		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		poll.UntilTrue(t, purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 	})
 }
 
@@ -88,9 +89,9 @@ func TestUnansweredPurgeIsRetried(t *testing.T) {
 		}
 		last := c.nodes[2]
 		last.noPurges.Store(true)
-		c.waitUntil(purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 10 })
+		poll.UntilTrue(t, purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 10 })
 		last.noPurges.Store(false)
-		c.waitUntil(time.Minute, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		poll.UntilTrue(t, time.Minute, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		for _, m := range c.nodes {
 			if n := m.eventCount("round settled"); n > 0 {
 				t.Errorf("%v ran Paxos on %d keys, want none", m.id, n)
@@ -107,7 +108,7 @@ func TestPurgeRetriesEndForDamagedReplica(t *testing.T) {
 		c.nodes[0].remove(t, "k")
 		last := c.nodes[2]
 		last.noPurges.Store(true)
-		c.waitUntil(purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 1 })
+		poll.UntilTrue(t, purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 1 })
 		last.disk.Damage("k")
 		last.noPurges.Store(false)
 		c.sleep(time.Hour)
@@ -126,14 +127,14 @@ func TestPurgeRetriesDelayNoOtherPurges(t *testing.T) {
 			c.nodes[0].remove(t, testKey(i))
 		}
 		last.noPurges.Store(true)
-		c.waitUntil(purgeTimeout, "two nodes have purged all tombstones", func() bool { return c.tombstones() <= 200 })
+		poll.UntilTrue(t, purgeTimeout, "two nodes have purged all tombstones", func() bool { return c.tombstones() <= 200 })
 		last.hangPhase.Store(int32(register.Purge))
 		last.noPurges.Store(false)
 		c.sleep(30 * time.Second)
 		c.nodes[0].put(t, "k", []byte("value"))
 		c.nodes[0].remove(t, "k")
 		c.sleep(time.Second) // until all nodes have the tombstone
-		took := c.waitUntil(5*time.Minute, "a responsive node has purged the new tombstone", func() bool {
+		took := poll.UntilTrue(t, 5*time.Minute, "a responsive node has purged the new tombstone", func() bool {
 			rec, err := c.nodes[1].disk.Head(t.Context(), "k")
 			return err == nil && rec.Kind == register.None
 		})
@@ -148,14 +149,14 @@ func TestRemainingTombstoneIsPurgedByARound(t *testing.T) {
 		c.nodes[0].put(t, "k", []byte("value"))
 		c.nodes[0].remove(t, "k")
 		var tombstone register.Record
-		c.waitUntil(5*time.Second, "the last replica has the tombstone, too", func() bool {
+		poll.UntilTrue(t, 5*time.Second, "the last replica has the tombstone, too", func() bool {
 			tombstone, _ = c.nodes[2].disk.Head(t.Context(), "k")
 			return tombstone.Kind == register.Tombstone
 		})
-		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		poll.UntilTrue(t, purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		c.nodes[2].putRecord(t, "k", tombstone)
-		c.waitUntil(10*time.Minute, "the copies are equal", c.converged)
-		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		poll.UntilTrue(t, 10*time.Minute, "the copies are equal", c.converged)
+		poll.UntilTrue(t, purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 	})
 }
 
@@ -187,6 +188,6 @@ func TestNothingHoldsPurgesBack(t *testing.T) {
 			c.nodes[0].put(t, testKey(i), []byte("value"))
 			c.nodes[0].remove(t, testKey(i))
 		}
-		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		poll.UntilTrue(t, purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 	})
 }

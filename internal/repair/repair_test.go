@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func testKey(i int) key.Key { return key.Key(fmt.Sprint("key/", i)) }
@@ -27,7 +28,7 @@ func (c *cluster) outage(writes int) int {
 	for i := range writes {
 		first.put(c, testKey(i), []byte("before"))
 	}
-	c.waitUntil(time.Minute, "the copies are equal at first", c.converged)
+	poll.UntilTrue(c, time.Minute, "the copies are equal at first", c.converged)
 	c.sleep(3 * time.Minute) // so that all nodes have compared their copies
 	last.down.Store(true)
 	long := bytes.Repeat([]byte("long"), register.InlineMax)
@@ -72,7 +73,7 @@ func TestReplicaCatchesUpByHints(t *testing.T) {
 		}
 		looks := last.eventCount("look")
 		last.down.Store(false)
-		took := c.waitUntil(5*time.Second, "the copies are equal", c.converged)
+		took := poll.UntilTrue(t, 5*time.Second, "the copies are equal", c.converged)
 		t.Logf("%d keys took %v", n, took)
 		c.checkCaughtUp(n)
 		if got := first.eventCount("hint taught"); got != n {
@@ -98,7 +99,7 @@ func TestReplicaCatchesUpByDigestsWithoutHints(t *testing.T) {
 		n := c.outage(40)
 		first, last := c.nodes[0], c.nodes[2]
 		last.down.Store(false)
-		took := c.waitUntil(10*time.Second, "the copies are equal", c.converged)
+		took := poll.UntilTrue(t, 10*time.Second, "the copies are equal", c.converged)
 		t.Logf("%d keys took %v", n, took)
 		c.checkCaughtUp(n)
 		if got := last.eventCount("round taught"); got != n {
@@ -176,7 +177,7 @@ func TestInterruptedWriteIsSettled(t *testing.T) {
 						c.nodes[i].putRecord(t, "k", r)
 					}
 				}
-				c.waitUntil(5*time.Minute, "the copies are equal", c.converged)
+				poll.UntilTrue(t, 5*time.Minute, "the copies are equal", c.converged)
 				settled := 0
 				for _, m := range c.nodes {
 					settled += m.eventCount("round settled") + m.eventCount("hint settled")
@@ -220,7 +221,7 @@ func TestDamagedCopiesAreMendedWithBackoff(t *testing.T) {
 			return nil
 		}
 		m.mu.Unlock()
-		c.waitUntil(2*time.Minute, "all copies are repaired", func() bool { return m.eventCount("damage mended") == 3 })
+		poll.UntilTrue(t, 2*time.Minute, "all copies are repaired", func() bool { return m.eventCount("damage mended") == 3 })
 		before := m.eventCount("mend")
 		c.sleep(time.Hour)
 		if n := m.eventCount("mend"); n != before {
@@ -265,7 +266,7 @@ func TestUnrepairableKeysAreCounted(t *testing.T) {
 		clear(m.damaged)
 		clear(m.suspects)
 		m.disk.mu.Unlock()
-		c.waitUntil(2*time.Minute, "no repair counts as blocked", func() bool {
+		poll.UntilTrue(t, 2*time.Minute, "no repair counts as blocked", func() bool {
 			s := m.Repairer.Status()
 			return s.Blocked[repair.ObstacleDamaged]+s.Blocked[repair.ObstacleSilent] == 0
 		})
@@ -309,7 +310,7 @@ func TestSuspectLeafIsRepairedFromAMajority(t *testing.T) {
 		}
 		m.mu.Unlock()
 		c.nodes[2].down.Store(false)
-		c.waitUntil(5*time.Minute, "the leaf is cleared", func() bool { return len(m.Suspects()) == 0 })
+		poll.UntilTrue(t, 5*time.Minute, "the leaf is cleared", func() bool { return len(m.Suspects()) == 0 })
 		for _, k := range leaf {
 			if !slices.Contains(repaired, k) {
 				t.Errorf("%q was not repaired; the repaired keys are %q", k, repaired)
@@ -331,7 +332,7 @@ func TestOnlyCopyIsNotMended(t *testing.T) {
 		m.disk.mu.Unlock()
 		m.put(t, "deleted", []byte("value"))
 		m.remove(t, "deleted")
-		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		poll.UntilTrue(t, purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		c.sleep(time.Hour)
 		if n := m.eventCount("mend") + m.eventCount("damage error") + m.eventCount("suspect error"); n > 0 {
 			t.Errorf("%d attempts to repair the only copy, want none", n)
@@ -351,8 +352,8 @@ func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
 		last.keys["damaged"] = true
 		last.disk.mu.Unlock()
 		last.down.Store(false)
-		c.waitUntil(5*time.Second, "the undamaged key is replayed", func() bool { return string(last.localValue(t, "sound")) == "value" })
-		c.waitUntil(5*time.Second, "no hint is left", func() bool { return c.nodes[0].Repairer.Status().Peers[1].Owed == 0 })
+		poll.UntilTrue(t, 5*time.Second, "the undamaged key is replayed", func() bool { return string(last.localValue(t, "sound")) == "value" })
+		poll.UntilTrue(t, 5*time.Second, "no hint is left", func() bool { return c.nodes[0].Repairer.Status().Peers[1].Owed == 0 })
 	})
 }
 
@@ -362,7 +363,7 @@ func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
 func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
-		c.waitUntil(5*time.Second, "the first node has stored its own copy", func() bool { return string(c.nodes[0].localValue(t, "k")) == "value" })
+		poll.UntilTrue(t, 5*time.Second, "the first node has stored its own copy", func() bool { return string(c.nodes[0].localValue(t, "k")) == "value" })
 		p := partition("k")
 		for _, tc := range []struct {
 			epoch   uint64

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // recordReplay records a HintsReplayed event. The repairer sends it when no hints (notices of missed writes) are left
@@ -28,7 +29,7 @@ func TestEndOfHintsIsReportedOnce(t *testing.T) {
 		first, last := c.nodes[0], c.nodes[2]
 		expectReplay := func(minTook time.Duration, want repair.ReplayResult) {
 			t.Helper()
-			c.waitUntil(time.Minute, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
+			poll.UntilTrue(t, time.Minute, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
 			c.sleep(time.Second)
 			first.mu.Lock()
 			defer first.mu.Unlock()
@@ -56,7 +57,7 @@ func TestEndOfHintsIsReportedOnce(t *testing.T) {
 		last.down.Store(true)
 		c.sleep(time.Minute)
 		last.down.Store(false)
-		c.waitUntil(5*time.Second, "the copies are equal", c.converged)
+		poll.UntilTrue(t, 5*time.Second, "the copies are equal", c.converged)
 		expectReplay(time.Minute, repair.ReplayResult{Node: last.id, Keys: 300, Bytes: 300 * int64(len("value")), WasDown: true})
 
 		last.down.Store(true)
@@ -84,7 +85,7 @@ func TestFailedSettlingIsRetriedRarely(t *testing.T) {
 	}, func(t *testing.T, c *cluster) {
 		first := c.nodes[0]
 		first.put(t, testKey(1), []byte("before"))
-		c.waitUntil(time.Minute, "the copies are equal at first", c.converged)
+		poll.UntilTrue(t, time.Minute, "the copies are equal at first", c.converged)
 		full.Store(true)
 		if _, err := first.Write(t.Context(), testKey(1), register.Change{Kind: register.Data}, bytes.NewReader([]byte("after")), -1); err == nil {
 			t.Fatal("a write succeeded although only one of three replicas could store it; want an error")
@@ -95,6 +96,6 @@ func TestFailedSettlingIsRetriedRarely(t *testing.T) {
 			t.Errorf("within ten seconds the first node rewrote the record %d times, want at most 150", tries)
 		}
 		full.Store(false)
-		c.waitUntil(time.Minute, "the copies are equal once there is room", c.converged)
+		poll.UntilTrue(t, time.Minute, "the copies are equal once there is room", c.converged)
 	})
 }

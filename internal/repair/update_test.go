@@ -7,6 +7,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // makeLastNodeLag writes the given values while the last node is down. It then limits all nodes' rates, brings the last
@@ -49,7 +50,7 @@ func TestLimitedNodeStillSendsLongValues(t *testing.T) {
 					values[testKey(i)] = bytes.Repeat([]byte{byte(i)}, tc.size)
 				}
 				last := c.makeLastNodeLag(values)
-				c.waitUntil(2*time.Minute, "the last node has all values", func() bool {
+				poll.UntilTrue(t, 2*time.Minute, "the last node has all values", func() bool {
 					// Keep writing, so that surveys expire. A replica refuses a survey that is older than its floor,
 					// and the floor rises only while there are requests.
 					c.nodes[0].put(t, "other", nil)
@@ -86,7 +87,7 @@ func TestRefusedUpdateIsRetriedAFewTimes(t *testing.T) {
 			c.nodes[2].learnsToRefuse.Store(int32(tc.refusals))
 			c.makeLastNodeLag(map[key.Key][]byte{"k": []byte("value")})
 			first := c.nodes[0]
-			c.waitUntil(5*time.Second, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
+			poll.UntilTrue(t, 5*time.Second, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
 			if e, n := first.eventCount("hint error"), first.eventCount("hint taught"); e != tc.errors || n != tc.updates {
 				t.Errorf("%d refusals: %d errors, %d successful updates; want %d and %d", tc.refusals, e, n, tc.errors, tc.updates)
 			}
@@ -102,7 +103,7 @@ func TestHangingReplicaDelaysNoOtherRepair(t *testing.T) {
 		}
 		last := c.makeLastNodeLag(map[key.Key][]byte{"k": make([]byte, 8<<20)})
 		c.nodes[1].hangPhase.Store(int32(register.Look))
-		c.waitUntil(time.Minute, "the last node has the value", func() bool { return len(last.localValue(t, "k")) > 0 })
+		poll.UntilTrue(t, time.Minute, "the last node has the value", func() bool { return len(last.localValue(t, "k")) > 0 })
 		if n := last.eventCount("round error"); n > 0 {
 			t.Errorf("the repair failed %d times, want no failures", n)
 		}

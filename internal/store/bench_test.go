@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"fmt"
-	"runtime"
 	"strconv"
 	"sync/atomic"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/disk"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func benchmarkStore(b *testing.B) *Store {
@@ -74,10 +74,7 @@ func BenchmarkRead(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	for s.Status().Pending > 0 {
-		s.notifyAll()
-		runtime.Gosched()
-	}
+	poll.UntilTrue(b, waitTimeout, "all files are written", func() bool { s.notifyAll(); return s.Status().Pending == 0 })
 	cache := s.cache
 	for _, source := range []string{"memory", "file"} {
 		b.Run(source, func(b *testing.B) {

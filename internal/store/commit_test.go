@@ -14,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/vfs"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestOneSyncCommitsAllQueuedWrites(t *testing.T) {
@@ -38,7 +39,7 @@ func TestOneSyncCommitsAllQueuedWrites(t *testing.T) {
 	for i := range writers {
 		wg.Go(func() { s.mustPut(key.Key(fmt.Sprintf("k%d", i)), 1, []byte("v")) })
 	}
-	waitFor(t, "all writers wait", func() bool {
+	poll.UntilTrue(t, waitTimeout, "all writers wait", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return len(s.m.slots) == writers
@@ -93,7 +94,7 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 				s.mu.Unlock()
 				s.notifyAll()
 			}
-			waitFor(t, "the store fails", func() bool { return s.Status().Failed != nil })
+			poll.UntilTrue(t, waitTimeout, "the store fails", func() bool { return s.Status().Failed != nil })
 			d.Inject(nil)
 			if err := s.put("after", 3, []byte("x")); !errors.Is(err, register.ErrFailed) {
 				t.Errorf("a later write got %v, want ErrFailed", err)
@@ -102,7 +103,7 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 			if rec, _, err := s.get("during"); rec.Kind != register.None || errors.Is(err, register.ErrFailed) != (failingPath == journal.Dir) {
 				t.Errorf("the read returned kind %v, error %v; want no record, with ErrFailed exactly if the key's own sync failed", rec.Kind, err)
 			}
-			waitFor(t, "the failure is reported", func() bool { return reported.Load() > 0 })
+			poll.UntilTrue(t, waitTimeout, "the failure is reported", func() bool { return reported.Load() > 0 })
 			if reported.Load() != 1 {
 				t.Errorf("the failure was reported %d times, want once", reported.Load())
 			}
@@ -123,7 +124,7 @@ func TestFailureAnswersAllQueuedWrites(t *testing.T) {
 	results := make(chan error, 10)
 	for i := range 10 {
 		go func() { results <- s.put(key.Key("k"+string(rune('0'+i))), 1, []byte("v")) }()
-		waitFor(t, "the first write is in a batch and the others are queued behind it", func() bool {
+		poll.UntilTrue(t, waitTimeout, "the first write is in a batch and the others are queued behind it", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
 			return s.m.inFlight != nil && len(s.m.slots) == i+1
@@ -171,7 +172,7 @@ func writeBeyondJournalLimit(t *testing.T) {
 	for i := range cap(results) {
 		go func() { results <- s.put(key.Key(fmt.Sprintf("k%d", i)), 1, []byte("v")) }()
 	}
-	timeout := time.After(20 * time.Second)
+	timeout := time.After(waitTimeout)
 	for i := range cap(results) {
 		select {
 		case err := <-results:

@@ -20,6 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/disk"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
@@ -89,7 +90,7 @@ func TestVanishedLargeValueIsReportedAsDamage(t *testing.T) {
 	s := startStore(t, Config{FS: openDisk(t, dir), CacheBytes: -1})
 	s.mustPut("k", 1, pattern(300_000))
 	var paths []string
-	waitFor(t, "the file is at its final path", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the file is at its final path", func() bool {
 		paths, _ = filepath.Glob(filepath.Join(dir, keysDir, "*", key.FileName("k")))
 		return len(paths) == 1 && s.Status().Pending == 0
 	})
@@ -105,7 +106,7 @@ func TestVanishedLargeValueIsReportedAsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = startStore(t, Config{FS: openDisk(t, copyDir), CacheBytes: -1})
-	waitFor(t, "the journal is replayed", func() bool { return s.Status().Pending == 0 || s.Status().Failed != nil })
+	poll.UntilTrue(t, waitTimeout, "the journal is replayed", func() bool { return s.Status().Pending == 0 || s.Status().Failed != nil })
 	s.mustPut("other", 2, []byte("v"))
 	if _, got, err := s.get("k"); !isDamage(err) {
 		t.Errorf("got %d bytes and %v, want a DamageError", len(got), err)

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/vfs"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // inodeLimitFS is a file system with few inodes. Removing a file or a folder frees its inode.
@@ -87,7 +88,7 @@ func TestDeletesFreeInodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	waitFor(t, "every accepted record is written to its file", func() bool { return s.Status().Pending == 0 })
+	poll.UntilTrue(t, waitTimeout, "every accepted record is written to its file", func() bool { return s.Status().Pending == 0 })
 	ballot := uint64(n + 2)
 	for i := range n / 2 {
 		k := key.Key(fmt.Sprint(i))
@@ -99,7 +100,7 @@ func TestDeletesFreeInodes(t *testing.T) {
 		}
 		ballot++
 	}
-	waitFor(t, "there is room again", func() bool {
+	poll.UntilTrue(t, waitTimeout, "there is room again", func() bool {
 		ballot++
 		return s.put("new", ballot, []byte("v")) == nil
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // If the existing file cannot be overwritten, for example because of a bad block or missing permission, a new file must
@@ -31,9 +32,9 @@ func TestFileThatCannotBeOverwrittenIsReplaced(t *testing.T) {
 			s := startStore(t, Config{FS: fs, CacheBytes: -1})
 			writtenBack := func() bool { return s.Status().Pending == 0 }
 			s.mustPut("k", 1, pattern(10))
-			waitFor(t, "the value is written to its file", writtenBack)
+			poll.UntilTrue(t, waitTimeout, "the value is written to its file", writtenBack)
 			s.mustPut("k", 2, pattern(3000))
-			waitFor(t, "the second value is written to its file", writtenBack)
+			poll.UntilTrue(t, waitTimeout, "the second value is written to its file", writtenBack)
 			s.mustGet("k", pattern(3000))
 			if err := s.Status().Failed; err != nil {
 				t.Error(err)
@@ -57,7 +58,7 @@ func TestSmallRecordOverwritesExistingFile(t *testing.T) {
 				return nil
 			})
 			s.mustPut(k, uint64(b+1), pattern(size))
-			waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+			poll.UntilTrue(t, waitTimeout, "the file is written", func() bool { return s.Status().Pending == 0 })
 			d.Inject(nil)
 			// A long key always gets a new file. Its file name is a hash, so after a torn overwrite the store could
 			// not tell which key the file belongs to.
@@ -82,14 +83,14 @@ func TestDiscardWaitsForFileBeingWritten(t *testing.T) {
 			t.Error(err)
 		}
 		s.notifyAll()
-		waitFor(t, "the removal of the folder overlaps the file write", func() bool {
+		poll.UntilTrue(t, waitTimeout, "the removal of the folder overlaps the file write", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
 			return s.m.failed != nil || len(s.m.sweeps) == 0 || s.m.filesInFlight == 1
 		})
 	})
 	s.mustPut(k, 1, []byte("v"))
-	waitFor(t, "the discarded folder is removed", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the discarded folder is removed", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return len(s.m.slots) == 0 && len(s.m.sweeps) == 0

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/disktest"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestListingHasEveryKey(t *testing.T) {
@@ -68,11 +69,11 @@ func TestListingHasKeyUnderConstantWrites(t *testing.T) {
 	s := startStore(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})
 	writtenBack := func() bool { return s.Status().Pending == 0 }
 	s.mustPut("k", 1, pattern(10))
-	waitFor(t, "the first value is written to its file", writtenBack)
+	poll.UntilTrue(t, waitTimeout, "the first value is written to its file", writtenBack)
 	s.mustPut("k", 2, pattern(10))
 	halfway, resume := make(chan bool), make(chan bool)
 	fs.beforeWalk = func() {
-		waitFor(t, "the second value is written to its file", writtenBack)
+		poll.UntilTrue(t, waitTimeout, "the second value is written to its file", writtenBack)
 		var once sync.Once
 		fs.afterWrite = func(name string) error {
 			if strings.HasSuffix(name, "/k-k") {

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // Values and tombstones have different paths, which a read tries in turn. The read must not miss a record that moves
@@ -22,13 +23,13 @@ func TestReadFindsRecordWhoseFileMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	writtenBack := func() bool { return s.Status().Pending == 0 }
-	waitFor(t, "the tombstone is written to its file", writtenBack)
+	poll.UntilTrue(t, waitTimeout, "the tombstone is written to its file", writtenBack)
 	if err := s.syncAll(); err != nil { // so that the store forgets which record the file must hold
 		t.Fatal(err)
 	}
 	fs.once("open", deletedDir+"/k-k", func() {
 		s.mustPut("k", 2, []byte("v"))
-		waitFor(t, "the value is written to its file", writtenBack)
+		poll.UntilTrue(t, waitTimeout, "the value is written to its file", writtenBack)
 	})
 	s.mustGet("k", []byte("v"))
 }
@@ -96,13 +97,13 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 					}})
 					writtenBack := func() bool { return s.Status().Pending == 0 }
 					s.mustPut("k", 1, pattern(sizes[0]))
-					waitFor(t, "the old value is written to its file", writtenBack)
+					poll.UntilTrue(t, waitTimeout, "the old value is written to its file", writtenBack)
 					s.mu.Lock()
 					clear(s.stripes[:])
 					s.mu.Unlock()
 					fs.onNth(nth+1, "read", "/k-k", func() {
 						s.mustPut("k", 2, pattern(sizes[1]))
-						waitFor(t, "the new value is written to its file", writtenBack)
+						poll.UntilTrue(t, waitTimeout, "the new value is written to its file", writtenBack)
 					})
 					if err := read(t, s); err != nil {
 						t.Error(err)
@@ -119,14 +120,14 @@ func TestReadOfReplacedLargeValueFinishes(t *testing.T) {
 	s := startStore(t, Config{FS: newSimDisk(t)})
 	writtenBack := func() bool { return s.Status().Pending == 0 }
 	s.mustPut("k", 1, pattern(200_000))
-	waitFor(t, "the large value is at its final path", writtenBack)
+	poll.UntilTrue(t, waitTimeout, "the large value is at its final path", writtenBack)
 	_, body, err := s.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.Close()
 	s.mustPut("k", 2, []byte("small"))
-	waitFor(t, "the small value is written to its file", writtenBack)
+	poll.UntilTrue(t, waitTimeout, "the small value is written to its file", writtenBack)
 	if got, err := io.ReadAll(body); err != nil || !bytes.Equal(got, pattern(200_000)) {
 		t.Errorf("read %d bytes, error %v; want the whole old value", len(got), err)
 	}
@@ -185,7 +186,7 @@ func TestStaleRecordIsNotCached(t *testing.T) {
 	} {
 		b := uint64(10 * (i + 1))
 		s.mustPut("k", b, []byte("old"))
-		waitFor(t, "the old value is written to its file", writtenBack)
+		poll.UntilTrue(t, waitTimeout, "the old value is written to its file", writtenBack)
 		s.cache.InvalidateAll()
 		s.heads.InvalidateAll()
 		s.mu.Lock()
@@ -193,7 +194,7 @@ func TestStaleRecordIsNotCached(t *testing.T) {
 		s.mu.Unlock()
 		fs.once("close", "/k-k", func() { // the reader has read everything that it needs
 			s.mustPut("k", b+1, []byte("new"))
-			waitFor(t, "the new value is written to its file", writtenBack)
+			poll.UntilTrue(t, waitTimeout, "the new value is written to its file", writtenBack)
 		})
 		read()
 		s.mustGet("k", []byte("new"))
@@ -206,7 +207,7 @@ func TestStaleRecordIsNotCached(t *testing.T) {
 func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
 	s := startStore(t, Config{FS: newSimDisk(t)})
 	s.mustPut("k", 1, []byte("small"))
-	waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+	poll.UntilTrue(t, waitTimeout, "the file is written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("k", []byte("small"))
 	s.mustGet("k", []byte("small"))
 	s.mustPut("k", 2, pattern(200_000))
@@ -224,7 +225,7 @@ func TestVersionIsReadFromItsFileOnlyOnce(t *testing.T) {
 	s := startStore(t, Config{FS: fs})
 	for ballot := uint64(1); ballot <= 2; ballot++ {
 		s.mustPut("k", ballot, pattern(200_000)) // too large for the cache of values
-		waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+		poll.UntilTrue(t, waitTimeout, "the file is written", func() bool { return s.Status().Pending == 0 })
 		for _, cached := range []bool{false, true} {
 			s.mu.Lock()
 			clear(s.stripes[:])
@@ -257,7 +258,7 @@ func TestPeekReturnsOnlyWhatIsInMemory(t *testing.T) {
 	s.mustPut("small", 1, []byte("small"))
 	s.mustPut("large", 1, pattern(200_000))
 	near("durable, file not written yet", "small", 1, true, true)
-	waitFor(t, "the files are written", func() bool { return s.Status().Pending == 0 })
+	poll.UntilTrue(t, waitTimeout, "the files are written", func() bool { return s.Status().Pending == 0 })
 	near("kept by the cache", "small", 1, true, true)
 	near("in its file", "large", 0, false, false)
 	if _, err := s.Head(t.Context(), "large"); err != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // scrubOnce scrubs everything once, without pauses.
@@ -62,7 +63,7 @@ func (r *runningStore) recomputeDigest(part int) []uint64 {
 // waitForWriteback waits until all pending key files are written.
 func (r *runningStore) waitForWriteback() {
 	r.t.Helper()
-	waitFor(r.t, "all files are written", func() bool { r.notifyAll(); return r.Status().Pending == 0 })
+	poll.UntilTrue(r.t, waitTimeout, "all files are written", func() bool { r.notifyAll(); return r.Status().Pending == 0 })
 }
 
 // checkpoint requests a checkpoint, and waits until it has dropped the current journal entries.
@@ -72,7 +73,7 @@ func (r *runningStore) checkpoint() {
 	last := r.m.currentSegment().id
 	r.m.requestCheckpoint()
 	r.mu.Unlock()
-	waitFor(r.t, "the journal is dropped", func() bool {
+	poll.UntilTrue(r.t, waitTimeout, "the journal is dropped", func() bool {
 		r.notifyAll()
 		r.mu.Lock()
 		defer r.mu.Unlock()
@@ -266,7 +267,7 @@ func TestScrubDuringWritesReportsNoDamage(t *testing.T) {
 	}
 	for range 25 {
 		before := ops.Load()
-		waitFor(t, "the writers make progress", func() bool { return ops.Load() >= before+100 })
+		poll.UntilTrue(t, waitTimeout, "the writers make progress", func() bool { return ops.Load() >= before+100 })
 		if status := s.scrubOnce(); status.Damaged+status.Suspects+status.Strays > 0 {
 			t.Errorf("the scrub found %+v, want no findings", status)
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/vfs"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestFullDiskRefusesValuesAndAcceptsDeletes(t *testing.T) {
@@ -59,9 +60,9 @@ func TestWritebackIsRetriedAfterFullDisk(t *testing.T) {
 	})
 	s.mustPut("a", 1, []byte("v"))
 	s.mustGet("a", []byte("v"))
-	waitFor(t, "creating the file fails", func() bool { return refused.Load() > 0 })
+	poll.UntilTrue(t, waitTimeout, "creating the file fails", func() bool { return refused.Load() > 0 })
 	d.Inject(nil)
-	waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+	poll.UntilTrue(t, waitTimeout, "the file is written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("a", []byte("v"))
 }
 
@@ -69,7 +70,7 @@ func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d, CacheBytes: -1})
 	s.mustPut("a", 1, []byte("v"))
-	waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+	poll.UntilTrue(t, waitTimeout, "the file is written", func() bool { return s.Status().Pending == 0 })
 	d.Inject(func(op, name string) error {
 		if op == "create" || op == "open" || op == "syncdir" {
 			return syscall.EMFILE
@@ -86,14 +87,14 @@ func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
 	s.m.requestCheckpoint()
 	s.mu.Unlock()
 	s.notifyAll()
-	waitFor(t, "the checkpoint runs out of file descriptors", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the checkpoint runs out of file descriptors", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return s.stallErr != nil
 	})
 	d.Inject(nil)
 	s.mustPut("b", 3, []byte("v"))
-	waitFor(t, "all files are written", func() bool { return s.Status().Pending == 0 })
+	poll.UntilTrue(t, waitTimeout, "all files are written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("a", []byte("v"))
 	if err := s.Status().Failed; err != nil {
 		t.Errorf("the store failed permanently: %v", err)
@@ -110,7 +111,7 @@ func TestFullJournalRefusesWritesAtOnce(t *testing.T) {
 		return nil
 	})
 	b := uint64(1)
-	waitFor(t, "removals are refused", func() bool {
+	poll.UntilTrue(t, waitTimeout, "removals are refused", func() bool {
 		b++
 		return errors.Is(s.remove("k", b), register.ErrFull)
 	})
@@ -120,7 +121,7 @@ func TestFullJournalRefusesWritesAtOnce(t *testing.T) {
 	}
 	s.mu.RUnlock()
 	d.Inject(nil)
-	waitFor(t, "removals are accepted again", func() bool {
+	poll.UntilTrue(t, waitTimeout, "removals are accepted again", func() bool {
 		b++
 		return s.remove("k", b) == nil
 	})
@@ -149,7 +150,7 @@ func TestStoreOpensOnFullDisk(t *testing.T) {
 		t.Errorf("a removal got %v, want ErrFull", err)
 	}
 	d.Inject(nil)
-	waitFor(t, "writes are accepted again", func() bool { return s.put("k", 4, []byte("w")) == nil })
+	poll.UntilTrue(t, waitTimeout, "writes are accepted again", func() bool { return s.put("k", 4, []byte("w")) == nil })
 	s.mustGet("k", []byte("w"))
 	s.stop()
 	s = startStore(t, Config{FS: d})

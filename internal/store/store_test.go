@@ -21,6 +21,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disk"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -115,17 +116,8 @@ func (r *runningStore) mustGet(k key.Key, want []byte) {
 	}
 }
 
-// waitFor polls cond until it returns true. It fails the test after 20 seconds.
-func waitFor(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(20 * time.Second); !cond(); <-tick.C {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out after 20s waiting until %s", what)
-		}
-	}
-}
+// waitTimeout bounds each wait for the store's background work.
+const waitTimeout = 20 * time.Second
 
 func pattern(n int) []byte {
 	b := make([]byte, n)
@@ -249,7 +241,7 @@ func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
 			t.Errorf("%s in partition %d: got kind %v, error %v; want only partition 2 to be empty", k, part, rec.Kind, err)
 		}
 	}
-	waitFor(t, "the old folder is gone", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the old folder is gone", func() bool {
 		_, err := d.List(folderName(2, 1))
 		return errors.Is(err, fs.ErrNotExist)
 	})
@@ -291,7 +283,7 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 		t.Error(err)
 	}
 	s.waitForWriteback()
-	waitFor(t, "the earlier copy is removed", func() bool {
+	poll.UntilTrue(t, waitTimeout, "the earlier copy is removed", func() bool {
 		_, err := d.List(folderName(part, 1))
 		return errors.Is(err, fs.ErrNotExist)
 	})

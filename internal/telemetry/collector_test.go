@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"sync"
 	"testing"
-	"time"
 
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
@@ -122,15 +121,6 @@ func wantSpans(t *testing.T, m *Metrics, want map[int]float64) {
 	for i, n := range want {
 		if got := Count(m.Spans.At(i)); got != n {
 			t.Errorf("%v spans %s, want %v", got, SpanResults.Values[i], n)
-		}
-	}
-}
-
-func eventually(t *testing.T, cond func() bool, message string) {
-	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !cond(); <-time.After(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal(message)
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // endSpans records n traces of one span each.
@@ -55,7 +57,7 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 	if err := tracer.Shutdown(ctx); err == nil {
 		t.Error("Shutdown succeeded although the collector hangs; want an error")
 	}
-	eventually(t, func() bool { return tracer.queue.length() == 0 }, "spans are still queued after Shutdown timed out; want them discarded")
+	poll.UntilTrue(t, 10*time.Second, "the queued spans are discarded", func() bool { return tracer.queue.length() == 0 })
 	if took := time.Since(start); took > 5*time.Second {
 		t.Errorf("shutting down took %v, want at most 5s", took)
 	}
@@ -77,7 +79,7 @@ func TestDelayAndTimeoutFollowTheEnvironment(t *testing.T) {
 	tracer, m, _ := newLoggingTracer(t, newHangingCollector(t), env{"OTEL_BSP_SCHEDULE_DELAY": "10", "OTEL_BSP_EXPORT_TIMEOUT": "10"})
 	start := time.Now()
 	endSpans(t, tracer, 1)
-	eventually(t, func() bool { return Count(m.Spans.At(SpansFailed)) == 1 }, "the export has not timed out")
+	poll.UntilTrue(t, 10*time.Second, "the export has timed out", func() bool { return Count(m.Spans.At(SpansFailed)) == 1 })
 	if took := time.Since(start); took > 4*time.Second {
 		t.Errorf("the export failed after %v, want it well before the default delay of 5s", took)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/estorajed/estorajed/internal/telemetry"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestErrorNamesInvalidLogSetting(t *testing.T) {
@@ -179,7 +180,7 @@ func TestUnreadLogDoesNotBlock(t *testing.T) {
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("1000 messages took %v, want at most 30s", took)
 	}
-	reported := make(chan bool)
+	reported := make(chan bool, 1)
 	go func() {
 		defer reader.Close()
 		lines := bufio.NewScanner(reader)
@@ -190,17 +191,10 @@ func TestUnreadLogDoesNotBlock(t *testing.T) {
 			}
 		}
 	}()
-	deadline := time.After(time.Minute)
-	for tick := time.NewTicker(10 * time.Millisecond); ; {
-		select {
-		case <-reported:
-			return
-		case <-deadline:
-			t.Fatal("the log does not say that messages were dropped")
-		case <-tick.C:
-			logger.Info("the log is read again")
-		}
-	}
+	poll.UntilTrue(t, time.Minute, "the log says that messages were dropped", func() bool {
+		logger.Info("the log is read again")
+		return len(reported) > 0
+	})
 }
 
 // journalStream creates a file that stands in for systemd's journal stream. It also returns the matching value of

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // After a socket is closed, the kernel drops its unsent data if the client pauses for a while. So the server must not
@@ -42,23 +44,9 @@ func TestConnectionWithUnsentDataStaysOpen(t *testing.T) {
 	if _, err := io.CopyN(io.Discard, client, int64(len(value))-rest); err != nil {
 		t.Fatal(err)
 	}
-	waitUntil(t, "the server does not wait for the client to read the rest", func() bool { return len(s.stalled) > 0 })
+	poll.UntilTrue(t, 10*time.Second, "the server waits for the client to read the rest", func() bool { return len(s.stalled) > 0 })
 	if n, err := io.Copy(io.Discard, client); err != nil || n < rest {
 		t.Errorf("received %d bytes of the last %d: %v", n, rest, err)
 	}
-	waitUntil(t, "the connection is still open although the client has read everything", func() bool { return len(s.stalled) == 0 })
-}
-
-// waitUntil polls until the condition is true. After 10 seconds the test fails with the given message.
-func waitUntil(t *testing.T, message string, cond func() bool) {
-	t.Helper()
-	poll := time.NewTicker(time.Millisecond)
-	defer poll.Stop()
-	for deadline := time.After(10 * time.Second); !cond(); {
-		select {
-		case <-poll.C:
-		case <-deadline:
-			t.Fatal(message)
-		}
-	}
+	poll.UntilTrue(t, 10*time.Second, "the server has closed the connection", func() bool { return len(s.stalled) == 0 })
 }

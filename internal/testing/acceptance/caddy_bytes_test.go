@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestBalancerDoesNotChangeKeys(t *testing.T) {
@@ -207,7 +208,7 @@ func TestBalancerPropagatesTraces(t *testing.T) {
 			if tc.unchanged {
 				return
 			}
-			eventually(t, exportTimeout, func() error {
+			poll.Until(t, exportTimeout, func() error {
 				spans := sink.trace(parent[3:35])
 				if len(spans) != 1 || !strings.Contains(spans.String(), "balance") {
 					return fmt.Errorf("the collector has %d spans, want only the balancer's span: %s", len(spans), spans)

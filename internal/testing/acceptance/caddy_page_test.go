@@ -6,6 +6,8 @@ import (
 	"net/http/cookiejar"
 	"strings"
 	"testing"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 var pagePaths = []string{"/_ui", "/_ui/", "/_ui/app.js", "/_token", "/_overview", "/_requests", "/_nodes/a/../b%0A?copies=true", "/_nodes/delete/node_1"}
@@ -78,11 +80,11 @@ func TestBalancerKeepsThePageAtOneNode(t *testing.T) {
 		return err
 	}
 	// On a busy machine a late probe may move the browser, so the whole sequence is tried again.
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		first.draining.Store(true)
-		eventually(t, startTimeout, func() error { return answeredBy(browser, "second") })
+		poll.Until(t, startTimeout, func() error { return answeredBy(browser, "second") })
 		first.draining.Store(false)
-		eventually(t, startTimeout, func() error { return answeredBy(http.DefaultClient, "first") })
+		poll.Until(t, startTimeout, func() error { return answeredBy(http.DefaultClient, "first") })
 		for range 10 {
 			if err := answeredBy(browser, "second"); err != nil {
 				return err
@@ -91,5 +93,5 @@ func TestBalancerKeepsThePageAtOneNode(t *testing.T) {
 		return nil
 	})
 	second.draining.Store(true)
-	eventually(t, startTimeout, func() error { return answeredBy(browser, "first") })
+	poll.Until(t, startTimeout, func() error { return answeredBy(browser, "first") })
 }

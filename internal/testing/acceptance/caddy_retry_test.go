@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
@@ -89,9 +90,9 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, probeTimeout, checkGetsRequests)
+	poll.Until(t, probeTimeout, checkGetsRequests)
 	leaving.draining.Store(true)
-	eventually(t, probeTimeout, func() error {
+	poll.Until(t, probeTimeout, func() error {
 		if checkGetsRequests() == nil {
 			return errors.New("the draining node still gets requests")
 		}
@@ -104,7 +105,7 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 		}
 	}
 	leaving.draining.Store(false)
-	eventually(t, probeTimeout, checkGetsRequests)
+	poll.Until(t, probeTimeout, checkGetsRequests)
 }
 
 func TestBalancerWithoutNodesAnswers503(t *testing.T) {

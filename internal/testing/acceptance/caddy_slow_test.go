@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A pacedReader simulates a slow client: it pauses before each chunk of data.
@@ -108,7 +110,7 @@ func TestBalancerDetectsHangingNode(t *testing.T) {
 		}
 		return nil
 	})
-	eventually(t, probeTimeout, func() error {
+	poll.Until(t, probeTimeout, func() error {
 		before := hanging.requests()
 		for range 4 {
 			probe, err := http.Get("http://" + address + "/key")

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -47,7 +48,7 @@ func testDrainUnderLoad(t *testing.T) {
 
 	command("drain", harness.NodeName(drained))
 	c.awaitRebalanced(t, drained, func(m apitypes.Member) bool { return m.Drained && m.Partitions == 0 })
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		if held := c.storedKeys(t, drained); held != 0 {
 			return fmt.Errorf("the drained node has %d keys, want 0", held)
 		}
@@ -84,7 +85,7 @@ func testDrainUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		held := 0
 		for i := range c.Nodes {
 			held += c.storedKeys(t, i)
@@ -100,7 +101,7 @@ func testDrainUnderLoad(t *testing.T) {
 // node.
 func (c testCluster) awaitRebalanced(t *testing.T, i int, cond func(m apitypes.Member) bool) {
 	t.Helper()
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		var s apitypes.Status
 		if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 			return err

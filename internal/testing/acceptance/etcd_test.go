@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // readyProblem returns the problem that the i-th node reports in /_ready, or "" if there is none. The node must be
@@ -33,7 +34,7 @@ func (c testCluster) readyProblem(i int) (string, error) {
 // given fragments. With no fragments, /_ready must report no problem. Either way, /_ready must answer 200.
 func (c testCluster) awaitProblem(t *testing.T, i int, metric string, value float64, want ...string) {
 	t.Helper()
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		problem, err := c.readyProblem(i)
 		if err != nil {
 			return err
@@ -57,7 +58,7 @@ func (c testCluster) awaitProblem(t *testing.T, i int, metric string, value floa
 func (c testCluster) checkServes(t *testing.T, i int, key string) {
 	t.Helper()
 	client := c.client(i, 1)
-	eventually(t, outageTimeout, func() error { // a write's outcome may be unknown until the live nodes notice an outage
+	poll.Until(t, outageTimeout, func() error { // a write's outcome may be unknown until the live nodes notice an outage
 		got, err := client.Put(t.Context(), key, "value")
 		if err == nil && got.Status >= 300 {
 			err = errors.New(got.String())
@@ -93,14 +94,14 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 	for i := range 2 {
 		c.awaitProblem(t, i, "cluster_has_leader", 0, "of 5 voters are healthy", "cannot be served", "node_3, node_4, node_5", "start them")
 		c.checkServes(t, i, served)
-		eventually(t, outageTimeout, func() error {
+		poll.Until(t, outageTimeout, func() error {
 			got, err := c.client(i, 1).Get(t.Context(), unserved)
 			if err == nil && got.Status != http.StatusServiceUnavailable {
 				err = fmt.Errorf("read of a key that has lost its majority: got %v, want 503", got)
 			}
 			return err
 		})
-		eventually(t, outageTimeout, func() error {
+		poll.Until(t, outageTimeout, func() error {
 			if !strings.Contains(c.Nodes[i].Log(), "etcd does not answer, so membership and the ring cannot change; keys are still served") {
 				return fmt.Errorf("the log of %s does not report that etcd is unavailable", harness.NodeName(i))
 			}
@@ -168,7 +169,7 @@ func (c testCluster) writeUntilEtcdFails() {
 	}
 	defer etcd.Close()
 	megabyte := strings.Repeat("x", 1<<20)
-	eventually(c.t, formTimeout, func() error {
+	poll.Until(c.t, formTimeout, func() error {
 		if _, err := etcd.Put(c.t.Context(), "/elsewhere", megabyte); err != nil {
 			return err
 		}
@@ -212,7 +213,7 @@ func TestHangingVoterDelaysNoLease(t *testing.T) {
 	c := startTestCluster(t, 3)
 	const leaseTTL = 10 * time.Second
 	for i := range c.Nodes[:2] {
-		eventually(t, outageTimeout, func() error { return c.checkLease(i) })
+		poll.Until(t, outageTimeout, func() error { return c.checkLease(i) })
 	}
 	c.signal(2, syscall.SIGSTOP)
 	defer c.signal(2, syscall.SIGCONT)

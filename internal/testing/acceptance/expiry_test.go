@@ -14,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const expiryTimeout = 30 * time.Second
@@ -58,7 +59,7 @@ func TestKeysExpireInACluster(t *testing.T) {
 	// The lock of a holder that does not renew passes on, but not early.
 	began := time.Now()
 	requireStatus(t, http.StatusCreated)(sendTo(t, first, "PUT", "/lock?ttl=1s", "a", "If-None-Match", "*"))
-	eventually(t, expiryTimeout, func() error {
+	poll.Until(t, expiryTimeout, func() error {
 		if got, err := sendTo(t, second, "PUT", "/lock", "b", "If-None-Match", "*"); err != nil || got.Status != http.StatusCreated {
 			return fmt.Errorf("the lock is still held: %v, %v", got, err)
 		}
@@ -73,7 +74,7 @@ func TestKeysExpireInACluster(t *testing.T) {
 		requireStatus(t, http.StatusCreated)(sendTo(t, first, "PUT", fmt.Sprintf("/unread/%d?ttl=2s", i), "value"))
 	}
 	c.Nodes[2].Kill()
-	eventually(t, expiryTimeout, func() error { return checkList(t, second, "", "kept lock") })
+	poll.Until(t, expiryTimeout, func() error { return checkList(t, second, "", "kept lock") })
 	requireStatus(t, http.StatusNotFound)(sendTo(t, second, "PATCH", "/unread/0?ttl=1h", ""))
 	if m := c.node(1).scrape(); m.value(t, "estorajed_expiry_keys_total", "by", "sweep") == 0 {
 		t.Error("the metrics show no sweep")
@@ -98,14 +99,14 @@ func TestExpireRulesAreReloadedAndDeadlinesSurviveACrash(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, expiryTimeout, func() error { return checkPut("/a/old", "3600") })
+	poll.Until(t, expiryTimeout, func() error { return checkPut("/a/old", "3600") })
 	configure("expire: [a/=2s, a/stays=never]")
 	if err := n.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, expiryTimeout, func() error { return checkPut("/a/new", "2") })
-	eventually(t, expiryTimeout, func() error { return checkPut("/a/stays", "") })
+	poll.Until(t, expiryTimeout, func() error { return checkPut("/a/new", "2") })
+	poll.Until(t, expiryTimeout, func() error { return checkPut("/a/stays", "") })
 	n.Kill()
 	n.start()
-	eventually(t, expiryTimeout, func() error { return checkList(t, n, "", "a/old a/stays") })
+	poll.Until(t, expiryTimeout, func() error { return checkList(t, n, "", "a/old a/stays") })
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestClustersFormInAnyOrder starts clusters of several sizes, launching the nodes in random order. It writes through
@@ -76,7 +77,7 @@ func (c testCluster) checkValuesOnAllNodes(values map[string]string, deleted ...
 // awaitVoters waits until etcd has the given number of voters, all healthy, and exactly one leader.
 func (c testCluster) awaitVoters(want int) {
 	c.t.Helper()
-	eventually(c.t, formTimeout, func() error {
+	poll.Until(c.t, formTimeout, func() error {
 		s, err := c.status(c.t.Context(), 0)
 		if err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // coordinatorOf returns the node that coordinated a request, and how many hops away it was.
@@ -121,7 +122,7 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 		t.Errorf("coordinated by %q, %q hops away; want the first of %v, one hop away", name, hops, holders)
 	}
 	var spans spanTree
-	eventually(t, exportTimeout, func() error {
+	poll.Until(t, exportTimeout, func() error {
 		spans = sink.trace(id)
 		return spans.checkForwardedWrite(clientSpanID)
 	})

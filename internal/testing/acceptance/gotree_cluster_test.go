@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const maxTreeFailures = 4 * treeConns
@@ -67,7 +68,7 @@ func uploadDuringOutage(t *testing.T, c testCluster, client harness.Client, root
 		threshold int
 		fn        func()
 	}{{len(files) / 3, c.Nodes[victim].Kill}, {2 * len(files) / 3, c.node(victim).start}} {
-		if err := harness.Await(ctx, func() error {
+		if err := poll.Await(ctx, func() error {
 			if n := acked.Load(); n < int64(step.threshold) {
 				return fmt.Errorf("%d of %d files acknowledged", n, len(files))
 			}

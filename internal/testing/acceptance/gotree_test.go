@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -126,7 +127,7 @@ func uploadWithKills(t *testing.T, s testNode, c harness.Client, root string, fi
 	}
 	for kill := range kills {
 		threshold := int64(len(files) * (kill + 1) / (kills + 1))
-		if err := harness.Await(ctx, func() error {
+		if err := poll.Await(ctx, func() error {
 			if n := acked.Load(); n < threshold {
 				return fmt.Errorf("%d files acknowledged", n)
 			}

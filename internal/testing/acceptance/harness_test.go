@@ -123,17 +123,7 @@ func (n testNode) awaitExit() int {
 	return code
 }
 
-// eventually polls a condition until it returns nil, and fails the test if the timeout expires first.
-func eventually(t testing.TB, timeout time.Duration, try func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if err := harness.Await(ctx, try); err != nil {
-		t.Fatalf("condition not met within %v: %v", timeout, err)
-	}
-}
-
-// notReady returns a condition for use with eventually. The condition succeeds once /_ready answers 503, and stores the
+// notReady returns a condition for use with poll.Until. The condition succeeds once /_ready answers 503, and stores the
 // response body in *readyText.
 func notReady(node testNode, readyText *string) func() error {
 	return func() error {

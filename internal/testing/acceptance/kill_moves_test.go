@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestNodesAreKilledWhilePartitionsMove adds a fourth node and removes it again, under load. Meanwhile it kills and
@@ -49,7 +50,7 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 		t.Helper()
 		for _, i := range victims {
 			done := false
-			eventually(t, drainTimeout, func() error {
+			poll.Until(t, drainTimeout, func() error {
 				var s apitypes.Status
 				if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 					return err

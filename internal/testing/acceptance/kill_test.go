@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -100,7 +101,7 @@ func underLoad(t testing.TB, load *writers, acks int64, injectFault func()) {
 	done := make(chan error, 1)
 	target := load.total() + acks
 	go func() { done <- load.run(ctx) }()
-	err := harness.Await(ctx, func() error {
+	err := poll.Await(ctx, func() error {
 		if n := load.total(); n < target && len(done) == 0 {
 			return context.DeadlineExceeded
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // getList sends the query as it is. Request headers are given as alternating names and values.
@@ -126,7 +127,7 @@ func TestListThatLosesItsQuorumIsCutOff(t *testing.T) {
 	if got, err := readWhole(resp, err); got.Status != http.StatusOK || err == nil {
 		t.Errorf("got %v, %v; want a 200 whose body is cut off", got, err)
 	}
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		if n := c.node(0).scrape().value(t, "estorajed_list_requests_total", "format", "text", "result", "unavailable"); n != 1 {
 			return fmt.Errorf("%v lists are counted as unavailable, want 1", n)
 		}
@@ -192,7 +193,7 @@ func TestListShowsADamagedKeyAndCrossesNodesInOneTrace(t *testing.T) {
 		}
 	}
 	c.start(nil)
-	eventually(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "incomplete=true", "rotten sound") })
+	poll.Until(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "incomplete=true", "rotten sound") })
 	if err := checkListRefused(t, c.Nodes[0], "incomplete=true"); err != nil { // no node can vouch for that key's leaf
 		t.Error(err)
 	}
@@ -200,7 +201,7 @@ func TestListShowsADamagedKeyAndCrossesNodesInOneTrace(t *testing.T) {
 	if !strings.Contains(string(got.Body), `"path":"rotten","damaged":true`) {
 		t.Errorf("the damage is not shown: %s", got.Body)
 	}
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		paths := sink.trace(got.TraceID()).String()
 		for _, want := range []string{"GET /_keys > peer scan > peer scan", "GET /_keys > store scan", "GET /_keys > list read"} {
 			if !strings.Contains(paths, want) {

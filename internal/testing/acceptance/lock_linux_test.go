@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // stubborn is a job whose processes all ignore SIGTERM. One is a daemon: an orphan in a session of its own.
@@ -72,7 +73,7 @@ func (l locker) requireExit(cmd *exec.Cmd, code int, message string) {
 
 func (l locker) awaitWords(file string, n int) []string {
 	l.t.Helper()
-	l.await(fmt.Sprint(file, " has ", n, " words"), func() bool { return len(strings.Fields(l.read(file))) >= n })
+	poll.UntilTrue(l.t, recipeTimeout, fmt.Sprint(file, " has ", n, " words"), func() bool { return len(strings.Fields(l.read(file))) >= n })
 	return strings.Fields(l.read(file))
 }
 
@@ -84,7 +85,7 @@ func (l locker) get() harness.Response {
 func (l locker) awaitRenewals(n int) {
 	l.t.Helper()
 	tags := map[string]bool{"": true}
-	l.await("the lease is renewed", func() bool { tags[l.get().ETag()] = true; return len(tags) > n+1 })
+	poll.UntilTrue(l.t, recipeTimeout, "the lease is renewed", func() bool { tags[l.get().ETag()] = true; return len(tags) > n+1 })
 }
 
 func (l locker) finish(holder *exec.Cmd) {
@@ -196,7 +197,7 @@ func testLockOnATerminal(l locker) {
 		l.awaitWords("got", i+2)
 	}
 	fmt.Fprint(window, "\x1a")
-	l.await("Ctrl-Z has stopped the job", func() bool {
+	poll.UntilTrue(l.t, recipeTimeout, "Ctrl-Z has stopped the job", func() bool {
 		stat, _ := os.ReadFile("/proc/" + pid + "/stat")
 		return strings.Contains(string(stat), ") T ")
 	})
@@ -207,7 +208,7 @@ func testLockOnATerminal(l locker) {
 	fmt.Fprint(window, `bash -c '$lock $key sh -c "echo x > began; exec sleep 600"; echo on > went'`+"\n")
 	l.awaitWords("began", 1)
 	fmt.Fprint(window, "\x03")
-	l.await("the lock is free", func() bool { return l.get().Status == http.StatusNotFound })
+	poll.UntilTrue(l.t, recipeTimeout, "the lock is free", func() bool { return l.get().Status == http.StatusNotFound })
 	fmt.Fprint(window, "exit 0\n")
 	if l.requireExit(shell, 0, ""); l.read("went") != "" {
 		l.t.Error("a script went on after Ctrl-C")
@@ -273,7 +274,7 @@ func lockEndsJob(fault string) func(locker) {
 		if err != nil {
 			l.t.Fatal(err)
 		}
-		l.await("the job has ended", func() bool {
+		poll.UntilTrue(l.t, recipeTimeout, "the job has ended", func() bool {
 			free, left := l.get().Status == http.StatusNotFound, running(pids)
 			if free && len(left) > 0 {
 				l.t.Fatalf("the lock is free, but the processes %v still run", left)

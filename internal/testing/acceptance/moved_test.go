@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // listPresentAddresses gives all nodes an -initialCluster with the addresses that they have now.
@@ -25,7 +26,7 @@ func (c testCluster) listPresentAddresses() {
 // awaitReadyText waits until the i-th node's /_ready contains the text, or until it does not.
 func (c testCluster) awaitReadyText(i int, text string, present bool) {
 	c.t.Helper()
-	eventually(c.t, formTimeout, func() error {
+	poll.Until(c.t, formTimeout, func() error {
 		got, err := c.client(i, 1).Do(c.t.Context(), http.MethodGet, "_ready", nil)
 		if err == nil && strings.Contains(string(got.Body), text) != present {
 			err = fmt.Errorf("/_ready of %s is %s; want it to contain %q: %v", harness.NodeName(i), got.Body, text, present)
@@ -38,7 +39,7 @@ func (c testCluster) awaitReadyText(i int, text string, present bool) {
 func (c testCluster) awaitValue() {
 	c.t.Helper()
 	for i := range c.Nodes {
-		eventually(c.t, formTimeout, func() error {
+		poll.Until(c.t, formTimeout, func() error {
 			got, err := c.client(i, 1).Get(c.t.Context(), "key")
 			if err == nil && string(got.Body) != "value" {
 				err = fmt.Errorf("%s answers %v", harness.NodeName(i), got)

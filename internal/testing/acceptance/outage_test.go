@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -79,7 +80,7 @@ func (c testCluster) checkNoStaleReads(i int) {
 	c.t.Helper()
 	peerClient, recoveredClient := c.client((i+1)%3, 1), c.client(i, 1)
 	var last string
-	eventually(c.t, outageTimeout, func() error {
+	poll.Until(c.t, outageTimeout, func() error {
 		for n := range 20 {
 			last = fmt.Sprintf("%d of %s", n, time.Now())
 			if got, err := peerClient.Put(c.t.Context(), "true", last); err != nil || got.Status >= 300 {
@@ -233,7 +234,7 @@ func TestClusterRefusesWithTwoOfThreeNodesDown(t *testing.T) {
 				"delete": func() (harness.Response, error) { return client.Delete(t.Context(), "key") },
 				"get":    func() (harness.Response, error) { return client.Get(t.Context(), "key") },
 			} {
-				eventually(t, outageTimeout, func() error { // until the outage is noticed, the outcome of a write may be unknown
+				poll.Until(t, outageTimeout, func() error { // until the outage is noticed, the outcome of a write may be unknown
 					began := time.Now()
 					got, err := send()
 					if err != nil {
@@ -253,7 +254,7 @@ func TestClusterRefusesWithTwoOfThreeNodesDown(t *testing.T) {
 				t.Errorf("an eventual read with one of three nodes up: %v %v, want 200", got, err)
 			}
 			tc.bringBack(1)
-			eventually(t, outageTimeout, func() error {
+			poll.Until(t, outageTimeout, func() error {
 				got, err := client.Put(t.Context(), "key", "value")
 				if err != nil || got.Status >= 300 {
 					return errors.Join(err, errors.New(got.String()))

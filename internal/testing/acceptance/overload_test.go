@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A daemon rejects requests beyond its admission limit with 429 and Retry-After. /_ready and /metrics keep working.
@@ -31,7 +32,7 @@ func TestOverloadedNodeAnswers429(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		began := time.Now()
 		got, err := c.Get(t.Context(), "key")
 		if err != nil {
@@ -55,7 +56,7 @@ func TestOverloadedNodeAnswers429(t *testing.T) {
 		conn.Close()
 	}
 	closedAt := time.Now()
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		got, err := c.Get(t.Context(), "key")
 		if err == nil && (got.Status != http.StatusOK || string(got.Body) != "value") {
 			err = fmt.Errorf("%s", got)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // The page asks only its own node. That node must learn of the others, although their API wants TLS and a token.
@@ -41,7 +42,7 @@ func TestOneNodeGivesThePageAllThatItShows(t *testing.T) {
 	}
 	awaitOverview := func(what string, holds func(o apitypes.Overview) bool) {
 		t.Helper()
-		eventually(t, 2*startTimeout, func() error {
+		poll.Until(t, 2*startTimeout, func() error {
 			var o apitypes.Overview
 			if err := ask(shop, "GET", "_overview", 200, &o); err != nil || len(o.Members) == 3 && holds(o) {
 				return err
@@ -71,7 +72,7 @@ func TestOneNodeGivesThePageAllThatItShows(t *testing.T) {
 	}
 	var recent apitypes.RecentRequests
 	var placement, placementForShop apitypes.Placement
-	eventually(t, startTimeout, func() error { return ask(shop, "GET", "orders/secret", 503, &refusal) })
+	poll.Until(t, startTimeout, func() error { return ask(shop, "GET", "orders/secret", 503, &refusal) })
 	for _, err := range []error{
 		ask(root, "GET", "_nodes/orders/secret", 200, &placement), ask(shop, "GET", "_nodes/orders/secret", 200, &placementForShop),
 		ask(shop, "GET", "_requests", 403, new(any)),
@@ -80,7 +81,7 @@ func TestOneNodeGivesThePageAllThatItShows(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		if err := ask(root, "GET", "_requests", 200, &recent); err != nil {
 			return err
 		}

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func requireText(t *testing.T, output []byte, want ...string) {
@@ -93,7 +94,7 @@ func TestExpireAppliesTodaysRulesAndLosesNoWrite(t *testing.T) {
 	requireStatus(t, http.StatusOK)(sendTo(t, n, "LOCK", "/c/state.lock", `{"ID":"run"}`))
 	setRules("c/=30d, c/keep/=never, c/same/=2d")
 	n.Signal(syscall.SIGHUP)
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		got, err := sendTo(t, n, "PATCH", "/c/plain?ttl=rule&dry-run=true", "")
 		if !strings.Contains(n.Log(), `"estorajed expire -prefix 'c/'"`) || !strings.Contains(string(got.Body), `"added"`) {
 			return fmt.Errorf("the reload has not acted, or names no command: %v, %v", got, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
@@ -31,7 +32,7 @@ func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
 	}
 	large := strings.Repeat("v", 1<<20-4096)
 	send(http.StatusCreated, "PUT", "/f/large", large)
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		if used := c.node(0).scrape().value(t, "estorajed_prefix_used_bytes", "prefix", "f/"); used != 1<<20 {
 			return fmt.Errorf("f/ uses %v bytes", used)
 		}
@@ -58,7 +59,7 @@ func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
 			t.Errorf("%s tells another team of f/: %s", path, text)
 		}
 	}
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		if text := send(http.StatusOK, "GET", "/_overview", ""); !strings.Contains(text, "of its quota of 1 MiB") || !strings.Contains(text, "differ between node_1 and node_3") {
 			return fmt.Errorf("the overview is %s", text)
 		}
@@ -137,7 +138,7 @@ func (c testCluster) churnCache(t *testing.T, nodes, times int, onFull func()) {
 		}
 		full()
 		var entries []apitypes.ListEntry
-		eventually(t, outageTimeout, func() (err error) {
+		poll.Until(t, outageTimeout, func() (err error) {
 			entries, _, err = clients[0].List(t.Context(), url.Values{}, 1000)
 			return err
 		})

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -97,20 +98,6 @@ func (k kitchen) read(name string) string {
 	return string(content)
 }
 
-func (k kitchen) await(what string, done func() bool) {
-	k.t.Helper()
-	ctx, cancel := context.WithTimeout(k.t.Context(), recipeTimeout)
-	defer cancel()
-	if err := harness.Await(ctx, func() error {
-		if !done() {
-			return fmt.Errorf("still waiting until %s", what)
-		}
-		return nil
-	}); err != nil {
-		k.t.Fatal(err)
-	}
-}
-
 func testConfigWatcher(k kitchen) {
 	t, c := k.t, harness.NewClient(k.server, 1)
 	file := filepath.Join(k.dir, "local.conf")
@@ -128,14 +115,14 @@ func testConfigWatcher(k kitchen) {
 		}
 		requireStatus(t, status)(c.Put(t.Context(), "app.conf", value))
 		want.WriteString(value)
-		k.await("the watcher has applied "+value, func() bool { return k.read("applied") == want.String() })
+		poll.UntilTrue(k.t, recipeTimeout, "the watcher has applied "+value, func() bool { return k.read("applied") == want.String() })
 		// A new version of the same value is no change. The watcher shows that it has read it by its temporary file.
 		copies, _ := filepath.Glob(filepath.Join(k.dir, "tmp.*"))
 		if len(copies) != 1 || os.Truncate(copies[0], 0) != nil {
 			t.Fatalf("the temporary files are %q, want one", copies)
 		}
 		requireStatus(t, http.StatusOK)(c.Put(t.Context(), "app.conf", value))
-		k.await("the watcher has read it again", func() bool { return k.read(filepath.Base(copies[0])) == value })
+		poll.UntilTrue(k.t, recipeTimeout, "the watcher has read it again", func() bool { return k.read(filepath.Base(copies[0])) == value })
 	}
 	if info, err := os.Stat(file); err != nil || info.Mode() != 0o400 {
 		t.Errorf("the file has lost its mode: %v %v", info, err)
@@ -188,5 +175,5 @@ func testCache(k kitchen) {
 		}
 	}
 	first := k.run("TTL=1s", 0, "cached", "brief", "sh", "-c", count)
-	k.await("the entry has expired", func() bool { return k.run("TTL=1s", 0, "cached", "brief", "sh", "-c", count) != first })
+	poll.UntilTrue(k.t, recipeTimeout, "the entry has expired", func() bool { return k.run("TTL=1s", 0, "cached", "brief", "sh", "-c", count) != first })
 }

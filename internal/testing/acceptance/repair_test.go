@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // To test with a million keys:
@@ -139,7 +140,7 @@ func testCatchUp(t *testing.T, dropHints bool) {
 	c.writeConcurrently(*repairKeys, func(client harness.Client, i int) (harness.Response, error) {
 		return client.Put(t.Context(), fmt.Sprint("before/", i), "small")
 	})
-	eventually(t, repairTimeout, c.checkDigestsEqual)
+	poll.Until(t, repairTimeout, c.checkDigestsEqual)
 	idleRate := c.idleBytesPerSecond()
 	c.Nodes[2].Kill()
 	var missed atomic.Int64
@@ -165,7 +166,7 @@ func testCatchUp(t *testing.T, dropHints bool) {
 	began := time.Now()
 	c.node(2).start()
 	readyAt := time.Now()
-	eventually(t, repairTimeout, c.checkDigestsEqual)
+	poll.Until(t, repairTimeout, c.checkDigestsEqual)
 	transferred := c.sumMetric("estorajed_peer_bytes_total", "direction", "out") - sent - idleRate*time.Since(began).Seconds()
 	t.Logf("%d keys, %d writes missed: the node served after %v, the copies were equal after %v; heartbeats aside, %.0f bytes were transferred for %d bytes of missed values (ratio %.2f)",
 		*repairKeys, *repairWrites, readyAt.Sub(began).Round(time.Millisecond), time.Since(began).Round(time.Millisecond), transferred, missed.Load(), transferred/float64(missed.Load()))
@@ -225,7 +226,7 @@ func (c testCluster) checkNoRepairTraffic() {
 		return b.String()
 	}
 	before, tombstones := traffic(), c.sumMetric("estorajed_store_tombstones")
-	eventually(c.t, compareTimeout, func() error { return errors.Join(c.checkDigestsEqual(), c.checkPeersAgree()) })
+	poll.Until(c.t, compareTimeout, func() error { return errors.Join(c.checkDigestsEqual(), c.checkPeersAgree()) })
 	after := traffic()
 	if c.sumMetric("estorajed_store_tombstones") != tombstones {
 		c.t.Log("skipping the traffic check: the run was so slow that tombstones are already being purged, which makes copies differ briefly")
@@ -257,7 +258,7 @@ func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 		if got := requireStatus(t, http.StatusOK)(client.Get(t.Context(), name)); string(got.Body) != value {
 			t.Errorf("%s reads %.30q while a copy is damaged, want the original value", name, got.Body)
 		}
-		eventually(t, damageRepairTimeout, func() error {
+		poll.Until(t, damageRepairTimeout, func() error {
 			got, err := client.GetEventual(t.Context(), name) // reads this node's own copy, if that is readable
 			if err != nil || got.Status != http.StatusOK || string(got.Body) != value {
 				return fmt.Errorf("%s is %w %s %.30q", name, err, got, got.Body)
@@ -268,11 +269,11 @@ func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 			return nil
 		})
 	}
-	eventually(t, damageRepairTimeout, func() error {
+	poll.Until(t, damageRepairTimeout, func() error {
 		if n := c.node(2).scrape().value(t, "estorajed_repair_keys_total", "cause", "damage", "result", "mended"); n != float64(len(values)) {
 			return fmt.Errorf("%.0f copies were repaired, want %d", n, len(values))
 		}
 		return nil
 	})
-	eventually(t, damageRepairTimeout, c.checkDigestsEqual)
+	poll.Until(t, damageRepairTimeout, c.checkDigestsEqual)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // testNodesAreReplacedAndRemoved deletes a node's data directory and replaces the node with an empty one of the same
@@ -58,10 +59,10 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	c.awaitRebalanced(t, 3, func(m apitypes.Member) bool { return m.Partitions == 24 })
 	load.add(harness.NewClient(c.startBalancer(), 2*outageClients), 2*outageClients)
 	c.remove(t, 1, adminFlag)
-	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0, 2, 3) })
+	poll.Until(t, drainTimeout, func() error { return c.checkVoters(t, 0, 2, 3) })
 	c.remove(t, 3, adminFlag)
 	c.remove(t, 2, adminFlag)
-	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0) })
+	poll.Until(t, drainTimeout, func() error { return c.checkVoters(t, 0) })
 
 	finishWatch()
 	requests := load.stop()
@@ -97,7 +98,7 @@ func TestPausedReplacementCountsAsMissing(t *testing.T) {
 	c := startTestCluster(t, 3, "-partitions=16", adminFlag)
 	command := func(name string) {
 		t.Helper()
-		eventually(t, drainTimeout, func() error { // etcd may still be electing a leader
+		poll.Until(t, drainTimeout, func() error { // etcd may still be electing a leader
 			if out, err := exec.CommandContext(t.Context(), binary, name, adminFlag, c.portFlag()).CombinedOutput(); err != nil {
 				return fmt.Errorf("%s: %w: %s", name, err, out)
 			}
@@ -128,7 +129,7 @@ func TestRestartInMidFillStillShowsMissingCopies(t *testing.T) {
 	c.putColdKeys(t)
 	const slowRepair = "-repair-rate=16KiB" // four keys a second
 	c.replaceDisk(t, 2, slowRepair)
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		if keys := c.storedKeys(t, 2); keys < drainKeys/40 {
 			return fmt.Errorf("the new node has only %d keys", keys)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestOneDiskIsLeft wipes the disks of two of three nodes. After 'estorajed rescue', the survivor runs alone with all
@@ -27,7 +28,7 @@ func TestOneDiskIsLeft(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
 	c.putColdKeys(t)
-	eventually(t, repairTimeout, c.checkDigestsEqual) // a write needs only two nodes, so the survivor may still lack some
+	poll.Until(t, repairTimeout, c.checkDigestsEqual) // a write needs only two nodes, so the survivor may still lack some
 	for _, d := range c.Nodes[1:] {
 		d.Kill()
 		if err := os.RemoveAll(d.DataPath); err != nil {
@@ -185,7 +186,7 @@ func TestRescueWithoutNamesClearsAnAlarm(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer etcd.Close()
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		_, err := pb.NewMaintenanceClient(etcd.ActiveConnection()).Alarm(t.Context(), &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: 7})
 		return err
 	})
@@ -230,7 +231,7 @@ func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	c.awaitVerdicts(t, harness.OutageAgreed, 0, 1, 2)
 	forget := func(name string, want string, flags ...string) {
 		t.Helper()
-		eventually(t, drainTimeout, func() error {
+		poll.Until(t, drainTimeout, func() error {
 			out, _ := exec.CommandContext(t.Context(), binary, append([]string{"forget", name, adminFlag, c.portFlag()}, flags...)...).CombinedOutput()
 			if !regexp.MustCompile(want).Match(out) {
 				return fmt.Errorf("forget %s printed %q, want it to contain %q", name, out, want)

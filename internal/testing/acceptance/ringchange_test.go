@@ -15,6 +15,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -36,13 +37,13 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	began := time.Now()
 	for range ringChanges {
 		epoch := c.changeRing(t, etcd)
-		eventually(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
+		poll.Until(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
 	}
 	baselineRate := load.rate(began)
 
 	tempFile := filepath.Join(c.Nodes[2].DataPath, "cluster.new")
 	var readyText string
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		err := notReady(c.node(2), &readyText)()
 		if err != nil {
 			blockFile(t, tempFile) // repeated, because a save in progress may rename the directory that blockFile creates
@@ -53,8 +54,8 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	faultAt := time.Now()
 	for range ringChanges {
 		epoch := c.changeRing(t, etcd)
-		eventually(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1) })
-		eventually(t, outageTimeout, notReady(c.node(2), &readyText))
+		poll.Until(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1) })
+		poll.Until(t, outageTimeout, notReady(c.node(2), &readyText))
 	}
 	if !strings.Contains(readyText, "ring table") || !strings.Contains(readyText, "cannot be written") {
 		t.Errorf("/_ready of the node that cannot save its ring table says %q, want it to name that problem", readyText)
@@ -65,7 +66,7 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	}
 	awaitReady(t, outageTimeout, c.Nodes[2])
 	epoch := c.changeRing(t, etcd)
-	eventually(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
+	poll.Until(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
 
 	requests := load.stop()
 	t.Logf("%d requests, %.0f/s while all nodes could save the ring table, %.0f/s while one could not", len(requests), baselineRate, degradedRate)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // copyDataDir copies the i-th node's data directory and returns the path of the copy.
@@ -47,7 +48,7 @@ func (c testCluster) awaitProgressSaved(i int) {
 	c.t.Helper()
 	const quietPeriod = 5 * time.Second
 	began := time.Now()
-	eventually(c.t, outageTimeout, func() error {
+	poll.Until(c.t, outageTimeout, func() error {
 		info, err := os.Stat(filepath.Join(c.Nodes[i].DataPath, "heard"))
 		if err == nil && info.ModTime().Before(began) && time.Since(began) < quietPeriod {
 			err = fmt.Errorf("file %s has not been updated since %v", info.Name(), info.ModTime())
@@ -94,7 +95,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 	write := func(target harness.Client, statuses ...int) {
 		t.Helper()
 		written++
-		eventually(t, outageTimeout, func() error { // until the others notice a killed node, the outcome may be unknown
+		poll.Until(t, outageTimeout, func() error { // until the others notice a killed node, the outcome may be unknown
 			got, err := target.Put(t.Context(), "key", fmt.Sprint(written))
 			if err == nil && !slices.Contains(append(statuses, http.StatusOK), got.Status) {
 				err = fmt.Errorf("put: %v", got)
@@ -133,7 +134,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		older := c.snapshotDataDir(2)
 		write(firstClient)
 		write(lastClient)
-		eventually(t, outageTimeout, func() error { // the writes may have skipped the node if it seemed dead
+		poll.Until(t, outageTimeout, func() error { // the writes may have skipped the node if it seemed dead
 			got, err := lastClient.GetEventual(t.Context(), "key")
 			if err == nil && string(got.Body) != fmt.Sprint(written) {
 				err = fmt.Errorf("the node's local copy is %q, want %d", got.Body, written)
@@ -162,7 +163,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		c.awaitProgressSaved(0)
 		c.Nodes[0].Kill()
 		c.launch(0)
-		eventually(t, startTimeout, func() error {
+		poll.Until(t, startTimeout, func() error {
 			conn, err := net.Dial("tcp", net.JoinHostPort(c.Nodes[0].Host, strconv.Itoa(c.Nodes[0].Ports.Peer)))
 			if err == nil {
 				conn.Close()
@@ -176,7 +177,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		c.launch(2)
 		var readyText string
 		for _, i := range []int{1, 2} {
-			eventually(t, startTimeout, func() error {
+			poll.Until(t, startTimeout, func() error {
 				err := notReady(c.node(i), &readyText)()
 				if err == nil && (!strings.Contains(readyText, "for node_1 ") || !strings.Contains(readyText, "to say whether")) {
 					err = errors.New(readyText)
@@ -242,7 +243,7 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 				first := order[0]
 				c.launch(first)
 				var readyText string
-				eventually(t, startTimeout, func() error {
+				poll.Until(t, startTimeout, func() error {
 					if err := notReady(c.node(first), &readyText)(); err != nil {
 						return err
 					}
@@ -278,7 +279,7 @@ func TestNodeStartsWithATornJournal(t *testing.T) {
 	c := startTestCluster(t, 3)
 	for range 3 {
 		load := c.traffic(t, func(i int) bool { return i < 2 })
-		eventually(t, outageTimeout, func() error {
+		poll.Until(t, outageTimeout, func() error {
 			if n := load.count(); n < 500 {
 				return fmt.Errorf("only %d requests so far, want 500", n)
 			}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // rollingDrainDelay is how long a stopping node keeps serving after it reports that it is not ready. The balancer
@@ -59,13 +60,13 @@ func TestAllNodesAvoidDrainingNodeAtOnce(t *testing.T) {
 	defer cancel()
 	go func() { stopped <- leaving.Stop(ctx) }()
 	var readyText string
-	eventually(t, outageTimeout, notReady(c.node(0), &readyText))
+	poll.Until(t, outageTimeout, notReady(c.node(0), &readyText))
 	if !strings.Contains(readyText, "draining") {
 		t.Errorf("/_ready says %q, want it to mention draining", readyText)
 	}
 	for i := range 3 {
-		eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkListed(i, leaving, false) })
-		eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkMemberState(i, 0, "draining") })
+		requireNoticed(t, func() error { return c.checkListed(i, leaving, false) })
+		requireNoticed(t, func() error { return c.checkMemberState(i, 0, "draining") })
 	}
 	if err := mixedOperation(t.Context(), c.client(0, 1), 0); err != nil {
 		t.Errorf("a request to the draining node failed, want it to be served: %v", err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -17,14 +18,11 @@ const (
 	noticeRetries  = 4           // retries of a slow measurement; busy nodes take longer to declare a peer dead
 )
 
-// eventuallyWithin is like eventually, but checks a time limit that the product promises. If the condition is met too
-// late, the test fails and reports how long it took.
-func eventuallyWithin(t testing.TB, limit time.Duration, try func() error) {
+// requireNoticed waits until check returns nil, and fails the test if that took longer than the product promises.
+func requireNoticed(t testing.TB, check func() error) {
 	t.Helper()
-	began := time.Now()
-	eventually(t, outageTimeout, try)
-	if took := time.Since(began); took > limit {
-		t.Errorf("the condition was met after %v, want at most %v", took, limit)
+	if took := poll.Until(t, outageTimeout, check); took > maxNoticeDelay {
+		t.Errorf("the change was noticed after %v, want at most %v", took, maxNoticeDelay)
 	}
 }
 
@@ -54,7 +52,7 @@ func (c testCluster) awaitMembers() {
 	c.t.Helper()
 	for i := range c.Nodes {
 		for _, d := range c.Nodes {
-			eventually(c.t, outageTimeout, func() error { return c.checkListed(i, d, true) })
+			poll.Until(c.t, outageTimeout, func() error { return c.checkListed(i, d, true) })
 		}
 	}
 }
@@ -91,8 +89,8 @@ func TestNodesReportEachOthersState(t *testing.T) {
 			t.Errorf("%s reports %+v; want its own name, a non-zero epoch, 3 members, and 3 copies of 1024 partitions", harness.NodeName(i), s)
 		}
 		for other := range 3 {
-			eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkListed(i, c.Nodes[other], true) })
-			eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkMemberState(i, other, "serving") })
+			requireNoticed(t, func() error { return c.checkListed(i, c.Nodes[other], true) })
+			requireNoticed(t, func() error { return c.checkMemberState(i, other, "serving") })
 		}
 	}
 	if ids[0] == "" || ids[0] != ids[1] || ids[1] != ids[2] {
@@ -137,8 +135,8 @@ func (c testCluster) timeToNotice(missing int, takeDown, bringBack func(int)) ti
 	takeDown(missing)
 	for i := range c.Nodes {
 		if i != missing {
-			eventually(c.t, outageTimeout, func() error { return c.checkListed(i, c.Nodes[missing], false) })
-			eventually(c.t, outageTimeout, func() error { return c.checkMemberState(i, missing, "down") })
+			poll.Until(c.t, outageTimeout, func() error { return c.checkListed(i, c.Nodes[missing], false) })
+			poll.Until(c.t, outageTimeout, func() error { return c.checkMemberState(i, missing, "down") })
 		}
 	}
 	took := time.Since(downAt)
@@ -154,8 +152,8 @@ func (c testCluster) timeToNotice(missing int, takeDown, bringBack func(int)) ti
 	}
 	bringBack(missing)
 	for i := range c.Nodes {
-		eventually(c.t, outageTimeout, func() error { return c.checkListed(i, c.Nodes[missing], true) })
-		eventually(c.t, outageTimeout, func() error { return c.checkMemberState(i, missing, "serving") })
+		poll.Until(c.t, outageTimeout, func() error { return c.checkListed(i, c.Nodes[missing], true) })
+		poll.Until(c.t, outageTimeout, func() error { return c.checkMemberState(i, missing, "serving") })
 	}
 	return took
 }
@@ -172,8 +170,8 @@ func TestFormingNodeNamesMissingNodes(t *testing.T) {
 	}
 	var readyText string
 	for i := range 2 {
-		eventually(t, formTimeout, func() error { return notReady(c.node(i), &readyText)() })
-		eventually(t, formTimeout, func() error {
+		poll.Until(t, formTimeout, func() error { return notReady(c.node(i), &readyText)() })
+		poll.Until(t, formTimeout, func() error {
 			if err := notReady(c.node(i), &readyText)(); err != nil {
 				return err
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // An adminCluster is a testCluster whose nodes take commands.
@@ -85,13 +86,13 @@ func TestNodeThatWasFrozenCountsAsIncomplete(t *testing.T) {
 	c.start(nil)
 	c.expect("plan stop node_2 -wait", 0, "may be stopped")
 	c.signal(2, syscall.SIGSTOP)
-	eventually(t, outageTimeout, func() error { return c.checkMemberState(0, 2, "down") })
+	poll.Until(t, outageTimeout, func() error { return c.checkMemberState(0, 2, "down") })
 	client := c.client(0, 1)
 	for i := range keys {
 		requireStatus(t, http.StatusCreated)(client.Put(t.Context(), fmt.Sprint("key", i), "value"))
 	}
 	c.signal(2, syscall.SIGCONT)
-	eventually(t, outageTimeout, func() error { return c.try("health", 0, "still copying: node_3") })
+	poll.Until(t, outageTimeout, func() error { return c.try("health", 0, "still copying: node_3") })
 	c.expect("plan stop node_2 -wait", 0, "node_2 may be stopped now")
 	if got := c.storedKeys(t, 2); got != keys {
 		t.Errorf("the answer was yes when node_3 had %d of %d keys", got, keys)
@@ -102,18 +103,18 @@ func TestForgetTakesSeveralNodesAndNamesTheRest(t *testing.T) {
 	t.Parallel()
 	c := newAdminCluster(t, 5, "-partitions=32", "-max-voters=1")
 	c.start(nil)
-	eventually(t, formTimeout, func() error { return c.checkVoters(t, 0) })
+	poll.Until(t, formTimeout, func() error { return c.checkVoters(t, 0) })
 	for _, d := range c.Nodes[2:] {
 		d.Kill()
 	}
-	eventually(t, drainTimeout, func() error { return c.try("forget node_3 node_4", 1, "if the disk of node_5 is gone, too") })
+	poll.Until(t, drainTimeout, func() error { return c.try("forget node_3 node_4", 1, "if the disk of node_5 is gone, too") })
 	c.expect("forget node_2 node_3 -yes", 1, "node_2 was reachable")
 	c.expect("forget node_3 node_4 -yes", 0, "still down: node_5")
 	c.expect("status", 0, "Trouble: ")
-	eventually(t, drainTimeout, func() error { return c.try("forget node_5 -yes", 0, "node_5 is no longer a member") })
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error { return c.try("forget node_5 -yes", 0, "node_5 is no longer a member") })
+	poll.Until(t, drainTimeout, func() error {
 		return c.try("status", 0, "All keys can be served; 32 of 32 partitions are missing a copy (forgotten: node_3, node_4, node_5).\n")
 	})
 	c.expect("remove node_3", 0, "no longer count as missing")
-	eventually(t, drainTimeout, func() error { return c.try("status", 0, "2 of 2 nodes serve. All keys can be served.\n") })
+	poll.Until(t, drainTimeout, func() error { return c.try("status", 0, "2 of 2 nodes serve. All keys can be served.\n") })
 }

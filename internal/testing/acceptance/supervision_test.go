@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // fakeSystemd stands in for systemd. It records a daemon's notifications. To connect a daemon, add the env field to the
@@ -47,7 +49,7 @@ func newFakeSystemd(t *testing.T) *fakeSystemd {
 	return sd
 }
 
-// received returns a condition for use with eventually. It succeeds once a line with the given prefix has arrived.
+// received returns a condition for use with poll.Until. It succeeds once a line with the given prefix has arrived.
 func (sd *fakeSystemd) received(prefix string) func() error {
 	return func() error {
 		sd.mu.Lock()
@@ -70,8 +72,8 @@ func TestSystemdIsNotifiedOfTheState(t *testing.T) {
 	if err := waiting.Launch(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startTimeout, sd.received("STATUS=forming: waiting for n2"))
-	eventually(t, startTimeout, sd.received("READY=1")) // or the machine's boot would wait, too
+	poll.Until(t, startTimeout, sd.received("STATUS=forming: waiting for n2"))
+	poll.Until(t, startTimeout, sd.received("READY=1")) // or the machine's boot would wait, too
 	waiting.stop()
 
 	sd = newFakeSystemd(t)
@@ -79,14 +81,14 @@ func TestSystemdIsNotifiedOfTheState(t *testing.T) {
 	node.Env = sd.env
 	node.start()
 	for _, line := range []string{"READY=1", "STATUS=serving", "WATCHDOG=1"} {
-		eventually(t, startTimeout, sd.received(line))
+		poll.Until(t, startTimeout, sd.received(line))
 	}
 	if sd.received("STOPPING=1")() == nil {
 		t.Error("the node sent STOPPING=1 while still serving")
 	}
 	node.stop()
 	for _, line := range []string{"STOPPING=1", "EXTEND_TIMEOUT_USEC=60000000"} {
-		eventually(t, stopTimeout, sd.received(line))
+		poll.Until(t, stopTimeout, sd.received(line))
 	}
 }
 
@@ -128,7 +130,7 @@ func TestSIGHUPReloadsTheConfiguration(t *testing.T) {
 		if err := node.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, startTimeout, func() error {
+		poll.Until(t, startTimeout, func() error {
 			if log := node.Log()[before:]; !strings.Contains(log, step.wantLog) {
 				return fmt.Errorf("no %q in the log: %s", step.wantLog, log)
 			}

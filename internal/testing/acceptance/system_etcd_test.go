@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // etcdRestartTimeout covers the wait between two attempts to start etcd. That wait doubles while the disk is full.
@@ -59,7 +61,7 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	for i := range c.Nodes {
 		c.checkServes(t, i, fmt.Sprint("started/", i))
 	}
-	eventually(t, etcdRestartTimeout, func() error {
+	poll.Until(t, etcdRestartTimeout, func() error {
 		if got := c.node(0).scrape().value(t, "estorajed_cluster_etcd_tries_total"); got < 2 {
 			return fmt.Errorf("%v attempts to restart etcd, want at least 2", got)
 		}
@@ -69,7 +71,7 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := c.node(0).scrape().value(t, "estorajed_start_timestamp_seconds")
-	eventually(t, etcdRestartTimeout, func() error {
+	poll.Until(t, etcdRestartTimeout, func() error {
 		if c.node(0).scrape().value(t, "estorajed_cluster_etcd_failed") != 0 {
 			text, err := c.readyProblem(0)
 			return fmt.Errorf("etcd has not recovered: /_ready says %q, error %v", text, err)

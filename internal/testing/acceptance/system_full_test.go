@@ -19,6 +19,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -67,7 +68,7 @@ func TestSystemFullDiskRefusesOnlyWrites(t *testing.T) {
 			if err := os.RemoveAll(fillerDir); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, writesResumeTimeout, func() error { return putNextValue(t.Context(), c, ledgers[0], tc.valueSize) })
+			poll.Until(t, writesResumeTimeout, func() error { return putNextValue(t.Context(), c, ledgers[0], tc.valueSize) })
 			checkLedgers(t, c, ledgers)
 			s.stop()
 			s.start()
@@ -91,7 +92,7 @@ func TestSystemDeletesFreeSpaceForWrites(t *testing.T) {
 		ledger.AckWrite(requireStatus(t, http.StatusNoContent)(c.Delete(t.Context(), ledger.Key)).ETag())
 	}
 	for _, ledger := range ledgers[:len(ledgers)/8] {
-		eventually(t, writesResumeTimeout, func() error { return putNextValue(t.Context(), c, ledger, valueSize) })
+		poll.Until(t, writesResumeTimeout, func() error { return putNextValue(t.Context(), c, ledger, valueSize) })
 	}
 	checkLedgers(t, c, ledgers)
 }
@@ -213,7 +214,7 @@ func TestSystemFullDiskIsToldAndHasAWayOut(t *testing.T) {
 	}
 	awaitListed := func(prefix string, least, most int) {
 		t.Helper()
-		eventually(t, writesResumeTimeout, func() error {
+		poll.Until(t, writesResumeTimeout, func() error {
 			got, err := getList(t, c.Nodes[2], "prefix="+prefix)
 			if n := bytes.Count(got.Body, []byte("\n")); err == nil && (got.Status != http.StatusOK || n < least || n > most) {
 				return fmt.Errorf("the list of %s is %s; want %d to %d keys", prefix, got, least, most)
@@ -227,7 +228,7 @@ func TestSystemFullDiskIsToldAndHasAWayOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	writeFillerFiles(t, filepath.Join(disk, "others"), 1, int(fs.Bavail)*int(fs.Bsize)-12<<20)
-	eventually(t, writesResumeTimeout, func() error { return c.try("status", 0, `The largest prefixes there: "old/"`) })
+	poll.Until(t, writesResumeTimeout, func() error { return c.try("status", 0, `The largest prefixes there: "old/"`) })
 	putAll("files/%d")
 	putAll("cache/%d")
 	for i := range 30 {
@@ -263,7 +264,7 @@ func TestSystemVersionsAreDestroyedOnAFullDisk(t *testing.T) {
 			break
 		}
 	}
-	eventually(t, writesResumeTimeout, func() error { // the last write may have had room for its copy
+	poll.Until(t, writesResumeTimeout, func() error { // the last write may have had room for its copy
 		got, err := sendTo(t, n, http.MethodPut, "/filler"+fmt.Sprint(time.Now().UnixNano()), value[:1<<20])
 		if err == nil && got.Status != http.StatusInsufficientStorage {
 			return fmt.Errorf("the disk is not full: %v", got)
@@ -272,7 +273,7 @@ func TestSystemVersionsAreDestroyedOnAFullDisk(t *testing.T) {
 	})
 	requireParts(t, m.send(http.StatusInsufficientStorage, http.MethodDelete, "/f/a", "").Body, "estorajed destroy")
 	m.run(nil, 0, "destroyed", "destroy", "-prefix=f/", "-yes")
-	eventually(t, writesResumeTimeout, func() error {
+	poll.Until(t, writesResumeTimeout, func() error {
 		if got, err := sendTo(t, n, http.MethodDelete, "/f/a", ""); err != nil || got.Status != http.StatusNoContent {
 			return fmt.Errorf("the delete gets %v, %v", got, err)
 		}

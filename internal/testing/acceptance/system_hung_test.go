@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const unfitTimeout = 30 * time.Second // for a node to leave the rotation, or to return
@@ -32,7 +33,7 @@ func freeze(t *testing.T, dir string) (thaw func()) {
 // awaitUnready waits until /_ready says 503 with the given reason.
 func awaitUnready(t *testing.T, c harness.Client, reason string) {
 	t.Helper()
-	eventually(t, unfitTimeout, func() error {
+	poll.Until(t, unfitTimeout, func() error {
 		got, err := c.Get(t.Context(), "_ready")
 		if err == nil && (got.Status != http.StatusServiceUnavailable || !strings.Contains(string(got.Body), reason)) {
 			err = fmt.Errorf("/_ready says %s, want 503 and %q", got, reason)
@@ -64,12 +65,12 @@ func TestSystemNodeWithHungDiskLeavesTheRotation(t *testing.T) {
 			t.Errorf("/%s does not say %q", path, want)
 		}
 	}
-	eventually(t, unfitTimeout, func() error {
+	poll.Until(t, unfitTimeout, func() error {
 		return c.try("plan stop node_2", 1, "disk does not answer: node_3")
 	})
 
 	thaw()
-	eventually(t, unfitTimeout, func() error { return c.try("plan stop node_2", 0, "may be stopped") })
+	poll.Until(t, unfitTimeout, func() error { return c.try("plan stop node_2", 0, "may be stopped") })
 	c.Nodes[1].Kill()
 	requireStatus(t, http.StatusOK)(hung.Put(t.Context(), "k", "after"))
 }
@@ -98,7 +99,7 @@ func TestSystemNoRequestWaitsForAHungDisk(t *testing.T) {
 	requests.Wait()
 	requireStatus(t, http.StatusServiceUnavailable)(c.Get(t.Context(), "k"))
 	requireStatus(t, http.StatusServiceUnavailable)(c.Get(t.Context(), "_keys"))
-	eventually(t, unfitTimeout, func() error {
+	poll.Until(t, unfitTimeout, func() error {
 		sd.mu.Lock()
 		defer sd.mu.Unlock()
 		if last := sd.lines[max(0, len(sd.lines)-3):]; slices.Contains(last, "WATCHDOG=1") {
@@ -108,7 +109,7 @@ func TestSystemNoRequestWaitsForAHungDisk(t *testing.T) {
 	})
 
 	image.must(s.Signal(syscall.SIGTERM))
-	eventually(t, unfitTimeout, func() error {
+	poll.Until(t, unfitTimeout, func() error {
 		if !strings.Contains(s.Log(), "stops without a checkpoint") {
 			return errors.New("the node still waits for its disk")
 		}

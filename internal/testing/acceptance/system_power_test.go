@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -77,7 +78,7 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 			load.ignoreResponses.Store(true)
 			disk.must(disk.CutPower())
 			var readyText string
-			eventually(t, powerCutTimeout, notReady(s, &readyText))
+			poll.Until(t, powerCutTimeout, notReady(s, &readyText))
 			s.Kill()
 		})
 		load.ignoreResponses.Store(false)

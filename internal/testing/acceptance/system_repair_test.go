@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -35,7 +36,7 @@ func TestSystemDeletedKeysArePurged(t *testing.T) {
 	}
 	c.node(2).start()
 	began := time.Now()
-	eventually(t, purgeTimeout, func() error {
+	poll.Until(t, purgeTimeout, func() error {
 		if n := c.sumMetric("estorajed_store_tombstones"); n > 0 {
 			return fmt.Errorf("%.0f tombstones are left", n)
 		}
@@ -59,7 +60,7 @@ func TestSystemVanishedFileIsRestored(t *testing.T) {
 	c.writeConcurrently(purgedKeys, func(client harness.Client, i int) (harness.Response, error) {
 		return client.Put(t.Context(), fmt.Sprint("key-", i), "value")
 	})
-	eventually(t, repairTimeout, c.checkDigestsEqual)
+	poll.Until(t, repairTimeout, c.checkDigestsEqual)
 	c.node(2).stop()
 	files, err := filepath.Glob(filepath.Join(c.Nodes[2].DataPath, "keys", "p*", "k-key-7"))
 	if err != nil || len(files) != 1 {
@@ -69,7 +70,7 @@ func TestSystemVanishedFileIsRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.node(2).start()
-	eventually(t, missingFileTimeout, func() error {
+	poll.Until(t, missingFileTimeout, func() error {
 		if n := c.node(2).scrape().value(t, "estorajed_repair_leaves_acquitted_total", "result", "ok"); n != 1 {
 			return fmt.Errorf("%.0f leaves were repaired, want 1", n)
 		}
@@ -78,9 +79,9 @@ func TestSystemVanishedFileIsRestored(t *testing.T) {
 	if got := requireStatus(t, http.StatusOK)(c.client(2, 1).GetEventual(t.Context(), "key-7")); string(got.Body) != "value" {
 		t.Errorf("the restored key reads %q, want \"value\"", got.Body)
 	}
-	eventually(t, damageRepairTimeout, func() error { // the store writes the journal first, and the key's file later
+	poll.Until(t, damageRepairTimeout, func() error { // the store writes the journal first, and the key's file later
 		_, err := os.Stat(files[0])
 		return err
 	})
-	eventually(t, damageRepairTimeout, c.checkDigestsEqual)
+	poll.Until(t, damageRepairTimeout, c.checkDigestsEqual)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -34,7 +35,7 @@ func TestSystemFailedSyncStopsAllLaterWrites(t *testing.T) {
 				}
 				defer injector.Detach()
 				var readyText string
-				eventually(t, syncFailureTimeout, notReady(s, &readyText))
+				poll.Until(t, syncFailureTimeout, notReady(s, &readyText))
 				if !strings.Contains(readyText, "sync") {
 					t.Errorf("/_ready says %q, want it to name the failed sync", readyText)
 				}

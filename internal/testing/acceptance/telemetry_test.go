@@ -10,6 +10,7 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // exportTimeout is how long it may take until a finished span reaches the collector.
@@ -29,7 +30,7 @@ func TestTraceOfARequestReachesTheSync(t *testing.T) {
 		t.Fatalf("the response carries the trace id %q, want 32 characters", id)
 	}
 	var spans spanTree
-	eventually(t, exportTimeout, func() error {
+	poll.Until(t, exportTimeout, func() error {
 		spans = sink.trace(id)
 		return checkPutTrace(spans)
 	})
@@ -108,7 +109,7 @@ func TestCountersMatchTheRequests(t *testing.T) {
 	}
 	// A single client's writes are sequential, so each needs its own sync. The replica also syncs whenever it raises
 	// its ceiling, the durable upper bound on the ballots that it may promise.
-	eventually(t, exportTimeout, func() error { // a sync is counted after the writes that waited for it were answered
+	poll.Until(t, exportTimeout, func() error { // a sync is counted after the writes that waited for it were answered
 		current := s.scrape()
 		syncs := current.value(t, "estorajed_journal_syncs_total", "result", "ok") - before.value(t, "estorajed_journal_syncs_total", "result", "ok")
 		raises := current.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok") - before.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok")

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestNodeStopsWhenItsTerminalCloses(t *testing.T) {
@@ -21,7 +23,7 @@ func TestNodeStopsWhenItsTerminalCloses(t *testing.T) {
 	if err := node.process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startTimeout, node.checkReloaded) // while the terminal is open, SIGHUP only triggers a reload
+	poll.Until(t, startTimeout, node.checkReloaded) // while the terminal is open, SIGHUP only triggers a reload
 	terminal.Close()
 	select {
 	case err := <-node.ended:
@@ -37,7 +39,7 @@ func TestNodeUnderNohupSurvivesItsTerminal(t *testing.T) {
 	t.Parallel()
 	node, terminal := startInTerminal(t, "nohup")
 	terminal.Close()
-	eventually(t, startTimeout, node.checkReloaded) // the kernel has sent a SIGHUP, as the terminal is gone
+	poll.Until(t, startTimeout, node.checkReloaded) // the kernel has sent a SIGHUP, as the terminal is gone
 	if err := node.Ready(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // enableTLS makes the nodes speak TLS with each other, with certificates of one new CA.
@@ -70,7 +71,7 @@ func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 					}
 					config.Certificates = []tls.Certificate{cert}
 				}
-				eventually(c.t, 10*time.Second, func() error { // at most one rejection per second is logged
+				poll.Until(c.t, 10*time.Second, func() error { // at most one rejection per second is logged
 					before := len(d.Log())
 					if accepted := acceptsConnection(address, config, tc.accepted); accepted != tc.accepted {
 						c.t.Errorf("%s: a certificate from %q was accepted: %v, want %v", address, tc.folder, accepted, tc.accepted)
@@ -119,7 +120,7 @@ func acceptsConnection(address string, config *tls.Config, expected bool) bool {
 func (c testCluster) awaitAllVoters(client *http.Client) {
 	c.t.Helper()
 	for _, d := range c.Nodes {
-		eventually(c.t, outageTimeout, func() error {
+		poll.Until(c.t, outageTimeout, func() error {
 			var s clusterStatus
 			_, text, err := doRequest(client, "GET", d.URL("_cluster_status"), "")
 			if err == nil {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // runEstorajed runs estorajed and returns its combined output.
@@ -109,7 +110,7 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	}
 	first := expiry()
 	issueCerts(t, certs, "n1=127.0.0.1")
-	eventually(t, 20*time.Second, func() error {
+	poll.Until(t, 20*time.Second, func() error {
 		if !strings.Contains(s.Log(), "new certificates are in use") {
 			return errors.New("the node does not use the new certificate")
 		}
@@ -195,7 +196,7 @@ func TestNodesJoinOverTLS(t *testing.T) {
 	if got, text, err := doRequest(client, "PUT", c.Nodes[1].URL("k"), "v"); err != nil || got.StatusCode != 201 {
 		t.Fatalf("PUT = %v %s, %v", got, text, err)
 	}
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		_, text, err := doRequest(client, "GET", c.Nodes[0].URL("_nodes/k?copies=true"), "")
 		if err == nil && strings.Count(text, `"state":"value"`) < 3 {
 			err = errors.New(text)
@@ -261,7 +262,7 @@ func TestClusterChangesItsCA(t *testing.T) {
 			}
 			write(filepath.Join(certs, harness.NodeName(i), name), b)
 		}
-		eventually(t, 20*time.Second, func() error {
+		poll.Until(t, 20*time.Second, func() error {
 			if !strings.Contains(d.Log(), "new certificates are in use") {
 				return errors.New("the node does not use the new certificate")
 			}
@@ -287,7 +288,7 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	putViaBalancer := func(env ...string) {
 		t.Helper()
 		b := startBalancer(t, []string{s.Address()}, env...)
-		eventually(t, probeTimeout, func() error {
+		poll.Until(t, probeTimeout, func() error {
 			// Over TLS, Caddy replaces Host. A page from the balancer's own origin may write all the same.
 			got, err := harness.NewClient(b, 0).Put(t.Context(), "k", "v", "Origin", "http://"+b.Address())
 			if err == nil && got.Status >= 300 {
@@ -313,7 +314,7 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	if _, _, err := doRequest(newTLSClient(t, clientCerts, false), "GET", url, ""); err == nil {
 		t.Error("a client without a certificate was served; want it rejected")
 	}
-	eventually(t, 10*time.Second, func() error {
+	poll.Until(t, 10*time.Second, func() error {
 		if !strings.Contains(s.Log(), "a client's TLS handshake failed") {
 			return errors.New("the log does not say that a client was refused")
 		}
@@ -333,7 +334,7 @@ func TestNodesWithDifferentSchemesNameTheCause(t *testing.T) {
 	if err := errors.Join(secured.Launch(), plain.Launch()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		if !strings.Contains(plain.Log(), "it speaks TLS") || !strings.Contains(secured.Log(), "it speaks plain text") {
 			return fmt.Errorf("the logs do not name the cause:\n%s\n%s", plain.Log(), secured.Log())
 		}

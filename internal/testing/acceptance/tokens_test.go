@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // tokenReloadTimeout is how long nodes may take to notice a change of the token file, on a busy machine.
@@ -66,7 +67,7 @@ func TestTokensGuardACluster(t *testing.T) {
 	}
 	ops := makeToken(t, file, "ops", "-admin")
 	for i, node := range c.clients(1) {
-		eventually(t, tokenReloadTimeout, func() error {
+		poll.Until(t, tokenReloadTimeout, func() error {
 			return checkTokenStatus(t, node, ops, http.MethodDelete, "_nodes/delete/nobody", http.StatusConflict)
 		})
 		expect(node, shop, http.MethodDelete, "_nodes/delete/nobody", http.StatusForbidden)
@@ -80,7 +81,7 @@ func TestTokensGuardACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, node := range c.clients(1) {
-		eventually(t, tokenReloadTimeout, func() error {
+		poll.Until(t, tokenReloadTimeout, func() error {
 			return checkTokenStatus(t, node, ops, http.MethodGet, "metrics", http.StatusUnauthorized)
 		})
 	}
@@ -90,7 +91,7 @@ func TestTokensGuardACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, node := range c.clients(1) {
-		eventually(t, tokenReloadTimeout, func() error {
+		poll.Until(t, tokenReloadTimeout, func() error {
 			got, err := node.Get(t.Context(), "_ready")
 			if err == nil && (got.Status != http.StatusOK || !strings.Contains(string(got.Body), "the previous tokens stay in use")) {
 				err = fmt.Errorf("/_ready = %d %s", got.Status, got.Body)

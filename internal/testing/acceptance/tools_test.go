@@ -16,6 +16,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // These tests send what Terraform, rclone, browsers and Prometheus send, without those programs.
@@ -29,7 +30,7 @@ func TestOneOfTwentyLocksWinsWhileANodeIsKilled(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), outageTimeout)
 		defer cancel()
 		next := racer
-		err := harness.Await(ctx, func() (err error) {
+		err := poll.Await(ctx, func() (err error) {
 			next++
 			got, err = nodes[next%len(nodes)].Do(ctx, method, "state.lock", strings.NewReader(holderOf(racer)))
 			if cause := harness.CauseOf(got, err); cause != "" {
@@ -67,7 +68,7 @@ func TestOneOfTwentyLocksWinsWhileANodeIsKilled(t *testing.T) {
 	}
 
 	// The dead node is no longer offered to clients, but Prometheus must go on to scrape it.
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		addresses, err := c.discoveredAddresses(t.Context(), 1)
 		if err == nil && len(addresses) != 2 {
 			err = fmt.Errorf("the nodes are %v", addresses)
@@ -164,7 +165,7 @@ func TestBalancerRepeatsAPropfindWithItsBody(t *testing.T) {
 	const body = `<propfind xmlns="DAV:"><allprop/></propfind>`
 	echo, bad := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }), newFakeNode(t, dropConnection)
 	lb := harness.NewClient(startBalancer(t, []string{echo.address, bad.address}), 1)
-	eventually(t, probeTimeout, func() error {
+	poll.Until(t, probeTimeout, func() error {
 		if got, err := lb.Do(t.Context(), "PROPFIND", "folder/", strings.NewReader(body)); err != nil || string(got.Body) != body {
 			t.Fatalf("got %v, %v", got, err)
 		}

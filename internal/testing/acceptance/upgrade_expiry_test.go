@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestUpgradeRefusesTTLUntilAllNodesHaveIt also checks that an old node carries a deadline, and accepts its expiry.
@@ -19,7 +21,7 @@ func TestUpgradeRefusesTTLUntilAllNodesHaveIt(t *testing.T) {
 		u := upgradeCluster{testCluster: c}
 		awaitAnswer := func(method, target string, status int, text string) {
 			t.Helper()
-			eventually(t, mixedTimeout, func() error {
+			poll.Until(t, mixedTimeout, func() error {
 				if got, err := sendTo(t, c.Nodes[0], method, target, ""); err != nil || got.Status != status || !strings.Contains(string(got.Body), text) {
 					return fmt.Errorf("%s %s: %v, %v; want %d %s", method, target, got, err, status, text)
 				}
@@ -35,7 +37,7 @@ func TestUpgradeRefusesTTLUntilAllNodesHaveIt(t *testing.T) {
 
 		u.restartWith(2, released)
 		awaitAnswer("PATCH", "/kept?ttl=1h", http.StatusNotImplemented, "upgrade node_3")
-		eventually(t, mixedTimeout, func() error { return checkList(t, c.Nodes[0], "", "kept") })
+		poll.Until(t, mixedTimeout, func() error { return checkList(t, c.Nodes[0], "", "kept") })
 		requireStatus(t, http.StatusNotFound)(sendTo(t, c.Nodes[2], "GET", "/ends", ""))
 		requireStatus(t, http.StatusOK)(sendTo(t, c.Nodes[2], "GET", "/kept", ""))
 	})
@@ -54,7 +56,7 @@ func TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
 		u, m := upgradeCluster{testCluster: c}, teamAt(t, c.Nodes[0], "")
 		requireParts(t, m.send(http.StatusNotImplemented, "PUT", "/f/a", "1").Body, "upgrade node_3")
 		u.restartWith(2, binary)
-		eventually(t, mixedTimeout, func() error {
+		poll.Until(t, mixedTimeout, func() error {
 			if got, err := sendTo(t, c.Nodes[0], "PUT", "/f/a", "1"); err != nil || got.Status/100 != 2 {
 				return fmt.Errorf("the write gets %v, %v", got, err)
 			}
@@ -63,6 +65,6 @@ func TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
 		m.send(http.StatusOK, "PUT", "/f/a", "2")
 		m.run(nil, 0, "destroyed", "destroy", "-all", "-yes")
 		u.restartWith(2, released)
-		eventually(t, mixedTimeout, func() error { return checkList(t, c.Nodes[2], "", "f/a") })
+		poll.Until(t, mixedTimeout, func() error { return checkList(t, c.Nodes[2], "", "f/a") })
 	})
 }

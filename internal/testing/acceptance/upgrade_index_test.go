@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestUpgradeLeavesTheIndexRight moves one node between a released version and the current build. It has no peers, so
@@ -63,7 +64,7 @@ func TestUpgradeLeavesTheIndexRight(t *testing.T) {
 // checkListOnceIndexed waits until the first node reports a complete index. Its list must then have the given ETags.
 func (c testCluster) checkListOnceIndexed(want map[string]string) {
 	c.t.Helper()
-	eventually(c.t, mixedTimeout, func() error {
+	poll.Until(c.t, mixedTimeout, func() error {
 		var s apitypes.Status
 		if err := c.getJSON(c.t.Context(), 0, "_cluster_status", &s); err != nil {
 			return err

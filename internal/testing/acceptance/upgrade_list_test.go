@@ -5,6 +5,8 @@ package acceptance
 import (
 	"net/http"
 	"testing"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestUpgradeListsOrNamesTheOldNodes upgrades a cluster that already has keys, and lists them at each stage.
@@ -21,11 +23,11 @@ func TestUpgradeListsOrNamesTheOldNodes(t *testing.T) {
 			requireStatus(t, http.StatusCreated)(old.Put(t.Context(), key, "value"))
 		}
 		u.restartWith(0, binary)
-		eventually(t, mixedTimeout, func() error { return checkListRefused(t, c.Nodes[0], "upgrade node_2, node_3") })
+		poll.Until(t, mixedTimeout, func() error { return checkListRefused(t, c.Nodes[0], "upgrade node_2, node_3") })
 		requireStatus(t, http.StatusNotFound)(getList(t, c.Nodes[2], ""))
 
 		u.restartWith(1, binary)
-		eventually(t, mixedTimeout, func() error { return checkList(t, c.Nodes[0], "", "deleted kept") })
+		poll.Until(t, mixedTimeout, func() error { return checkList(t, c.Nodes[0], "", "deleted kept") })
 		c.node(1).stop()
 		requireStatus(t, http.StatusNoContent)(old.Delete(t.Context(), "deleted"))
 		requireStatus(t, http.StatusCreated)(old.Put(t.Context(), "new", "value"))
@@ -33,7 +35,7 @@ func TestUpgradeListsOrNamesTheOldNodes(t *testing.T) {
 			t.Error(err)
 		}
 		c.node(1).start()
-		eventually(t, mixedTimeout, func() error {
+		poll.Until(t, mixedTimeout, func() error {
 			got, err := getList(t, c.Nodes[1], "")
 			if err == nil && got.Status == http.StatusOK && string(got.Body) != "kept\nnew\n" {
 				t.Fatalf("a node that missed two writes lists %q", got.Body)

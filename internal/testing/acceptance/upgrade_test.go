@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -184,7 +185,7 @@ func TestUpgradeMixedFromTheStart(t *testing.T) {
 				}
 				c.stop()
 				c.start(nil)
-				eventually(t, repairTimeout, c.checkDigestsEqual)
+				poll.Until(t, repairTimeout, c.checkDigestsEqual)
 				c.checkValuesOnAllNodes(map[string]string{"missed/2/1": "value"}, "missed/2/0")
 				t.Logf("the versions were %q", c.versions())
 			})
@@ -209,7 +210,7 @@ func (c testCluster) checkCatchesUp(victim int) {
 		return put(client, i)
 	})
 	c.node(victim).start()
-	eventually(c.t, repairTimeout, c.checkDigestsEqual)
+	poll.Until(c.t, repairTimeout, c.checkDigestsEqual)
 	for i, want := range []int{http.StatusNotFound, http.StatusOK} {
 		got, err := c.client(victim, 1).GetEventual(c.t.Context(), key(i))
 		if err != nil || got.Status != want {

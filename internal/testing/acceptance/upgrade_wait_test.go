@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestUpgradeWaitsOrNamesTheOldNodes(t *testing.T) {
@@ -19,7 +21,7 @@ func TestUpgradeWaitsOrNamesTheOldNodes(t *testing.T) {
 		client := c.client(0, 1)
 		awaitPoll := func(status int, text string) {
 			t.Helper()
-			eventually(t, mixedTimeout, func() error {
+			poll.Until(t, mixedTimeout, func() error {
 				if got, err := client.Wait(t.Context(), "none", "", time.Millisecond); got.Status != status || !strings.Contains(string(got.Body), text) {
 					return fmt.Errorf("a poll got %v, %v; want %d %s", got, err, status, text)
 				}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // verdictTimeout is how long a node may take to arrive at a steady verdict, on a busy machine.
@@ -27,7 +28,7 @@ func (c testCluster) awaitVerdicts(t *testing.T, want harness.Finding, nodes ...
 		checkers.Go(func() {
 			checker := harness.NewVerdictChecker(c.Nodes[i])
 			var j harness.Judgement
-			err := harness.Await(ctx, func() error {
+			err := poll.Await(ctx, func() error {
 				if j = checker.Check(ctx); j.Finding != want && j.Finding != harness.Contradicted {
 					return fmt.Errorf("%v (%q, %v)", j.Finding, j.Verdict.Text, j.Err)
 				}
@@ -74,7 +75,7 @@ func (c testCluster) watchVerdicts(t *testing.T) (finish func()) {
 	t.Cleanup(stop)
 	return func() {
 		t.Helper()
-		eventually(t, verdictTimeout, func() error {
+		poll.Until(t, verdictTimeout, func() error {
 			if !confirmed.Load() {
 				return errors.New("no verdict that all keys can be served was judged")
 			}
@@ -89,7 +90,7 @@ func (c testCluster) awaitAllCopies(t *testing.T) {
 	t.Helper()
 	for i, d := range c.Nodes {
 		checker := harness.NewVerdictChecker(d)
-		eventually(t, drainTimeout, func() error {
+		poll.Until(t, drainTimeout, func() error {
 			v, err := checker.Verdict(t.Context())
 			if err == nil && (v.Degraded > 0 || v.Survives < 1) {
 				err = fmt.Errorf("%s says %+v", harness.NodeName(i), v)

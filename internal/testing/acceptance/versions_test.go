@@ -15,6 +15,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A team sends requests and runs commands with its token.
@@ -56,7 +57,7 @@ func (m team) moment() string {
 	var at time.Time
 	for range 2 {
 		at = time.Now()
-		eventually(m.t, time.Second, func() error {
+		poll.Until(m.t, time.Second, func() error {
 			if time.Since(at) < 5*time.Millisecond {
 				return fmt.Errorf("it is still %v", at)
 			}
@@ -83,7 +84,7 @@ func TestOnlyAnAdminDestroysAValueAndNoListShowsVersions(t *testing.T) {
 	secret := ci.send(http.StatusOK, "PUT", k, "hunter2", "If-Match", first).ETag()
 	ci.send(http.StatusOK, "PATCH", k+"?ttl=1s", "")
 	ci.send(http.StatusCreated, "PUT", "/f/short?ttl=1s", "short")
-	eventually(t, outageTimeout, func() error { return checkListOf(root, "") })
+	poll.Until(t, outageTimeout, func() error { return checkListOf(root, "") })
 
 	kept := ci.versions("/_versions?prefix=f/")
 	if len(kept) != 4 || kept[0].ETag != first || kept[0].Writer != "ci" || kept[0].Size != int64(len(long)) || kept[1].Follows != first || !kept[2].Deleted {
@@ -108,7 +109,7 @@ func TestOnlyAnAdminDestroysAValueAndNoListShowsVersions(t *testing.T) {
 		}
 	}
 	requireParts(t, ci.run(nil, 0, "", "du", "f/"), "earlier versions", "400 KiB")
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		if got, _ := sendTo(t, c.Nodes[0], "PUT", "/f/big", long+long, "Authorization", "Bearer "+ci.token); !strings.Contains(string(got.Body), "estorajed destroy") {
 			root.run(nil, 0, "", "destroy", "f/big", bare(got.ETag()), "-yes")
 			return fmt.Errorf("a write beyond the quota gets %v", got)
@@ -245,7 +246,7 @@ func TestImportLeavesLocksOutAndSaysWhatItReplaces(t *testing.T) {
 	m.run(backup, 0, "matched 4 keys", "verify", "-except=soon")
 	requireParts(t, m.send(http.StatusOK, "PATCH", "/cache/entry?ttl=rule&dry-run=true", "").Body, string(apitypes.KeptCurrent))
 	requireParts(t, m.send(http.StatusOK, "PATCH", "/cache/lease?ttl=rule&dry-run=true", "").Body, `"own_ttl":true`)
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		cmd := m.command("import", "-key=soon", "-dry-run")
 		cmd.Stdin = bytes.NewReader(backup)
 		if out, _ := cmd.CombinedOutput(); !bytes.Contains(out, []byte("-expired")) {

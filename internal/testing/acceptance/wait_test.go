@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -54,7 +55,7 @@ func changeWaitedKeys(ctx context.Context, client harness.Client, round int, wai
 		if (round+i)%5 == 0 {
 			method = http.MethodDelete
 		}
-		err := harness.Await(ctx, func() error {
+		err := poll.Await(ctx, func() error {
 			resp, err := client.Do(ctx, method, key, nil)
 			if cause := harness.CauseOf(resp, err); cause != "" {
 				return errors.New(cause)
@@ -68,7 +69,7 @@ func changeWaitedKeys(ctx context.Context, client harness.Client, round int, wai
 			return err
 		}
 	}
-	return harness.Await(ctx, func() (err error) {
+	return poll.Await(ctx, func() (err error) {
 		for _, w := range waiters {
 			err = errors.Join(err, w.CheckSees(last))
 		}
@@ -123,7 +124,7 @@ func TestWaitersMissNoLastStateWithANodeDownOrDuringMoves(t *testing.T) {
 // awaitWaiters waits until the node holds this many waiters of a kind.
 func (n testNode) awaitWaiters(t *testing.T, kind string, want float64) {
 	t.Helper()
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		if got := n.scrape().value(t, "estorajed_watch_waiters", "kind", kind); got != want {
 			return fmt.Errorf("the node holds %v waiters of the kind %s, want %v", got, kind, want)
 		}
@@ -162,7 +163,7 @@ func TestNodeThatLosesItsQuorumTellsItsWaiters(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 2)
 	client, polled, streamed := c.client(0, 2), make(chan harness.Response, 1), make(chan harness.Response, 1)
-	eventually(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "", "") })
+	poll.Until(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "", "") })
 	stream, err := http.Get(c.Nodes[0].URL("_watch"))
 	go func() {
 		resp, _ := readWhole(stream, err) // after an error, the body lacks its last event
@@ -200,7 +201,7 @@ func TestExpiryReachesWaitersThroughTheBalancer(t *testing.T) {
 	await := func(etag string) {
 		t.Helper()
 		for _, w := range waiters {
-			eventually(t, lastStateTimeout, func() error { return w.CheckSees(map[string]string{"w/0": etag}) })
+			poll.Until(t, lastStateTimeout, func() error { return w.CheckSees(map[string]string{"w/0": etag}) })
 		}
 	}
 	etag := requireStatus(t, http.StatusCreated)(sendTo(t, balancer, http.MethodPut, "/w/0?ttl=1h", "holder")).ETag()
@@ -228,7 +229,7 @@ func TestWatchCommandGoesOnAtAnotherNode(t *testing.T) {
 	awaitLines := func(lines string) {
 		t.Helper()
 		want += lines
-		eventually(t, lastStateTimeout, func() error {
+		poll.Until(t, lastStateTimeout, func() error {
 			if got := command.Log(); got != want {
 				return fmt.Errorf("the command has printed %q, want %q", got, want)
 			}

@@ -19,6 +19,7 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 var graphSeconds = flag.Int("graph-seconds", 6, "how long TestFiveNodes lets the graphs grow before the first fault")
@@ -80,7 +81,7 @@ func rowOf(name string) string { return `.nodes tr[data-id="` + name + `"]` }
 func (p *tab) seesVerdictOfStatus(d *harness.Daemon, text string) {
 	p.t.Helper()
 	p.sees(".verdict h1", text)
-	eventually(p.t, func(ctx context.Context) error {
+	poll.UntilContext(p.t, patience, func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, binary, "status", "-url", "http://"+d.Address()).CombinedOutput()
 		want, _, _ := strings.Cut(string(out), "\n")
 		if got := p.text(".verdict h1", ""); got != want {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const binary = "../../../bin/estorajed" // 'make test-page' builds it
@@ -23,13 +24,6 @@ func check(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func eventually(t *testing.T, try func(ctx context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	check(t, harness.Await(ctx, func() error { return try(ctx) }))
 }
 
 func start(t *testing.T, d *harness.Daemon) {
@@ -126,7 +120,7 @@ func writeFile(t *testing.T, path, content string) string {
 // awaitOnlyFile waits until dir holds one file, with this content.
 func awaitOnlyFile(t *testing.T, dir, want string) {
 	t.Helper()
-	eventually(t, func(context.Context) error {
+	poll.Until(t, patience, func() error {
 		entries, err := os.ReadDir(dir)
 		if err != nil || len(entries) != 1 {
 			return fmt.Errorf("%s holds %v, want one file: %w", dir, entries, err)

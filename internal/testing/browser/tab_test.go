@@ -20,7 +20,7 @@ import (
 	"github.com/chromedp/cdproto/input"
 	"github.com/chromedp/chromedp"
 
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 var shotsDir = flag.String("shots", "", "a folder for screenshots of each view and state: light, dark and on a phone")
@@ -111,7 +111,7 @@ func awaitValue[T any](p *tab, script string, args ...any) (result T) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.ctx, patience)
 	defer cancel()
-	err := harness.Await(ctx, func() (err error) {
+	err := poll.Await(ctx, func() (err error) {
 		result, err = evaluate[T](p, script, args...)
 		return err
 	})

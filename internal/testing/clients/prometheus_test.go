@@ -24,6 +24,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestPrometheusFindsNodesThatJoinAndKeepsDeadOnes(t *testing.T) {
@@ -135,7 +136,7 @@ func startPrometheus(t *testing.T, config string) *prometheus {
 // awaitTargets waits until the targets are exactly these, each given as its instance and its health.
 func (p *prometheus) awaitTargets(t *testing.T, want ...string) {
 	t.Helper()
-	eventually(t, func(ctx context.Context) error {
+	poll.UntilContext(t, patience, func(ctx context.Context) error {
 		body, err := getter{client: http.DefaultClient}.get(ctx, p.url+"/api/v1/targets")
 		if err != nil {
 			return err

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // patience bounds each wait and each script. It only ends a test that hangs.
@@ -80,16 +81,10 @@ func inTime(t *testing.T, f func(context.Context) error) {
 	}
 }
 
-// eventually fails the test unless check succeeds within patience.
-func eventually(t *testing.T, check func(context.Context) error) {
-	t.Helper()
-	inTime(t, func(ctx context.Context) error { return harness.Await(ctx, func() error { return check(ctx) }) })
-}
-
 // awaitServing waits until each running node counts just the running nodes as serving.
 func awaitServing(t *testing.T, c *harness.Cluster, g getter) {
 	t.Helper()
-	eventually(t, func(ctx context.Context) error {
+	poll.UntilContext(t, patience, func(ctx context.Context) error {
 		for _, d := range c.Nodes {
 			if !d.Running() {
 				continue

@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func TestStackLifecycle(t *testing.T) {
@@ -57,7 +59,7 @@ func TestStackLifecycle(t *testing.T) {
 func (s *stack) checkFourthNode() {
 	s.t.Helper()
 	s.runScript("start", "fourth")
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		partitions, err := s.query(`sum by (instance) (estorajed_ring_partitions) > 0`)
 		if err == nil && partitions["node4"] == "" {
 			err = fmt.Errorf("partitions are on %v, want some on node4", partitions)
@@ -70,7 +72,7 @@ func (s *stack) checkFourthNode() {
 // generator.
 func (s *stack) checkMetrics() {
 	s.t.Helper()
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		up, err := s.query("up")
 		if err != nil {
 			return err
@@ -80,14 +82,14 @@ func (s *stack) checkMetrics() {
 		}
 		return nil
 	})
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		rates, err := s.query(`sum by (instance) (rate(estorajed_http_requests_total{route="/{key}"}[30s])) > 1`)
 		if err == nil && len(rates) != 3 {
 			err = fmt.Errorf("nodes with more than one request per second: %v, want all three", rates)
 		}
 		return err
 	})
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		rates, err := s.query(`sum by (instance) (rate(caddy_http_requests_total[30s])) > 1`)
 		if err == nil && len(rates) != 1 {
 			err = fmt.Errorf("Caddy's requests per second: %v, want one instance with a rate above 1", rates)
@@ -123,7 +125,7 @@ func (s *stack) checkTraces() {
 		"query": {`estorajed_http_request_duration_seconds_bucket{method="PUT"}`},
 		"start": {fmt.Sprint(time.Now().Add(-time.Hour).Unix())}, "end": {fmt.Sprint(time.Now().Add(time.Hour).Unix())},
 	}.Encode()
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		var resp struct {
 			Data []struct {
 				Exemplars []struct{ Labels map[string]string }
@@ -216,7 +218,7 @@ func (s *stack) checkNodeFailure() {
 	})
 	defer stopReading() // also after a failure, which stops the stack
 	s.run("docker-compose", "kill", "node2")
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		down, err := s.query(`label_replace(min by (peer) (estorajed_peer_up), "instance", "$1", "peer", "(.*)")`)
 		if err == nil && down["node2"] != "0" {
 			err = fmt.Errorf("the other nodes do not report node2 as down: %v", down)
@@ -224,7 +226,7 @@ func (s *stack) checkNodeFailure() {
 		return err
 	})
 	s.run("docker-compose", "start", "node2")
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		up, err := s.query(`estorajed_ready`)
 		if err == nil && up["node2"] != "1" {
 			err = fmt.Errorf("node2 is not back: %v", up)
@@ -245,7 +247,7 @@ func (s *stack) checkNodeFailure() {
 func (s *stack) checkBalancerFailure() {
 	s.t.Helper()
 	s.run("docker-compose", "kill", "caddy")
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		pending, err := s.query(`ALERTS{alertname="EstorajedBalancerDown",alertstate="pending"} unless on () up{job="caddy"}`)
 		if err == nil && len(pending) == 0 {
 			err = errors.New("Caddy is down, but EstorajedBalancerDown is not pending, or the target is still there")
@@ -253,7 +255,7 @@ func (s *stack) checkBalancerFailure() {
 		return err
 	})
 	s.run("docker-compose", "start", "caddy")
-	s.eventually(func() error {
+	poll.Until(s.t, timeout, func() error {
 		value, err := s.read("greeting")
 		if err == nil && value != "hello" {
 			err = fmt.Errorf("after the restart of Caddy the greeting is %q, want hello", value)

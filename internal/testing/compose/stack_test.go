@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/freeport"
-	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
 const (
@@ -102,15 +101,6 @@ func (s *stack) run(name string, args ...string) string {
 func (s *stack) runScript(args ...string) string {
 	s.t.Helper()
 	return s.run("packaging/stack.sh", args...)
-}
-
-func (s *stack) eventually(check func() error) {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
-	defer cancel()
-	if err := harness.Await(ctx, check); err != nil {
-		s.t.Fatal(err)
-	}
 }
 
 // getJSON fetches a URL and decodes the JSON response.

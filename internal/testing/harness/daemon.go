@@ -24,9 +24,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/freeport"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // Host is the address that a daemon under test listens on, unless it is part of a cluster.
@@ -107,7 +107,7 @@ func (d *Daemon) AwaitReady(ctx context.Context) error {
 
 // Ready waits until /_ready returns 200, or ctx ends.
 func (d *Daemon) Ready(ctx context.Context) error {
-	return Await(ctx, func() error { return checkHealth(ctx, d.URL("_ready")) })
+	return poll.Await(ctx, func() error { return checkHealth(ctx, d.URL("_ready")) })
 }
 
 // URL returns the daemon's URL for the given path. It does not escape the path.
@@ -117,36 +117,6 @@ func (d *Daemon) URL(path string) string {
 
 // Address is where the daemon serves its API: host:port.
 func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa(d.Ports.API)) }
-
-const (
-	minPollInterval = 5 * time.Millisecond // Await's initial pause between two attempts
-	maxPollInterval = 50 * time.Millisecond
-	// Each pause lasts 1/pollDivisor of the time that Await has waited so far, within the limits above. A test that
-	// times something with Await therefore measures up to about 2 % too much.
-	pollDivisor = 50
-)
-
-// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the error of the last attempt
-// that finished in time. If none finished in time, it returns the first attempt's error. The pauses grow over time,
-// because each attempt uses CPU time on the nodes.
-func Await(ctx context.Context, try func() error) error {
-	began := time.Now()
-	var lastErr error
-	for {
-		err := try()
-		if err == nil {
-			return nil
-		}
-		if lastErr == nil || ctx.Err() == nil {
-			lastErr = err
-		}
-		select {
-		case <-ctx.Done():
-			return lastErr
-		case <-time.After(min(max(time.Since(began)/pollDivisor, minPollInterval), maxPollInterval)):
-		}
-	}
-}
 
 // Ports holds the ports that one daemon listens on.
 type Ports struct {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/history"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A Server is something that clients connect to, at host:port.
@@ -142,7 +143,7 @@ func (c *HistoryClient) ReadAll(ctx context.Context) error {
 	rec := c.recorder
 	for n := range rec.unknownCounts {
 		for generation := range rec.generation(n) + 1 {
-			err := Await(ctx, func() error {
+			err := poll.Await(ctx, func() error {
 				if !c.do(ctx, history.Get, n, generation) {
 					return fmt.Errorf("cannot read key %s from server %s", rec.key(n, generation), c.client.Host)
 				}
@@ -153,7 +154,7 @@ func (c *HistoryClient) ReadAll(ctx context.Context) error {
 			}
 		}
 	}
-	return Await(ctx, func() error {
+	return poll.Await(ctx, func() error {
 		if rec.Lists && !c.list(ctx, false) {
 			return fmt.Errorf("cannot list the keys at server %s", c.client.Host)
 		}

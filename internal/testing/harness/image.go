@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // The ioctl EXT4_IOC_SHUTDOWN shuts down a mounted ext4 file system immediately. With the flag noLogFlush, it does not
@@ -53,7 +55,7 @@ const busyTimeout = 10 * time.Second
 func (i Image) Unmount() error {
 	ctx, cancel := context.WithTimeout(context.Background(), busyTimeout)
 	defer cancel()
-	if err := Await(ctx, func() error { return unix.Unmount(i.Dir, 0) }); err != nil {
+	if err := poll.Await(ctx, func() error { return unix.Unmount(i.Dir, 0) }); err != nil {
 		return fmt.Errorf("unmount %s: %w", i.Dir, err)
 	}
 	return nil

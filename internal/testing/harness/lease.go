@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -155,7 +156,7 @@ func (l *Lock) CheckHolders() (holds int, _ error) {
 func (l *Lock) CheckWitnesses(ctx context.Context, c Client) (int, error) {
 	for _, key := range l.witnesses {
 		var resp Response
-		if err := Await(ctx, func() (err error) {
+		if err := poll.Await(ctx, func() (err error) {
 			if resp, err = c.Get(ctx, key); CauseOf(resp, err) != "" {
 				return errors.New(CauseOf(resp, err))
 			}

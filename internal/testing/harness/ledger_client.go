@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A LedgerClient is a test client that works on many keys of its own. Most keys are written once and left alone, and a
@@ -153,7 +154,7 @@ func (lc *LedgerClient) Audit(ctx context.Context, s Server) error {
 	var errs []error
 	if lc.Lists {
 		var v Violation
-		errs = append(errs, Await(ctx, func() error {
+		errs = append(errs, poll.Await(ctx, func() error {
 			if err := lc.checkList(ctx, c); !errors.As(err, &v) {
 				return err
 			}
@@ -165,7 +166,7 @@ func (lc *LedgerClient) Audit(ctx context.Context, s Server) error {
 	}
 	for _, ledger := range lc.ledgers {
 		var v Violation
-		err := Await(ctx, func() error {
+		err := poll.Await(ctx, func() error {
 			resp, err := c.Get(ctx, ledger.Key)
 			if err == nil {
 				err = ledger.Check(resp)

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A Process is a program under test. It can be restarted, and all its runs share one log. Its methods are not safe for
@@ -130,7 +132,7 @@ func (p *Process) Freeze(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	return Await(ctx, func() error {
+	return poll.Await(ctx, func() error {
 		threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID()))
 		if err != nil {
 			return err

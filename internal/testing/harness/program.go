@@ -10,6 +10,8 @@ import (
 	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A Program is a server that tests run beside the daemon, such as Prometheus.
@@ -26,7 +28,7 @@ func (p *Program) Start(ctx context.Context) error {
 	}
 	ctx, cancel := p.cancelOnExit(ctx)
 	defer cancel()
-	if err := Await(ctx, func() error { return checkHealth(ctx, p.Healthy) }); err != nil {
+	if err := poll.Await(ctx, func() error { return checkHealth(ctx, p.Healthy) }); err != nil {
 		return fmt.Errorf("%s is not serving: %w (%w)\n%s", p.Args[0], context.Cause(ctx), err, p.LogTail())
 	}
 	return nil

@@ -156,7 +156,7 @@ func (w *Waiter) pause(ctx context.Context) {
 }
 
 // CheckSees returns an error unless the waiter has heard these ETags last, by key. An empty ETag means absent. Call it
-// with Await, after the writes have ended.
+// with poll.Await, after the writes have ended.
 func (w *Waiter) CheckSees(etags map[string]string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

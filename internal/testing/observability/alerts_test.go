@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/common/model"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -59,7 +60,7 @@ func (r *rig) awaitFiring(t *testing.T, alerts ...string) {
 	t.Helper()
 	began := time.Now()
 	defer func() { t.Logf("waited %.0f s for %v to fire", time.Since(began).Seconds(), alerts) }()
-	eventually(t, fireTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, fireTimeout, func(ctx context.Context) error {
 		names, err := r.firingAlerts(ctx)
 		if err != nil {
 			return err
@@ -74,7 +75,7 @@ func (r *rig) awaitFiring(t *testing.T, alerts ...string) {
 
 // checkHealthy checks that no alert fires for a while after the start.
 func (r *rig) checkHealthy(t *testing.T) {
-	eventually(t, 2*healthyPeriod, func(ctx context.Context) error {
+	poll.UntilContext(t, 2*healthyPeriod, func(ctx context.Context) error {
 		if remaining := healthyPeriod - time.Since(r.began); remaining > 0 {
 			return fmt.Errorf("%v of the observation period remain", remaining)
 		}
@@ -123,7 +124,7 @@ func (r *rig) checkAlerts(t *testing.T) {
 
 	r.start(r.jaeger)
 	r.writeDamagedKey(t)
-	eventually(t, resolveTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, resolveTimeout, func(ctx context.Context) error {
 		names, err := r.firingAlerts(ctx)
 		if err == nil && len(names) > 0 {
 			err = fmt.Errorf("everything is repaired, but %v are still firing", names)
@@ -135,7 +136,7 @@ func (r *rig) checkAlerts(t *testing.T) {
 // writeDamagedKey writes a new value to the key named "damaged".
 func (r *rig) writeDamagedKey(t *testing.T) {
 	t.Helper()
-	eventually(t, startTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, startTimeout, func(ctx context.Context) error {
 		resp, err := sendRequest(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/" + damagedKey, size: 10}, 0)
 		if err == nil && resp.StatusCode >= http.StatusMultipleChoices {
 			err = fmt.Errorf("the write returned %s, want success", resp.Status)

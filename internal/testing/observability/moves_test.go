@@ -16,6 +16,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // moveTimeout is how long it may take until all partitions are where they should be.
@@ -30,7 +31,7 @@ func TestAlertFiresWhileMovesAreHeld(t *testing.T) {
 	r.awaitFiring(t, "EstorajedMovesHeld")
 
 	command("resume")
-	eventually(t, moveTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, moveTimeout, func(ctx context.Context) error {
 		names, err := r.firingAlerts(ctx)
 		if err == nil && len(names) > 0 {
 			err = fmt.Errorf("moves were resumed, but %v are still firing", names)
@@ -61,7 +62,7 @@ func TestAlertsFireInAReplacement(t *testing.T) {
 	r.start(lost)
 	r.awaitFiring(t, "EstorajedCopiesMissing")
 	// The alert may have begun while the node was down. It must go on now that all nodes are up.
-	eventually(t, dataTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, dataTimeout, func(ctx context.Context) error {
 		allUp, err := r.queryInstant(ctx, `ALERTS{alertname="EstorajedCopiesMissing",alertstate="firing"} and on () min(min_over_time(estorajed_peer_up[5s])) == 1 and on () sum(estorajed_ready) == 3`)
 		if err == nil && len(allUp) == 0 {
 			err = errors.New("EstorajedCopiesMissing does not fire while all nodes are up")
@@ -73,7 +74,7 @@ func TestAlertsFireInAReplacement(t *testing.T) {
 	r.awaitFiring(t, "EstorajedKeysUnavailable")
 
 	r.start(r.cluster.Nodes[1])
-	eventually(t, startTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, startTimeout, func(ctx context.Context) error {
 		connected, err := r.queryInstant(ctx, `sum(estorajed_cluster_connected * estorajed_cluster_has_leader) == 3`)
 		if err == nil && len(connected) == 0 {
 			err = errors.New("etcd has no quorum yet")
@@ -81,7 +82,7 @@ func TestAlertsFireInAReplacement(t *testing.T) {
 		return err
 	})
 	command("resume")
-	eventually(t, moveTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, moveTimeout, func(ctx context.Context) error {
 		left, err := r.queryInstant(ctx, `ALERTS{alertname=~"EstorajedCopiesMissing|EstorajedKeysUnavailable"} or estorajed_ring_spare_copies != 1`)
 		if err == nil && len(left) > 0 {
 			err = fmt.Errorf("the copies should be back, but there is %v", left)
@@ -134,6 +135,6 @@ func (r *rig) checkRingAnnotation(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, dataTimeout, func(ctx context.Context) error { return r.checkRangeData(ctx, expr) })
+		poll.UntilContext(t, dataTimeout, func(ctx context.Context) error { return r.checkRangeData(ctx, expr) })
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	prometheus "github.com/prometheus/client_golang/api/prometheus/v1"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // TestDashboardsAlertsAndTraces takes a healthy cluster through faults back to health. Each subtest depends on the
@@ -64,7 +66,7 @@ func (r *rig) checkQueries(t *testing.T) {
 	for place := range exemptions {
 		t.Errorf("%s is listed in queriesWithoutData, but there is no such query", place)
 	}
-	eventually(t, dataTimeout, func(context.Context) error { // the queries ignore this context: one pass over hundreds of them may outlast its deadline
+	poll.Until(t, dataTimeout, func() error { // one pass over hundreds of queries may outlast the timeout
 		var errs []error
 		pending = slices.DeleteFunc(pending, func(q Query) bool {
 			err := r.checkHasData(t.Context(), q)

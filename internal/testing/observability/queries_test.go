@@ -14,6 +14,8 @@ import (
 
 	prometheus "github.com/prometheus/client_golang/api/prometheus/v1"
 	"github.com/prometheus/common/model"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // dataTimeout is how long it may take until an expression has data. The queries run after all faults have ended, so
@@ -101,7 +103,7 @@ func (r *rig) variableValues(t *testing.T, d Dashboard) map[string]string {
 			matches = []string{selector}
 		}
 		var texts []string
-		eventually(t, dataTimeout, func(ctx context.Context) error {
+		poll.UntilContext(t, dataTimeout, func(ctx context.Context) error {
 			found, _, _, err := r.promAPI.LabelValues(ctx, label, matches, r.began, time.Now())
 			if err == nil && len(found) == 0 {
 				err = errors.New("the label has no values")
@@ -137,7 +139,7 @@ func (r *rig) checkNodeSelection(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, dataTimeout, func(ctx context.Context) error {
+			poll.UntilContext(t, dataTimeout, func(ctx context.Context) error {
 				if states, err := r.queryInstant(ctx, expr); err != nil || len(states) != 1 {
 					return fmt.Errorf("with one node selected, the states are %v (%v)", states, err)
 				}

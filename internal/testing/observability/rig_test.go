@@ -18,6 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -66,7 +67,7 @@ func newRig(t *testing.T) *rig {
 	r.startCluster(3, "-scrub-period=1m", "-otlp-endpoint="+collector)
 	r.startBalancer(collector, address(2))
 	r.startPrometheus(address(3), map[string]string{"caddy": address(2)})
-	eventually(t, startTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, startTimeout, func(ctx context.Context) error {
 		up, err := r.queryInstant(ctx, "count(up == 1)")
 		if err == nil && (len(up) == 0 || up[0].Value != 4) {
 			err = fmt.Errorf("not all targets are up: %v", up)
@@ -185,38 +186,4 @@ func (r *rig) startPrometheus(address string, balancers map[string]string) {
 		r.t.Fatal(err)
 	}
 	r.promAPI = prometheus.NewAPI(client)
-}
-
-// eventually calls check until it returns nil, and fails the test if the timeout expires first.
-func eventually(t *testing.T, timeout time.Duration, check func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if err := await(ctx, func() error { return check(ctx) }); err != nil {
-		t.Errorf("timed out after %v: %v", timeout, err)
-	}
-}
-
-const pollInterval = 200 * time.Millisecond
-
-// await calls check until it returns nil, or ctx ends. If ctx ends first, await returns the last error from before that
-// moment, if there is one. A later error might only say that ctx has ended.
-func await(ctx context.Context, check func() error) error {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
-	var lastErr error
-	for {
-		err := check()
-		if err == nil {
-			return nil
-		}
-		if lastErr == nil || ctx.Err() == nil {
-			lastErr = err
-		}
-		select {
-		case <-ctx.Done():
-			return lastErr
-		case <-tick.C:
-		}
-	}
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // exportTimeout is how long it may take until Jaeger shows a finished span.
@@ -23,7 +25,7 @@ const exportTimeout = 30 * time.Second
 // contention.
 func (r *rig) checkTrace(t *testing.T) {
 	var id string
-	eventually(t, exportTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		for id == "" {
 			resp, err := sendRequest(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/traced", size: 10}, 0)
 			if err != nil {
@@ -38,7 +40,7 @@ func (r *rig) checkTrace(t *testing.T) {
 	})
 	const forwarded = "caddy balance > estorajed PUT /{key} > estorajed coordinate put > estorajed peer carry > estorajed peer carry > "
 	const synced = "estorajed store put > estorajed journal sync"
-	eventually(t, exportTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		tr, err := r.trace(ctx, id)
 		if err != nil {
 			return err
@@ -65,7 +67,7 @@ func (r *rig) checkTrace(t *testing.T) {
 // checkExemplar checks that an exemplar leads to a trace in Jaeger. Like Grafana, it uses the label trace_id.
 func (r *rig) checkExemplar(t *testing.T) {
 	const expr = "estorajed_http_request_duration_seconds_bucket"
-	eventually(t, exportTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		found, err := r.promAPI.QueryExemplars(ctx, expr, r.began, time.Now())
 		if err != nil {
 			return err

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const timeout = time.Minute
@@ -72,7 +74,7 @@ func newMachines(t *testing.T, count int) (list []*machine) {
 		list = append(list, m)
 	}
 	for _, m := range list {
-		m.eventually(func() error {
+		poll.Until(m.t, timeout, func() error {
 			if state, _ := m.tryRun("systemctl", "is-system-running"); state != "running" {
 				return fmt.Errorf("%s is not up: %s", m.name(), state)
 			}
@@ -110,7 +112,7 @@ func (m *machine) prepare() {
 	m.t.Cleanup(func() {
 		m.cutPower()
 		for _, group := range m.cgroups {
-			m.eventually(func() error {
+			poll.Until(m.t, timeout, func() error {
 				return exec.Command("find", group, "-depth", "-type", "d", "-exec", "rmdir", "{}", "+").Run()
 			})
 		}
@@ -134,7 +136,7 @@ func (m *machine) boot() {
 	if err := m.container.Start(); err != nil {
 		m.t.Fatal(err)
 	}
-	m.eventually(func() error {
+	poll.Until(m.t, timeout, func() error {
 		children, err := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", m.container.Process.Pid))
 		if err == nil {
 			m.initPID, err = strconv.Atoi(strings.TrimSpace(string(children)))
@@ -224,26 +226,10 @@ func (m *machine) configure(name, value string) {
 	m.write(configPath, line.ReplaceAllLiteralString(before, name+": "+value))
 }
 
-// eventually polls a condition until it returns nil, and fails the test if the timeout expires first.
-func (m *machine) eventually(check func() error) {
-	m.t.Helper()
-	tick := time.NewTicker(time.Second / 5) // poll slowly, because most attempts start a process
-	defer tick.Stop()
-	for began := time.Now(); ; <-tick.C {
-		err := check()
-		if err == nil {
-			return
-		}
-		if time.Since(began) > timeout {
-			m.t.Fatal(err)
-		}
-	}
-}
-
 // waitUntilServing waits until the node tells systemd that it serves. A node that waits for others is active, too.
 func (m *machine) waitUntilServing() {
 	m.t.Helper()
-	m.eventually(func() error {
+	poll.Until(m.t, timeout, func() error {
 		if m.property("ActiveState") != "active" || !strings.HasPrefix(m.property("StatusText"), "serving") {
 			status, _ := m.tryRun("systemctl", "status", "--no-pager", "--full", "estorajed")
 			return fmt.Errorf("%s does not serve:\n%s", m.name(), status)

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // Both versions are built from this commit. `make test-package` builds the older one first.
@@ -168,7 +170,7 @@ func (m *machine) testFailedStart(breakIt, repair func()) {
 // waitForStatusNaming waits until 'systemctl status' names the other node, which this node is waiting for.
 func (m *machine) waitForStatusNaming(other string) {
 	m.t.Helper()
-	m.eventually(func() error {
+	poll.Until(m.t, timeout, func() error {
 		status, _ := m.tryRun("systemctl", "status", "--no-pager", "--full", "estorajed") // its exit code is 3 during the start
 		if !regexp.MustCompile(`(?m)^\s*Status: .*` + other).MatchString(status) {
 			return fmt.Errorf("the status of %s does not name the missing node %s:\n%s", m.name(), other, status)
@@ -220,7 +222,7 @@ func (c cluster) testReload() {
 	}
 	m.configure("log-level", "debug")
 	m.run("systemctl", "reload", "estorajed")
-	m.eventually(func() error {
+	poll.Until(m.t, timeout, func() error {
 		if err := m.expect("greeting", "hello"); err != nil { // this read is logged at level debug only
 			return err
 		}
@@ -249,7 +251,7 @@ func (c cluster) testAutomaticRestart() {
 	m.run("systemctl", "restart", "estorajed")
 	for i, signal := range []string{"KILL", "STOP"} { // a crash, and a hang
 		m.run("systemctl", "kill", "--signal="+signal, "estorajed")
-		m.eventually(func() error {
+		poll.Until(m.t, timeout, func() error {
 			if restarts := m.property("NRestarts"); restarts != strconv.Itoa(i+1) {
 				return fmt.Errorf("after SIG%s there were %s restarts, want %d", signal, restarts, i+1)
 			}
@@ -288,7 +290,7 @@ func (m *machine) testTraceOfFailedRequest() {
 		m.t.Fatalf("a write without a majority: %v, %v, %s; want a 5xx status", err, response, respBody)
 	}
 	trace := regexp.MustCompile(`[0-9a-f]{32}`).FindString(respBody)
-	m.eventually(func() error {
+	poll.Until(m.t, timeout, func() error {
 		if entry, _ := m.tryRun("journalctl", "-q", "-u", "estorajed", "-o", "json", "-p", "warning", "TRACE_ID="+trace); !strings.Contains(entry, `"PRIORITY"`) {
 			return fmt.Errorf("the log has no entry with TRACE_ID=%s: %s", trace, entry)
 		}

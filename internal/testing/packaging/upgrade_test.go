@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // testUpgrade checks that no request to the other nodes fails while one node is upgraded.
@@ -65,7 +67,7 @@ func (c cluster) testUpgradeWithoutMajority() {
 	var err error
 	began, command := time.Now(), upgraded.prepareInstall(newVersion)
 	upgraded.background.Go(func() { out, err = upgraded.tryRun(command...) })
-	hanging.eventually(func() error {
+	poll.Until(hanging.t, timeout, func() error {
 		if got := hanging.property("NRestarts"); got == restarts {
 			return errors.New("the watchdog has not restarted the hanging node")
 		}

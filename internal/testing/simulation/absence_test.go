@@ -58,7 +58,7 @@ func TestDeletedKeysStayDeletedAfterAYearsAbsence(t *testing.T) {
 					first.run(s)
 					s.repairAll()
 					s.purgeAll()
-					s.waitUntil("no disk has a trace of a deleted key", s.findRemains)
+					s.simulateUntil("no disk has a trace of a deleted key", s.findRemains)
 					s.deliverLateMessages()
 					s.recreateKeys()
 					s.finalCheck()
@@ -208,7 +208,7 @@ func (s *script) writeByEveryMajority() {
 // repairAll runs repairs until all copies are equal. Then every node reads every key.
 func (s *script) repairAll() {
 	s.t.Helper()
-	s.waitUntil("all copies are the same", func() (missing string) {
+	s.simulateUntil("all copies are the same", func() (missing string) {
 		for _, c := range s.checkers {
 			for _, n := range s.nodes {
 				s.world.repairCopy(n, c, n.id)
@@ -323,7 +323,7 @@ func (s *script) deliverLateMessages() {
 				m.To, m.Epoch = n.id, s.tables[0].Sets[c.part].Epoch
 				reply := register.Reply(0)
 				s.handleMessage(n, c, m, func(a register.Answer, _ error) { reply = a.Reply })
-				s.waitUntil("a late message is answered", func() string {
+				s.simulateUntil("a late message is answered", func() string {
 					if reply == 0 {
 						return "no answer"
 					}

@@ -70,8 +70,8 @@ func (s *script) runFor(d time.Duration) {
 	s.checkInvariants()
 }
 
-// waitUntil runs the simulation until check returns "". Any other result of check describes what is still missing.
-func (s *script) waitUntil(what string, check func() (missing string)) {
+// simulateUntil advances the simulation until check returns "". Any other result says what is still missing.
+func (s *script) simulateUntil(what string, check func() (missing string)) {
 	s.t.Helper()
 	const timeout = time.Minute
 	missing := check()

@@ -38,7 +38,7 @@ func (w *world) checkConvergence() {
 }
 
 // waitUntilResolved polls problem() until it returns "". Any other result describes what is still wrong. The run fails
-// if the timeout expires first.
+// if the timeout expires first. Package poll would look 20 times as often, and each look reads all nodes.
 func (w *world) waitUntilResolved(timeout time.Duration, problem func() string) {
 	began := time.Now()
 	for {

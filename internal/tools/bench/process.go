@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A process is a child process. It is killed when the bench exits.
@@ -44,7 +44,7 @@ func (p *process) stop() {
 func (p *process) awaitServing(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	err := harness.Await(ctx, func() error {
+	err := poll.Await(ctx, func() error {
 		_, err := fetch(ctx, url, nil)
 		return err
 	})

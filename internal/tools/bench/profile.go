@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -60,7 +60,7 @@ func (b *bench) recordProfile(ctx context.Context) error {
 		path := filepath.Join(os.TempDir(), fmt.Sprintf("estorajed-%d.pprof", server.cmd.Process.Pid))
 		defer os.Remove(path)
 		waitCtx, cancel := context.WithTimeout(ctx, profileTimeout)
-		err := harness.Await(waitCtx, func() error {
+		err := poll.Await(waitCtx, func() error {
 			_, err := os.Stat(path)
 			return err
 		})

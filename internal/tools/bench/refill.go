@@ -14,6 +14,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -87,7 +88,7 @@ func (r *refiller) awaitIdle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	defer unix.Sync()
-	return harness.Await(ctx, func() error {
+	return poll.Await(ctx, func() error {
 		pending, err := sumMetric(r.servers, "estorajed_store_pending_files", "")
 		if err == nil && pending > 0 {
 			err = fmt.Errorf("%.0f key files are not written yet", pending)

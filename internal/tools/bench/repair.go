@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -140,7 +140,7 @@ func (b *bench) spawnNode(ctx context.Context, s *side, i int, extraFlags ...str
 func (s *side) awaitConverged(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	return harness.Await(ctx, s.checkConverged)
+	return poll.Await(ctx, s.checkConverged)
 }
 
 // checkConverged returns nil if all nodes have equally many keys, and show the same digest of their copies.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -97,7 +97,7 @@ func (b *bench) countSyncs(ctx context.Context, label string, l load, straceArgs
 func callCount(ctx context.Context, file string) (calls float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	err = harness.Await(ctx, func() error {
+	err = poll.Await(ctx, func() error {
 		table, err := os.ReadFile(file)
 		if err != nil {
 			return err

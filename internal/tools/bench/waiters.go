@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // The targets for waiters.
@@ -124,7 +125,7 @@ func (s *side) startPolls(ctx context.Context, polls *errgroup.Group, count int)
 			continue
 		}
 		batchCtx, cancel := context.WithTimeout(ctx, waiterTimeout)
-		err := harness.Await(batchCtx, func() error {
+		err := poll.Await(batchCtx, func() error {
 			held, err := scrapeMetric(node.metricsURL, "estorajed_watch_waiters", `kind="poll"`)
 			if err == nil && int(held) < started {
 				err = fmt.Errorf("the node holds %v of %d long polls; for 10,000 it needs 19,192 file descriptors", held, started)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A fault without an effect proves nothing. So before this tool ends a fault, it checks that the fault has taken
@@ -30,16 +30,16 @@ func (t *targets) checkEffect(ctx context.Context, f fault) error {
 	switch f.kind {
 	case isolated, inboundCut, outboundCut, linkCut, oneWayCut, split, allIsolated:
 		for _, link := range linksToCut(f, len(t.members)) {
-			if err := harness.Await(ctx, func() error { return checkDropped(link[0], link[1]) }); err != nil {
+			if err := poll.Await(ctx, func() error { return checkDropped(link[0], link[1]) }); err != nil {
 				return err
 			}
 		}
 	case diskFull:
-		return harness.Await(ctx, func() error { return first.checkResponse(ctx, "metrics", http.StatusOK, "\nestorajed_disk_full 1\n") })
+		return poll.Await(ctx, func() error { return first.checkResponse(ctx, "metrics", http.StatusOK, "\nestorajed_disk_full 1\n") })
 	case syncFailed:
-		return harness.Await(ctx, func() error { return first.checkResponse(ctx, "_ready", http.StatusServiceUnavailable, "sync") })
+		return poll.Await(ctx, func() error { return first.checkResponse(ctx, "_ready", http.StatusServiceUnavailable, "sync") })
 	case skewed, restartedWithSkew:
-		return harness.Await(ctx, func() error { return first.checkClock(ctx, time.Now().Add(f.skew)) })
+		return poll.Await(ctx, func() error { return first.checkClock(ctx, time.Now().Add(f.skew)) })
 	case balancerKilled:
 		if t.balancer.Running() {
 			return errors.New("the balancer is still running")

@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // Time limits for injecting and healing faults.
@@ -242,7 +243,7 @@ func (t *targets) restartIfAsked(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	needsRestart := false
-	_ = harness.Await(ctx, func() error { // a timeout is ignored: campaign.awaitRecovery checks the node's health later
+	_ = poll.Await(ctx, func() error { // a timeout is ignored: campaign.awaitRecovery checks the node's health later
 		statusCtx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
 		resp, err := m.client.Get(statusCtx, "_cluster_status")

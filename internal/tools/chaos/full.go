@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -49,7 +50,7 @@ func (t *targets) fillAllDisks(ctx context.Context, f fault) error {
 	if err != nil {
 		return err
 	}
-	if err := harness.Await(ctx, func() error { return t.checkFullIsTold(ctx, asked, refused) }); err != nil {
+	if err := poll.Await(ctx, func() error { return t.checkFullIsTold(ctx, asked, refused) }); err != nil {
 		return violationf("an upload got 507, but %w", err)
 	}
 	if err := asked.deleteListed(ctx, prefix); err != nil {

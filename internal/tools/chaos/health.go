@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // awaitRecovery waits until the cluster is healthy. It returns a violation (a product failure) if that takes longer
@@ -28,7 +28,7 @@ func (c *campaign) awaitRecovery(ctx context.Context) error {
 
 // awaitHealthy waits until every node is ready and sees all other nodes and etcd as healthy.
 func (c *campaign) awaitHealthy(ctx context.Context) error {
-	return harness.Await(ctx, func() error {
+	return poll.Await(ctx, func() error {
 		for _, m := range c.members {
 			if !m.Running() {
 				return fmt.Errorf("%s has exited: %s", m, m.LogTail())

@@ -10,7 +10,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost.
@@ -35,7 +35,7 @@ type journalDamage struct {
 func (t *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	if err := harness.Await(ctx, func() error { _, err := writtenSegments(m.DataPath); return err }); err != nil {
+	if err := poll.Await(ctx, func() error { _, err := writtenSegments(m.DataPath); return err }); err != nil {
 		return err
 	}
 	m.Kill()

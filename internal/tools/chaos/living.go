@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // noticeTimeout is how long a waiter may lag after a step. It is shorter than a long poll, whose end would hide a
@@ -59,7 +60,7 @@ func (c *campaign) checkLivingKeys(ctx context.Context, l *livingKeys, s step) e
 	defer reader.API.CloseIdleConnections()
 	// A node that hears only one other clock may set a deadline by the wrong one. That lease ends late, as the manual says.
 	mayEndLate := slices.ContainsFunc(s.faults, func(f fault) bool { return f.skew != 0 })
-	if err := harness.Await(ctx, func() error { return l.checkLastStates(ctx, reader, mayEndLate) }); err != nil {
+	if err := poll.Await(ctx, func() error { return l.checkLastStates(ctx, reader, mayEndLate) }); err != nil {
 		return violationf("%s: %w", s, err)
 	}
 	holds, holdErr := l.lock.CheckHolders()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // maxHold is how much longer a fault may last, so that the nodes' verdicts on it can be judged.
@@ -54,7 +55,7 @@ func (c *campaign) holdForVerdicts(ctx context.Context, s step, since time.Time)
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxHold)
 	defer cancel()
-	_ = harness.Await(ctx, func() error { // a timeout is ignored: a verdict that keeps changing cannot be judged
+	_ = poll.Await(ctx, func() error { // a timeout is ignored: a verdict that keeps changing cannot be judged
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if slices.ContainsFunc(c.judgedAt, since.After) {

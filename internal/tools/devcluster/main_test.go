@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const timeout = time.Minute
@@ -38,26 +39,17 @@ func (o *output) String() string {
 	return o.text.String()
 }
 
-// waitFor waits until the output matches a pattern, and returns the text of the pattern's last group.
-func (o *output) waitFor(t *testing.T, pattern string) string {
+// awaitMatch waits until the output matches a pattern, and returns the text of the pattern's last group.
+func (o *output) awaitMatch(t *testing.T, pattern string) string {
 	t.Helper()
 	var match []string
-	eventually(t, func() error {
+	poll.Until(t, timeout, func() error {
 		if match = regexp.MustCompile(pattern).FindStringSubmatch(o.String()); match == nil {
 			return fmt.Errorf("the output does not match %s:\n%s", pattern, o)
 		}
 		return nil
 	})
 	return match[len(match)-1]
-}
-
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if err := harness.Await(ctx, check); err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestClusterRunsUntilInterrupted(t *testing.T) {
@@ -90,8 +82,8 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 		return out, stop
 	}
 	out, stop := start()
-	victim := out.waitFor(t, `kill -9 (\d+) +# node_2`)
-	out.waitFor(t, "Ctrl-C")
+	victim := out.awaitMatch(t, `kill -9 (\d+) +# node_2`)
+	out.awaitMatch(t, "Ctrl-C")
 	if err := request(http.MethodPut, url, "hello"); err != nil {
 		t.Fatal(err)
 	}
@@ -102,11 +94,11 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	restartCommand := out.waitFor(t, `node_2 has exited by a signal(?s:.*)\n  (.*)\n`)
+	restartCommand := out.awaitMatch(t, `node_2 has exited by a signal(?s:.*)\n  (.*)\n`)
 	if !strings.Contains(restartCommand, "-name=node_2") {
 		t.Errorf("the command that restarts node_2 is %q, want it to contain -name=node_2", restartCommand)
 	}
-	eventually(t, func() error { return request(http.MethodGet, url, "") })
+	poll.Until(t, timeout, func() error { return request(http.MethodGet, url, "") })
 	if err := stop(); err != nil {
 		t.Errorf("stop: %v\n%s", err, out)
 	}
@@ -117,7 +109,7 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	}
 
 	out, stop = start()
-	out.waitFor(t, "Ctrl-C")
+	out.awaitMatch(t, "Ctrl-C")
 	if err := request(http.MethodGet, url, "hello"); err != nil {
 		t.Errorf("after the restart: %v", err)
 	}
@@ -143,7 +135,7 @@ func TestClusterRunsOnOneAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Nodes[0].Kill()
-	eventually(t, func() error { return request(http.MethodGet, c.Nodes[2].URL("greeting"), "hello") })
+	poll.Until(t, timeout, func() error { return request(http.MethodGet, c.Nodes[2].URL("greeting"), "hello") })
 }
 
 // request sends a PUT or GET request. A PUT writes the given value. A GET must return the given value, but an empty
