@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // An operator runs commands with these environment variables.
@@ -179,7 +180,7 @@ func TestBackupCommandsWorkWithTLSTokensAndCaddy(t *testing.T) {
 	n := newTestNode(t, t.TempDir(), "-certs", filepath.Join(certs, "node"), "-token-file", tokens)
 	n.Scheme = "https"
 	n.start()
-	balancer := startBalancer(t, []string{n.Address()}, "BALANCER_TLS=on", "BALANCER_CERTS="+filepath.Join(certs, "node"))
+	balancer := rig.StartBalancer(t, []string{n.Address()}, "BALANCER_TLS=on", "BALANCER_CERTS="+filepath.Join(certs, "node"))
 	tree := filepath.Join(goSource(t), "unicode") // one file is long enough for 100 Continue
 	for _, url := range []string{n.URL(""), "http://" + balancer.Address()} {
 		as := func(token string) operator {

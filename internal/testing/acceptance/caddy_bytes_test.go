@@ -14,12 +14,13 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 func TestBalancerDoesNotChangeKeys(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode(t, respondOK)
-	b := startBalancer(t, []string{n.address})
+	b := rig.StartBalancer(t, []string{n.address})
 	for _, target := range []string{
 		"/a%2Fb//c/../d", "/a//b", "//a", "/a/", "/.", "/..", "/../a", "/a/./b/", "/%00%01%ff", "/a+b%20c", "/%2e%2e/x",
 		"/x/../_ready", "/x/../metrics", "//_ready", "/METRICS", "/metrics/", "/metrics%0A", "/%41", "/k?consistency=eventual", "/k?a=1;b=2",
@@ -59,7 +60,7 @@ func rawRequest(t testing.TB, address, request string) string {
 func TestBalancerHidesInternalEndpoints(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode(t, respondOK)
-	requireHiddenEndpoints(t, startBalancer(t, []string{n.address}).Address(), n)
+	requireHiddenEndpoints(t, rig.StartBalancer(t, []string{n.address}).Address(), n)
 }
 
 // requireHiddenEndpoints checks that the balancer at address passes no request for an endpoint on to n.
@@ -102,7 +103,7 @@ func TestBalancerDoesNotChangeBodies(t *testing.T) {
 		w.Header().Set("Accepted", r.Header.Get("Accept-Encoding"))
 		fmt.Fprint(w, notGzip)
 	})
-	c := harness.NewClient(startBalancer(t, []string{n.address}), 1)
+	c := harness.NewClient(rig.StartBalancer(t, []string{n.address}), 1)
 	got := requireStatus(t, http.StatusOK)(c.Get(t.Context(), "key"))
 	if string(got.Body) != notGzip || got.Header.Get("Content-Encoding") != "gzip" || got.ETag() != `"1-1"` || got.Header.Get("Accepted") != "" {
 		t.Errorf("got body %q with headers %v, want the node's response unchanged and no Accept-Encoding added to the request", got.Body, got.Header)
@@ -130,7 +131,7 @@ func TestBalancerStreamsBothWays(t *testing.T) {
 		<-release // keep the response open while the client reads the first part
 	})
 	defer close(release)
-	b := startBalancer(t, []string{n.address})
+	b := rig.StartBalancer(t, []string{n.address})
 	body, writer := io.Pipe()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.RequestTimeout)
 	defer cancel()
@@ -174,7 +175,7 @@ func TestBalancerForwardsEarlyRefusals(t *testing.T) {
 		}
 		respondOK(w, r)
 	})
-	b := startBalancer(t, []string{n.address})
+	b := rig.StartBalancer(t, []string{n.address})
 	began := time.Now()
 	raw := rawRequest(t, b.Address(), "PUT /key HTTP/1.1\r\nHost: x\r\nIf-Match: \"1-1\"\r\nContent-Length: 1000000\r\nExpect: 100-continue\r\n\r\n")
 	if !strings.HasPrefix(raw, "HTTP/1.1 412 ") || time.Since(began) > time.Second {
@@ -200,7 +201,7 @@ func TestBalancerPropagatesTraces(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) { w.Header().Set("Got", r.Header.Get("Traceparent")) })
-			c := harness.NewClient(startBalancer(t, []string{n.address}, tc.env...), 1)
+			c := harness.NewClient(rig.StartBalancer(t, []string{n.address}, tc.env...), 1)
 			got := requireStatus(t, http.StatusOK)(c.Do(t.Context(), http.MethodGet, "key", nil, "Traceparent", parent)).Header.Get("Got")
 			if unchanged := got == parent; unchanged != tc.unchanged || !strings.HasPrefix(got, parent[:35]) {
 				t.Errorf("the node got the traceparent %q, want the trace ID of %q (header unchanged: want %v)", got, parent, tc.unchanged)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 var pagePaths = []string{"/_ui", "/_ui/", "/_ui/app.js", "/_token", "/_overview", "/_requests", "/_nodes/a/../b%0A?copies=true", "/_nodes/delete/node_1"}
@@ -24,7 +25,7 @@ func expectAnswer(t *testing.T, address, method, path, header string, status int
 func TestBalancerSaysThatItHidesThePage(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode(t, respondOK)
-	b := startBalancer(t, []string{n.address})
+	b := rig.StartBalancer(t, []string{n.address})
 	for _, path := range pagePaths {
 		expectAnswer(t, b.Address(), "GET", path, "", 404, `"error"`)
 	}
@@ -41,7 +42,7 @@ func TestBalancerSaysThatItHidesThePage(t *testing.T) {
 func TestBalancerOpensThePageAndNothingElse(t *testing.T) {
 	t.Parallel()
 	n := newFakeNode(t, respondOK)
-	b := startBalancer(t, []string{n.address}, "BALANCER_UI=on")
+	b := rig.StartBalancer(t, []string{n.address}, "BALANCER_UI=on")
 	for _, path := range pagePaths {
 		for method, status := range map[string]int{"DELETE": 404, "PUT": 400, "POST": 400} {
 			expectAnswer(t, b.Address(), method, path, "", status, `"error"`)
@@ -66,7 +67,7 @@ func TestBalancerKeepsThePageAtOneNode(t *testing.T) {
 	}
 	first, second := named("first"), named("second")
 	first.draining.Store(true)
-	b := startBalancer(t, []string{first.address, second.address}, "BALANCER_UI=on")
+	b := rig.StartBalancer(t, []string{first.address, second.address}, "BALANCER_UI=on")
 	jar, err := cookiejar.New(nil)
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
@@ -42,9 +43,9 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 			bad := newFakeNode(t, dropConnection)
 			second := bad.address
 			if tc.failure == "closed" {
-				second = unusedAddress(t)
+				second = rig.FreeAddress(t)
 			}
-			c := harness.NewClient(startBalancer(t, []string{good.address, second}), 1)
+			c := harness.NewClient(rig.StartBalancer(t, []string{good.address, second}), 1)
 			const tries = 20
 			failed := 0
 			for range tries {
@@ -77,7 +78,7 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 	t.Parallel()
 	healthy, leaving := newFakeNode(t, respondOK), newFakeNode(t, respondOK)
-	c := harness.NewClient(startBalancer(t, []string{healthy.address, leaving.address}), 1)
+	c := harness.NewClient(rig.StartBalancer(t, []string{healthy.address, leaving.address}), 1)
 	checkGetsRequests := func() error {
 		before := leaving.requests()
 		for range 4 {
@@ -110,7 +111,7 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 
 func TestBalancerWithoutNodesAnswers503(t *testing.T) {
 	t.Parallel()
-	c := harness.NewClient(startBalancer(t, []string{unusedAddress(t), unusedAddress(t)}), 1)
+	c := harness.NewClient(rig.StartBalancer(t, []string{rig.FreeAddress(t), rig.FreeAddress(t)}), 1)
 	for _, method := range []string{http.MethodGet, http.MethodDelete} {
 		began := time.Now()
 		got, err := c.Do(t.Context(), method, "key", nil)
@@ -134,7 +135,7 @@ func TestBalancerForwardsLateAnswers(t *testing.T) {
 		w.WriteHeader(http.StatusGatewayTimeout)
 		fmt.Fprint(w, "the node's own words")
 	})
-	c := harness.NewClient(startBalancer(t, []string{n.address}), 2)
+	c := harness.NewClient(rig.StartBalancer(t, []string{n.address}), 2)
 	concurrently(t, 2, func(i int) error {
 		method := []string{http.MethodGet, http.MethodPut}[i]
 		got, err := c.Do(t.Context(), method, "key", nil)
@@ -155,7 +156,7 @@ func TestBalancerStopsSoonDespiteAStream(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	b := startBalancer(t, []string{n.address})
+	b := rig.StartBalancer(t, []string{n.address})
 	stream, err := http.Get("http://" + b.Address() + "/_watch")
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // A pacedReader simulates a slow client: it pauses before each chunk of data.
@@ -44,7 +45,7 @@ func TestBalancerWaitsForSlowClients(t *testing.T) {
 		got, err := io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, got, err)
 	})
-	address := startBalancer(t, []string{n.address}).Address()
+	address := rig.StartBalancer(t, []string{n.address}).Address()
 	paces := []pacedReader{{pause: time.Second, chunkSize: 75_000}, {pause: 65 * time.Second, chunkSize: size + 1}}
 	wait := startConcurrently(2*len(paces), func(i int) error {
 		pace := paces[i/2]
@@ -93,7 +94,7 @@ func TestBalancerDetectsHangingNode(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	address := startBalancer(t, []string{healthy.address, hanging.address}).Address()
+	address := rig.StartBalancer(t, []string{healthy.address, hanging.address}).Address()
 	began := time.Now()
 	var resp *http.Response
 	for hanging.requests() == 0 { // the balancer uses the nodes in turn

@@ -1,10 +1,8 @@
 package acceptance
 
 import (
-	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -15,49 +13,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/testing/freeport"
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // The tests in caddy*_test.go check the Caddyfile in packaging/. They run the balancer in front of fake nodes, which
 // can be made to misbehave.
 
-const (
-	caddyfile    = "../../../packaging/Caddyfile"
-	probeTimeout = 10 * time.Second // time for the balancer to notice a node's new state; it probes every second
-)
-
-// caddyBinary returns the path of the binary that the Makefile builds.
-func caddyBinary(t testing.TB) string {
-	t.Helper()
-	const path = "../../../bin/caddy"
-	if _, err := os.Stat(path); err != nil {
-		t.Fatalf("%v: 'make caddy' builds it", err)
-	}
-	return path
-}
-
-// startBalancer starts a balancer in front of the given addresses. The balancer is killed when t ends.
-func startBalancer(t testing.TB, upstreams []string, env ...string) *harness.Balancer {
-	t.Helper()
-	b, err := harness.NewBalancer(caddyBinary(t), caddyfile, t.TempDir(), 0, upstreams...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	b.Env = append(b.Env, env...)
-	t.Cleanup(func() {
-		b.Kill()
-		if t.Failed() {
-			t.Logf("Caddy's log ends with:\n%s", b.LogTail())
-		}
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-	defer cancel()
-	if err := b.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
-	return b
-}
+const probeTimeout = 10 * time.Second // time for the balancer to notice a node's new state; it probes every second
 
 // A fakeNode stands behind the balancer and handles requests as the test wants. It is ready unless the test says
 // otherwise.
@@ -115,28 +77,18 @@ func dropConnection(_ http.ResponseWriter, r *http.Request) {
 	panic(http.ErrAbortHandler)
 }
 
-// unusedAddress returns an address on which nothing listens.
-func unusedAddress(t testing.TB) string {
-	t.Helper()
-	ports, err := freeport.Free(1, harness.Host)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return net.JoinHostPort(harness.Host, fmt.Sprint(ports[0]))
-}
-
 func TestCaddyfileIsValidAndFormatted(t *testing.T) {
 	t.Parallel()
 	// Validation makes Caddy probe the nodes, and unrelated servers may listen on the Caddyfile's default addresses. So
 	// the default configuration is only parsed. The other configurations point at fake nodes, and are also validated.
 	nodes := "BALANCER_NODES=" + newFakeNode(t, respondOK).address + " " + newFakeNode(t, respondOK).address
 	for _, env := range [][]string{nil, {nodes}, {nodes, "BALANCER_TRACING=on", "BALANCER_ADMIN=localhost:2019", "BALANCER_BIND=127.0.0.1"}} {
-		adapt := []string{"adapt", "--config", caddyfile}
+		adapt := []string{"adapt", "--config", rig.Caddyfile}
 		if env != nil {
 			adapt = append(adapt, "--validate")
 		}
-		for _, args := range [][]string{adapt, {"fmt", "--diff", caddyfile}} {
-			cmd := exec.Command(caddyBinary(t), append(args[:1:1], args[1:]...)...)
+		for _, args := range [][]string{adapt, {"fmt", "--diff", rig.Caddyfile}} {
+			cmd := exec.Command(rig.Built(t, "caddy"), append(args[:1:1], args[1:]...)...)
 			cmd.Env = append(append(os.Environ(), "XDG_DATA_HOME="+t.TempDir(), "OTEL_TRACES_EXPORTER=none"), env...)
 			out, err := cmd.CombinedOutput()
 			if err != nil {

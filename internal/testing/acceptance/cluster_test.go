@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // formTimeout is how long nodes may take to form a cluster, on a busy machine.
@@ -32,26 +33,13 @@ func (c testCluster) initialClusterEntry(i int) string {
 	return fmt.Sprintf("%s=http://%s:%d", harness.NodeName(i), c.Nodes[i].Host, c.Nodes[i].Ports.EtcdPeer)
 }
 
-// newTestCluster configures a cluster of n nodes without starting it. All nodes are killed when t ends, and their logs
-// are printed if t failed.
+// newTestCluster configures a cluster of n nodes without starting it.
 func newTestCluster(t testing.TB, n int, flags ...string) testCluster {
 	t.Helper()
 	if err := dependOnSource(); err != nil {
 		t.Fatal(err)
 	}
-	c, err := harness.NewCluster(binary, t.TempDir(), n, append([]string{"-drain-delay=0s"}, flags...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		c.Kill()
-		for i, d := range c.Nodes {
-			if t.Failed() {
-				t.Logf("the log of %s ends with:\n%s", harness.NodeName(i), d.LogTail())
-			}
-		}
-	})
-	return testCluster{c, t}
+	return testCluster{rig.NewCluster(t, binary, t.TempDir(), n, append([]string{"-drain-delay=0s"}, flags...)...), t}
 }
 
 // startTestCluster starts a cluster of n nodes and waits until it is ready.
@@ -65,11 +53,7 @@ func startTestCluster(t testing.TB, n int, flags ...string) testCluster {
 // start launches all nodes in the given order and waits until they are ready.
 func (c testCluster) start(order []int) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), formTimeout)
-	defer cancel()
-	if err := c.Start(ctx, order); err != nil {
-		c.t.Fatal(err)
-	}
+	rig.StartCluster(c.t, c.Cluster, order...)
 }
 
 // launch starts the i-th node and does not wait for it.
@@ -83,11 +67,7 @@ func (c testCluster) launch(i int) {
 // stop stops all nodes gracefully.
 func (c testCluster) stop() {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-	defer cancel()
-	if err := c.Stop(ctx); err != nil {
-		c.t.Fatal(err)
-	}
+	rig.Within(c.t, stopTimeout, c.Stop)
 }
 
 // node returns the i-th node as a testNode.
@@ -107,7 +87,7 @@ func (c testCluster) clients(conns int) (list []harness.Client) {
 // startBalancer starts Caddy in front of the cluster.
 func (c testCluster) startBalancer() *harness.Balancer {
 	c.t.Helper()
-	return startBalancer(c.t, c.Addresses())
+	return rig.StartBalancer(c.t, c.Addresses())
 }
 
 // signal sends a signal to the i-th node. After SIGSTOP it waits until all of the node's threads have stopped.
@@ -124,7 +104,8 @@ func (c testCluster) signal(i int, s syscall.Signal) {
 	}
 }
 
-// A clusterStatus is the part of /_cluster_status that the tests need.
+// A clusterStatus is the part of /_cluster_status that most tests need. Like placement and repairStatus, it is
+// deliberately blind to apitypes: a field that is renamed there breaks clients, so it must break a test.
 type clusterStatus struct {
 	Cluster  string
 	Node     string

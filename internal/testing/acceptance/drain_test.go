@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -24,11 +24,7 @@ const (
 // empty.
 func testDrainUnderLoad(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := startTestCluster(t, 4, "-partitions=32", "-drain-on-stop", adminFlag)
 	const stopped, drained = 2, 3
 	client := c.client(0, 1)

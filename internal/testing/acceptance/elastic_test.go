@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const elasticPartitions = 32
@@ -24,11 +24,7 @@ func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
 		const initialNodes, maxNodes = 3, 6
-		ports, err := freeport.Free(1, harness.Hosts(maxNodes)...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		adminFlag := fmt.Sprint("-admin-port=", ports[0])
+		adminFlag := rig.AdminFlag(t, maxNodes)
 		seed := newSeed(t)
 		c := newTestCluster(t, maxNodes, "-drain-delay="+rollingDrainDelay.String())
 		u := upgradeCluster{testCluster: c, balancer: c.startBalancer(), rng: rand.New(rand.NewPCG(seed, seed))}

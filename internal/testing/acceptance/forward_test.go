@@ -10,6 +10,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // coordinatorOf returns the node that coordinated a request, and how many hops away it was.
@@ -112,7 +113,7 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	entry := slices.IndexFunc(c.Nodes, func(d *harness.Daemon) bool {
 		return !slices.ContainsFunc(holders, func(h string) bool { return slices.Contains(d.Flags, "-name="+h) })
 	})
-	b := startBalancer(t, []string{c.Nodes[entry].Address()}, "BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT="+sink.url, "OTEL_BSP_SCHEDULE_DELAY=100")
+	b := rig.StartBalancer(t, []string{c.Nodes[entry].Address()}, "BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT="+sink.url, "OTEL_BSP_SCHEDULE_DELAY=100")
 	const id, clientSpanID = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 	got := requireStatus(t, http.StatusCreated)(harness.NewClient(b, 1).Put(t.Context(), key, "value", "Traceparent", "00-"+id+"-"+clientSpanID+"-01", "Tracestate", "vendor=x"))
 	if got.TraceID() != id {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // binary is the daemon that all tests run: built once by TestMain, or given by ACCEPTANCE_BINARY.
@@ -71,44 +72,25 @@ type testNode struct {
 	t testing.TB
 }
 
-// newTestNode configures a daemon in dir without starting it. The daemon is killed when t ends, and its log is
-// printed if t failed.
+// newTestNode configures a daemon in dir without starting it.
 func newTestNode(t testing.TB, dir string, flags ...string) testNode {
 	t.Helper()
 	if err := dependOnSource(); err != nil {
 		t.Fatal(err)
 	}
-	d, err := harness.New(binary, dir, append([]string{"-name", "n1", "-drain-delay", "0s"}, flags...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		d.Kill()
-		if t.Failed() {
-			t.Logf("the daemon's log ends with:\n%s", d.LogTail())
-		}
-	})
-	return testNode{d, t}
+	return testNode{rig.NewNode(t, binary, dir, append([]string{"-name", "n1", "-drain-delay", "0s"}, flags...)...), t}
 }
 
 // start launches the daemon and waits until it is ready.
 func (n testNode) start() {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
-	defer cancel()
-	if err := n.Start(ctx); err != nil {
-		n.t.Fatal(err)
-	}
+	rig.Start(n.t, n)
 }
 
 // stop stops the daemon gracefully.
 func (n testNode) stop() {
 	n.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
-	defer cancel()
-	if err := n.Stop(ctx); err != nil {
-		n.t.Fatal(err)
-	}
+	rig.Within(n.t, stopTimeout, n.Stop)
 }
 
 // awaitExit waits until a launched daemon exits on its own, and returns its exit code.
@@ -139,15 +121,5 @@ func notReady(node testNode, readyText *string) func() error {
 		}
 		*readyText = string(body[:n])
 		return nil
-	}
-}
-
-// awaitReady fails the test unless the daemon becomes ready within the timeout.
-func awaitReady(t *testing.T, timeout time.Duration, d *harness.Daemon) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if err := d.AwaitReady(ctx); err != nil {
-		t.Fatal(err)
 	}
 }

@@ -6,19 +6,15 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // testOneNodeBecomesFour adds three nodes, one by one, to a single-node cluster while clients read and write. No
 // request may fail, and no key may be lost. Finally the first node is removed, and the others must work without it.
 func testOneNodeBecomesFour(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := newTestCluster(t, 4, adminFlag)
 	for i, d := range c.Nodes {
 		if i == 0 {

@@ -9,19 +9,15 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // TestNodesAreKilledWhilePartitionsMove adds a fourth node and removes it again, under load. Meanwhile it kills and
 // restarts every node except the first, which the clients use. No request may fail, and no key may be lost.
 func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := newTestCluster(t, 4, "-partitions=64", adminFlag)
 	for i, d := range c.Nodes {
 		d.Flags = append(d.Flags, "-initialCluster="+strings.Join([]string{c.initialClusterEntry(0), c.initialClusterEntry(1), c.initialClusterEntry(2)}, ","))

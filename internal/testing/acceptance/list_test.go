@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // getList sends the query as it is. Request headers are given as alternating names and values.
@@ -148,7 +149,7 @@ func TestBalancerPassesOnTheCutOfAList(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})
 	client := http.Client{Timeout: harness.RequestTimeout}
-	resp, err := client.Get("http://" + startBalancer(t, []string{node.address}).Address() + "/_keys")
+	resp, err := client.Get("http://" + rig.StartBalancer(t, []string{node.address}).Address() + "/_keys")
 	close(received)
 	if got, err := readWhole(resp, err); string(got.Body) != "first\n" || err == nil || node.requests() != 1 {
 		t.Errorf("got %q, %v after %d requests; want the first line, an error and no retry", got.Body, err, node.requests())

@@ -15,6 +15,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -68,7 +69,7 @@ func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 				}
 				tc.bringBack(c, missing)
 				c.checkNoStaleReads(missing) // reads must be current even before the node reports that it is ready
-				awaitReady(t, outageTimeout, c.Nodes[missing])
+				rig.Within(t, outageTimeout, c.Nodes[missing].AwaitReady)
 			}
 		})
 	}

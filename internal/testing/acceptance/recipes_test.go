@@ -18,6 +18,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -49,7 +50,7 @@ func TestRecipesRunAsPrinted(t *testing.T) {
 	if len(scripts) != len(tests) {
 		t.Fatalf("the page has %d scripts, but %d have a test", len(scripts), len(tests))
 	}
-	balancer := startBalancer(t, startTestCluster(t, 3).Addresses())
+	balancer := rig.StartBalancer(t, startTestCluster(t, 3).Addresses())
 	var wg sync.WaitGroup
 	for name, test := range tests {
 		wg.Go(func() { t.Run(name, func(t *testing.T) { test(kitchen{t, scripts, t.TempDir(), balancer}) }) })

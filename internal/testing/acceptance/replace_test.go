@@ -11,9 +11,9 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // testNodesAreReplacedAndRemoved deletes a node's data directory and replaces the node with an empty one of the same
@@ -22,11 +22,7 @@ import (
 // status may contradict what its clients get.
 func testNodesAreReplacedAndRemoved(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := newTestCluster(t, 4, "-drain-delay="+rollingDrainDelay.String())
 	initialCluster := strings.Join([]string{c.initialClusterEntry(0), c.initialClusterEntry(1), c.initialClusterEntry(2)}, ",")
 	for i, d := range c.Nodes {
@@ -90,11 +86,7 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 // more node fails. With real amounts of data, these states last long even without a pause.
 func TestPausedReplacementCountsAsMissing(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(3)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 3)
 	c := startTestCluster(t, 3, "-partitions=16", adminFlag)
 	command := func(name string) {
 		t.Helper()

@@ -17,9 +17,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // TestOneDiskIsLeft wipes the disks of two of three nodes. After 'estorajed rescue', the survivor runs alone with all
@@ -219,11 +219,7 @@ func TestRescueWithoutNamesClearsAnAlarm(t *testing.T) {
 // may. 'estorajed forget' must report the combined loss before the user gives up the first node.
 func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(5)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 5)
 	c := startTestCluster(t, 5, "-partitions=16", adminFlag)
 	for _, d := range c.Nodes[3:] {
 		d.Kill()

@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -64,7 +65,7 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	if err := os.RemoveAll(tempFile); err != nil {
 		t.Fatal(err)
 	}
-	awaitReady(t, outageTimeout, c.Nodes[2])
+	rig.Within(t, outageTimeout, c.Nodes[2].AwaitReady)
 	epoch := c.changeRing(t, etcd)
 	poll.Until(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
 

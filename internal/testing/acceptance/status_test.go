@@ -11,6 +11,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -190,6 +191,6 @@ func TestFormingNodeNamesMissingNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 3 {
-		awaitReady(t, formTimeout, c.Nodes[i])
+		rig.Within(t, formTimeout, c.Nodes[i].AwaitReady)
 	}
 }

@@ -10,9 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/testing/freeport"
-	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // An adminCluster is a testCluster whose nodes take commands.
@@ -23,11 +22,7 @@ type adminCluster struct {
 
 func newAdminCluster(t *testing.T, n int, flags ...string) adminCluster {
 	t.Helper()
-	ports, err := freeport.Free(1, harness.Hosts(n)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, n)
 	c := newTestCluster(t, n, flags...)
 	for _, d := range c.Nodes {
 		d.Flags = append(d.Flags, adminFlag)

@@ -5,7 +5,6 @@ package acceptance
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // These tests run Debian's nginx and HAProxy with the files in packaging/. Only the addresses are replaced.
@@ -53,7 +53,7 @@ func startOtherBalancer(t *testing.T, file string, nodes []string) *otherBalance
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, dir := &otherBalancer{address: unusedAddress(t)}, t.TempDir()
+	b, dir := &otherBalancer{address: rig.FreeAddress(t)}, t.TempDir()
 	text := strings.NewReplacer("10.0.0.1:8000", nodes[0], "10.0.0.2:8000", nodes[1], "10.0.0.3:8000", nodes[2],
 		"listen 8080", "listen "+b.address, "bind :8080", "bind "+b.address, "log /dev/log", "log stderr").Replace(string(shipped))
 	if strings.Contains(text, "10.0.0.") || !strings.Contains(text, b.address) {
@@ -67,18 +67,8 @@ func startOtherBalancer(t *testing.T, file string, nodes []string) *otherBalance
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b.LogPath, b.Healthy = filepath.Join(dir, "log"), "http://"+b.address+"/_health"
-	t.Cleanup(func() {
-		b.Kill()
-		if t.Failed() {
-			t.Logf("the balancer's log ends with:\n%s", b.LogTail())
-		}
-	})
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-	defer cancel()
-	if err := b.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	b.Healthy = "http://" + b.address + "/_health"
+	rig.StartProgram(t, &b.Program)
 	return b
 }
 
@@ -117,7 +107,7 @@ func TestSystemBalancersPassOverDeadNodes(t *testing.T) {
 			fmt.Fprintf(w, "%s %s %s", r.Method, r.RequestURI, body)
 		})
 		for _, value := range []string{"short", strings.Repeat("long", 1<<18)} {
-			c := harness.NewClient(start(unusedAddress(t), unusedAddress(t), echo.address), 1)
+			c := harness.NewClient(start(rig.FreeAddress(t), rig.FreeAddress(t), echo.address), 1)
 			for range 3 {
 				if got := requireStatus(t, http.StatusOK)(c.Put(t.Context(), "a//b", value)); string(got.Body) != "PUT /a//b "+value {
 					t.Errorf("the node got %.40q of %d bytes, want the whole write", got.Body, len(got.Body))
@@ -125,14 +115,14 @@ func TestSystemBalancersPassOverDeadNodes(t *testing.T) {
 			}
 		}
 		bad := newFakeNode(t, dropConnection)
-		c, before := harness.NewClient(start(unusedAddress(t), bad.address, echo.address), 1), echo.requests()
+		c, before := harness.NewClient(start(rig.FreeAddress(t), bad.address, echo.address), 1), echo.requests()
 		for range 3 {
 			_, _ = c.Delete(t.Context(), "key") // only the count matters
 		}
 		if sum := bad.requests() + echo.requests() - before; sum != 3 || bad.requests() == 0 {
 			t.Errorf("3 writes past a dead node arrived %d times, %d at the broken node", sum, bad.requests())
 		}
-		c = harness.NewClient(start(unusedAddress(t), unusedAddress(t), unusedAddress(t)), 1)
+		c = harness.NewClient(start(rig.FreeAddress(t), rig.FreeAddress(t), rig.FreeAddress(t)), 1)
 		for _, method := range []string{"DELETE", "GET"} {
 			if got, err := c.Do(t.Context(), method, "key", nil); err != nil || got.Status != http.StatusServiceUnavailable || got.Header.Get("Retry-After") == "" {
 				t.Errorf("%s without nodes: %v %v, want 503 with Retry-After", method, got, err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -45,11 +46,7 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	}
 
 	load.writers[0].client.API.CloseIdleConnections() // all writers share this client
-	ctx, cancel := context.WithTimeout(t.Context(), shortageRecoveryTimeout)
-	defer cancel()
-	if err := s.Ready(ctx); err != nil {
-		t.Fatalf("after the shortage: %v", err)
-	}
+	rig.Within(t, shortageRecoveryTimeout, s.Ready)
 	allWriters := load.writers
 	load.writers = allWriters[:writerCount] // few enough to stay within the descriptor limit
 	if runDespiteFailures(t, load) == 0 {

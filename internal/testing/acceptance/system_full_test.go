@@ -20,6 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -176,7 +177,7 @@ func TestSystemFullNewNodeGivesItsPartitionsBack(t *testing.T) {
 		c.launch(i)
 	}
 	for _, d := range c.Nodes[:3] {
-		awaitReady(t, formTimeout, d)
+		rig.Within(t, formTimeout, d.AwaitReady)
 	}
 	client, value := c.client(0, 1), strings.Repeat("x", 1<<20)
 	writeAll := func(prefix string) {

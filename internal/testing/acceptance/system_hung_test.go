@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const unfitTimeout = 30 * time.Second // for a node to leave the rotation, or to return
@@ -141,6 +142,6 @@ func TestSystemNodeThatStartsOnAFullDiskLeavesTheRotation(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	awaitReady(t, unfitTimeout, c.Nodes[2])
+	rig.Within(t, unfitTimeout, c.Nodes[2].AwaitReady)
 	requireStatus(t, http.StatusCreated)(full.Put(t.Context(), "k", "v"))
 }

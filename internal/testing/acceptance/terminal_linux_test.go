@@ -1,7 +1,6 @@
 package acceptance
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 func TestNodeStopsWhenItsTerminalCloses(t *testing.T) {
@@ -79,11 +79,7 @@ func startInTerminal(t *testing.T, wrap ...string) (node terminalNode, terminal 
 	t.Cleanup(func() { cmd.Process.Kill() })
 	node.process = cmd.Process
 	go func() { node.ended <- cmd.Wait() }()
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-	defer cancel()
-	if err := node.Ready(ctx); err != nil {
-		t.Fatal(err)
-	}
+	rig.Within(t, startTimeout, node.Ready)
 	return node, terminal
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // runEstorajed runs estorajed and returns its combined output.
@@ -150,7 +151,7 @@ func testClusterChangesToTLS(t *testing.T) {
 	issueCerts(t, certs, "-client", "caddy")
 	rollingRestart := func(name string, change func(i int), env ...string) {
 		load := newTraffic(t)
-		load.add(harness.NewClient(startBalancer(t, c.Addresses(), env...), 2*outageClients), 2*outageClients)
+		load.add(harness.NewClient(rig.StartBalancer(t, c.Addresses(), env...), 2*outageClients), 2*outageClients)
 		for i := range c.Nodes {
 			c.node(i).stop()
 			change(i)
@@ -287,7 +288,7 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	clientCerts := filepath.Join(certs, "caddy")
 	putViaBalancer := func(env ...string) {
 		t.Helper()
-		b := startBalancer(t, []string{s.Address()}, env...)
+		b := rig.StartBalancer(t, []string{s.Address()}, env...)
 		poll.Until(t, probeTimeout, func() error {
 			// Over TLS, Caddy replaces Host. A page from the balancer's own origin may write all the same.
 			got, err := harness.NewClient(b, 0).Put(t.Context(), "k", "v", "Origin", "http://"+b.Address())

@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // These tests send what Terraform, rclone, browsers and Prometheus send, without those programs.
@@ -108,7 +109,7 @@ func TestToolsAndBrowsersPassTheBalancer(t *testing.T) {
 	login := base64.StdEncoding.EncodeToString([]byte("anybody:" + token))
 	node := newTestNode(t, t.TempDir(), "-token-file="+file, "-allow-origin="+origin, "-log-level=debug")
 	node.start()
-	lb := harness.NewClient(startBalancer(t, []string{node.Address()}), 1)
+	lb := harness.NewClient(rig.StartBalancer(t, []string{node.Address()}), 1)
 	expect := func(status int, method, path, body string, header ...string) (http.Header, []byte) {
 		t.Helper()
 		r := client.Request{Method: method, Path: path, Header: http.Header{"Authorization": {"Basic " + login}}, Body: strings.NewReader(body)}
@@ -164,7 +165,7 @@ func TestBalancerRepeatsAPropfindWithItsBody(t *testing.T) {
 	t.Parallel()
 	const body = `<propfind xmlns="DAV:"><allprop/></propfind>`
 	echo, bad := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }), newFakeNode(t, dropConnection)
-	lb := harness.NewClient(startBalancer(t, []string{echo.address, bad.address}), 1)
+	lb := harness.NewClient(rig.StartBalancer(t, []string{echo.address, bad.address}), 1)
 	poll.Until(t, probeTimeout, func() error {
 		if got, err := lb.Do(t.Context(), "PROPFIND", "folder/", strings.NewReader(body)); err != nil || string(got.Body) != body {
 			t.Fatalf("got %v, %v", got, err)

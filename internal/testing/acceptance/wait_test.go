@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -15,9 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -79,11 +78,7 @@ func changeWaitedKeys(ctx context.Context, client harness.Client, round int, wai
 
 func TestWaitersMissNoLastStateWithANodeDownOrDuringMoves(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := startTestCluster(t, 4, "-partitions=16", adminFlag)
 	const killed, drained = 2, 3
 	waiters, client := startWaiters(t, c.startBalancer(), c.Nodes[drained]), c.client(0, 1)
@@ -188,7 +183,7 @@ func TestBalancerHoldsALongPollLongerThanARead(t *testing.T) {
 	const held = 9 * time.Second // the balancer gives up on a plain read after 8 s
 	n := newTestNode(t, t.TempDir())
 	n.start()
-	client := harness.NewClient(startBalancer(t, []string{n.Address()}), 1)
+	client := harness.NewClient(rig.StartBalancer(t, []string{n.Address()}), 1)
 	requireStatus(t, http.StatusNotFound)(client.Wait(t.Context(), "k", "", held))
 }
 
@@ -196,7 +191,7 @@ func TestExpiryReachesWaitersThroughTheBalancer(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, t.TempDir())
 	n.start()
-	balancer := startBalancer(t, []string{n.Address()})
+	balancer := rig.StartBalancer(t, []string{n.Address()})
 	waiters := startWaiters(t, balancer)
 	await := func(etag string) {
 		t.Helper()
@@ -220,11 +215,7 @@ func TestWatchCommandGoesOnAtAnotherNode(t *testing.T) {
 	client := c.client(1, 1)
 	requireStatus(t, http.StatusCreated)(client.Put(t.Context(), "app/a", "v"))
 	command := harness.Program{Args: []string{binary, "watch", "app/", "-url", c.Nodes[0].URL("")}, Healthy: c.Nodes[0].URL("_health")}
-	command.LogPath = filepath.Join(t.TempDir(), "out")
-	if err := command.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	defer command.Kill()
+	rig.StartProgram(t, &command)
 	want := ""
 	awaitLines := func(lines string) {
 		t.Helper()

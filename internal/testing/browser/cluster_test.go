@@ -17,9 +17,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/security"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 var graphSeconds = flag.Int("graph-seconds", 6, "how long TestFiveNodes lets the graphs grow before the first fault")
@@ -28,18 +28,14 @@ var graphSeconds = flag.Int("graph-seconds", 6, "how long TestFiveNodes lets the
 func startFiveNodes(t *testing.T, flags ...string) *harness.Cluster {
 	t.Helper()
 	dir := t.TempDir()
-	c, err := harness.NewCluster(binary, dir, 5, append(flags, "-tls=optional")...)
-	check(t, err)
-	t.Cleanup(c.Kill)
+	c := rig.NewCluster(t, binary, dir, 5, append(flags, "-tls=optional")...)
 	for i, d := range c.Nodes {
 		name, certs := harness.NodeName(i), filepath.Join(dir, "certs")
 		_, err := security.Issue(certs, []security.Holder{{Name: name, Hosts: []string{d.Host}}})
 		check(t, err)
 		d.Flags = append(d.Flags, "-certs="+filepath.Join(certs, name), "-zone="+[]string{"east", "east", "north", "west", "west"}[i])
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	check(t, c.Start(ctx, nil))
+	rig.StartCluster(t, c)
 	return c
 }
 
@@ -93,9 +89,7 @@ func (p *tab) seesVerdictOfStatus(d *harness.Daemon, text string) {
 
 // TestFiveNodes runs alone. Beside it, the other tests' nodes could be slow enough for the page to give up on them.
 func TestFiveNodes(t *testing.T) {
-	ports, err := freeport.Free(1, harness.Hosts(5)...)
-	check(t, err)
-	adminPort := fmt.Sprint("-admin-port=", ports[0])
+	adminPort := rig.AdminFlag(t, 5)
 	c := startFiveNodes(t, adminPort)
 	first, last := c.Nodes[0], c.Nodes[4]
 	stopLoad := startLoad(t, c)
@@ -127,7 +121,7 @@ func TestFiveNodes(t *testing.T) {
 	check(t, os.RemoveAll(last.DataPath))
 	settings := writeFile(t, filepath.Join(t.TempDir(), "settings.yaml"), "repair-rate: 64KiB\n")
 	last.Flags = append(last.Flags, "-add", "-config="+settings)
-	start(t, last)
+	rig.Start(t, last)
 	p.sees(".jobs", "have arrived")
 	p.sees(".transfers", "to node_5")
 	p.look("five-replacing")

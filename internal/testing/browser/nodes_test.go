@@ -3,7 +3,6 @@
 package browser
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const binary = "../../../bin/estorajed" // 'make test-page' builds it
@@ -24,13 +24,6 @@ func check(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func start(t *testing.T, d *harness.Daemon) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	check(t, d.Start(ctx))
 }
 
 // A node is a daemon, and a client that may read and write all of its keys.
@@ -47,10 +40,8 @@ func nodeOf(t *testing.T, d *harness.Daemon) *node {
 
 func startNode(t *testing.T, flags ...string) *node {
 	t.Helper()
-	d, err := harness.New(binary, t.TempDir(), flags...)
-	check(t, err)
-	t.Cleanup(d.Kill)
-	start(t, d)
+	d := rig.NewNode(t, binary, t.TempDir(), flags...)
+	rig.Start(t, d)
 	return nodeOf(t, d)
 }
 

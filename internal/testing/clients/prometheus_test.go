@@ -9,22 +9,20 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 func TestPrometheusFindsNodesThatJoinAndKeepsDeadOnes(t *testing.T) {
@@ -47,12 +45,11 @@ func TestPrometheusFindsNodesThatJoinAndKeepsDeadOnes(t *testing.T) {
 		"[/usr/share/estorajed/prometheus/rules.yml]", "[]", "15s", "2s",
 	).Replace(config)
 
-	founders := harness.Cluster{Nodes: c.Nodes[:3]}
-	inTime(t, func(ctx context.Context) error { return founders.Start(ctx, nil) })
+	rig.StartCluster(t, &harness.Cluster{Nodes: c.Nodes[:3]})
 	p := startPrometheus(t, config)
 	p.awaitTargets(t, "node_1 up", "node_2 up", "node_3 up")
 
-	inTime(t, c.Nodes[3].Start)
+	rig.Start(t, c.Nodes[3])
 	p.awaitTargets(t, "node_1 up", "node_2 up", "node_3 up", "node_4 up")
 
 	// Prometheus remembers the last answer of a dead node. So only a new Prometheus shows what the others answer.
@@ -118,18 +115,13 @@ type prometheus struct {
 
 func startPrometheus(t *testing.T, config string) *prometheus {
 	t.Helper()
-	ports, err := freeport.Free(1, harness.Host)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, address := t.TempDir(), net.JoinHostPort(harness.Host, strconv.Itoa(ports[0]))
+	dir, address := t.TempDir(), rig.FreeAddress(t)
 	file := filepath.Join(dir, "prometheus.yml")
 	writeFile(t, file, config)
 	p := &prometheus{url: "http://" + address}
 	p.Args = []string{"prometheus", "--config.file=" + file, "--storage.tsdb.path=" + filepath.Join(dir, "data"), "--web.listen-address=" + address}
-	p.LogPath, p.Healthy = filepath.Join(dir, "log"), p.url+"/-/ready"
-	t.Cleanup(p.Kill)
-	inTime(t, p.Start)
+	p.Healthy = p.url + "/-/ready"
+	rig.StartProgram(t, &p.Program)
 	return p
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // prelude comes before each tool's script. A step runs in the script's shell, so that it can set variables.
@@ -58,9 +59,12 @@ func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 	estorajed(t, dir, "certs", "-certs=site", "balancer="+harness.Host)
 
 	c := newCluster(t, dir, 3, flags...)
-	inTime(t, func(ctx context.Context) error { return c.Start(ctx, nil) })
+	rig.StartCluster(t, c)
 	awaitServing(t, c, auditor)
-	urls := map[bool]string{false: startBalancer(t, c, ""), true: startBalancer(t, c, filepath.Join(dir, "site/balancer"))}
+	urls := map[bool]string{
+		false: "http://" + rig.StartBalancer(t, c.Addresses()).Address(),
+		true:  "https://" + rig.StartBalancer(t, c.Addresses(), "BALANCER_SCHEME=https", "BALANCER_SITE="+filepath.Join(dir, "site/balancer")).Address(),
+	}
 	if _, err := (getter{auditor.client, "wrong"}).get(t.Context(), urls[false]+"/_keys"); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Fatalf("a wrong token got %v, want 401", err)
 	}

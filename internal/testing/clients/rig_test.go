@@ -16,6 +16,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // patience bounds each wait and each script. It only ends a test that hangs.
@@ -37,48 +38,7 @@ func estorajed(t *testing.T, dir string, args ...string) string {
 // newCluster configures nodes that use dir/tokens.yaml, but does not start them.
 func newCluster(t *testing.T, dir string, nodes int, flags ...string) *harness.Cluster {
 	t.Helper()
-	c, err := harness.NewCluster(daemon, dir, nodes, append(flags, "-token-file="+filepath.Join(dir, "tokens.yaml"))...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		c.Kill()
-		for i, d := range c.Nodes {
-			if t.Failed() {
-				t.Logf("%s:\n%s", harness.NodeName(i), d.LogTail())
-			}
-		}
-	})
-	return c
-}
-
-// startBalancer starts Caddy with the shipped Caddyfile, and returns its URL. With a folder of certificates as site, it
-// speaks TLS to clients.
-func startBalancer(t *testing.T, c *harness.Cluster, site string) string {
-	t.Helper()
-	b, err := harness.NewBalancer("caddy", filepath.Join(repoRoot, "packaging/Caddyfile"), t.TempDir(), 0, c.Addresses()...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	url := "http://" + b.Address()
-	if site != "" {
-		url = "https://" + b.Address()
-		b.Env = append(b.Env, "BALANCER_SCHEME=https", "BALANCER_SITE="+site)
-		b.Healthy = url + "/_health"
-	}
-	t.Cleanup(b.Kill)
-	inTime(t, b.Start)
-	return url
-}
-
-// inTime fails the test unless f succeeds within patience.
-func inTime(t *testing.T, f func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := f(ctx); err != nil {
-		t.Fatal(err)
-	}
+	return rig.NewCluster(t, daemon, dir, nodes, append(flags, "-token-file="+filepath.Join(dir, "tokens.yaml"))...)
 }
 
 // awaitServing waits until each running node counts just the running nodes as serving.

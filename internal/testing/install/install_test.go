@@ -3,7 +3,6 @@
 package install
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,12 +11,13 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
 	module  = "github.com/estorajed/estorajed"
 	host    = "127.0.32.1"
-	timeout = time.Minute // timeout for starting or stopping the daemon
+	timeout = time.Minute // for stopping the daemon
 )
 
 func TestInstalledProgramServesKeys(t *testing.T) {
@@ -33,16 +33,13 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 		t.Errorf("-version says %q, want version and revision of commit %s", out, short)
 	}
 
-	d, err := harness.New(binary, t.TempDir(), "-drain-delay", "0s")
+	d := rig.NewNode(t, binary, t.TempDir(), "-drain-delay", "0s")
+	ports, err := harness.FreePorts(host)
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.Host = host
-	if d.Ports, err = harness.FreePorts(host); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(d.Kill)
-	runWithTimeout(t, d.Start)
+	d.Host, d.Ports = host, ports
+	rig.Start(t, d)
 	run(t, "curl", "-sSf", "-d", "hello", d.URL("kept"))
 	run(t, "curl", "-sSf", "-d", "hello", d.URL("deleted"))
 	run(t, "curl", "-sSf", "-X", "DELETE", d.URL("deleted"))
@@ -56,10 +53,10 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 		}
 	}
 	checkKeys()
-	runWithTimeout(t, d.Stop)
-	runWithTimeout(t, d.Start)
+	rig.Within(t, timeout, d.Stop)
+	rig.Start(t, d)
 	checkKeys()
-	runWithTimeout(t, d.Stop)
+	rig.Within(t, timeout, d.Stop)
 }
 
 // 'go install' rejects a go.mod with directives that apply only to the main module, such as replace and exclude. 'go
@@ -116,13 +113,4 @@ func run(t *testing.T, name string, args ...string) string {
 		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, stderr.String())
 	}
 	return strings.TrimSpace(string(out))
-}
-
-func runWithTimeout(t *testing.T, fn func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if err := fn(ctx); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -35,7 +36,7 @@ const (
 const firingAlertsQuery = `count by (alertname) (ALERTS{alertstate="firing",alertname!~"EstorajedDiskLow|EstorajedInodesLow|EstorajedLatencyAboveTarget"})`
 
 // firingAlerts returns the alerts that fire now.
-func (r *rig) firingAlerts(ctx context.Context) ([]string, error) {
+func (r *observedRig) firingAlerts(ctx context.Context) ([]string, error) {
 	alerts, err := r.queryInstant(ctx, firingAlertsQuery)
 	var names []string
 	for _, alert := range alerts {
@@ -46,7 +47,7 @@ func (r *rig) firingAlerts(ctx context.Context) ([]string, error) {
 }
 
 // firedAlerts returns all alerts that have fired since the rig started.
-func (r *rig) firedAlerts(ctx context.Context) ([]string, error) {
+func (r *observedRig) firedAlerts(ctx context.Context) ([]string, error) {
 	streams, err := r.queryRange(ctx, firingAlertsQuery)
 	names := map[string]bool{}
 	for _, s := range streams {
@@ -56,7 +57,7 @@ func (r *rig) firedAlerts(ctx context.Context) ([]string, error) {
 }
 
 // awaitFiring waits until all of these alerts fire.
-func (r *rig) awaitFiring(t *testing.T, alerts ...string) {
+func (r *observedRig) awaitFiring(t *testing.T, alerts ...string) {
 	t.Helper()
 	began := time.Now()
 	defer func() { t.Logf("waited %.0f s for %v to fire", time.Since(began).Seconds(), alerts) }()
@@ -74,7 +75,7 @@ func (r *rig) awaitFiring(t *testing.T, alerts ...string) {
 }
 
 // checkHealthy checks that no alert fires for a while after the start.
-func (r *rig) checkHealthy(t *testing.T) {
+func (r *observedRig) checkHealthy(t *testing.T) {
 	poll.UntilContext(t, 2*healthyPeriod, func(ctx context.Context) error {
 		if remaining := healthyPeriod - time.Since(r.began); remaining > 0 {
 			return fmt.Errorf("%v of the observation period remain", remaining)
@@ -92,7 +93,7 @@ const damagedKey = "damaged"
 
 // checkAlerts breaks one thing after the other and expects an alert for each. Then it repairs everything and expects
 // all alerts to resolve.
-func (r *rig) checkAlerts(t *testing.T) {
+func (r *observedRig) checkAlerts(t *testing.T) {
 	nodes := r.cluster.Nodes
 	r.jaeger.Kill()
 	nodes[2].Kill()
@@ -119,10 +120,10 @@ func (r *rig) checkAlerts(t *testing.T) {
 	r.launch(t, 2)
 	r.balancer.Kill()
 	r.awaitFiring(t, "EstorajedBalancerDown")
-	r.start(r.balancer)
+	rig.Start(t, r.balancer)
 	r.awaitFiring(t, "EstorajedTracesLost")
 
-	r.start(r.jaeger)
+	rig.Start(t, r.jaeger)
 	r.writeDamagedKey(t)
 	poll.UntilContext(t, resolveTimeout, func(ctx context.Context) error {
 		names, err := r.firingAlerts(ctx)
@@ -134,7 +135,7 @@ func (r *rig) checkAlerts(t *testing.T) {
 }
 
 // writeDamagedKey writes a new value to the key named "damaged".
-func (r *rig) writeDamagedKey(t *testing.T) {
+func (r *observedRig) writeDamagedKey(t *testing.T) {
 	t.Helper()
 	poll.UntilContext(t, startTimeout, func(ctx context.Context) error {
 		resp, err := sendRequest(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/" + damagedKey, size: 10}, 0)
@@ -145,7 +146,7 @@ func (r *rig) writeDamagedKey(t *testing.T) {
 	})
 }
 
-func (r *rig) launch(t *testing.T, node int) {
+func (r *observedRig) launch(t *testing.T, node int) {
 	t.Helper()
 	if err := r.cluster.Nodes[node].Launch(); err != nil {
 		t.Fatal(err)
@@ -154,14 +155,10 @@ func (r *rig) launch(t *testing.T, node int) {
 
 // damageCopy flips a bit in a node's file for the key "damaged". It stops the node first, so that all key files are
 // written.
-func (r *rig) damageCopy(t *testing.T, node int) {
+func (r *observedRig) damageCopy(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-	defer cancel()
-	if err := d.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	rig.Within(t, startTimeout, d.Stop)
 	files, err := filepath.Glob(filepath.Join(d.DataPath, "keys", "p*", "k-"+damagedKey))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("%s has the files %v for the key (error: %v); want exactly one", harness.NodeName(node), files, err)
@@ -178,7 +175,7 @@ func (r *rig) damageCopy(t *testing.T, node int) {
 
 // readDamagedKey waits until a node serves, and then reads the node's own copy of the damaged key. This makes the node
 // detect the damage.
-func (r *rig) readDamagedKey(t *testing.T, node int) {
+func (r *observedRig) readDamagedKey(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)

@@ -23,7 +23,7 @@ type trace struct {
 }
 
 // trace asks Jaeger for a trace.
-func (r *rig) trace(ctx context.Context, id string) (trace, error) {
+func (r *observedRig) trace(ctx context.Context, id string) (trace, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.jaegerURL+"/traces/"+id, nil)
 	if err != nil {
 		return trace{}, err

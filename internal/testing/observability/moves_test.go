@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"slices"
@@ -14,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // moveTimeout is how long it may take until all partitions are where they should be.
@@ -59,7 +58,7 @@ func TestAlertsFireInAReplacement(t *testing.T) {
 		t.Fatal(err)
 	}
 	lost.Flags = append(lost.Flags, "-add")
-	r.start(lost)
+	rig.Start(t, lost)
 	r.awaitFiring(t, "EstorajedCopiesMissing")
 	// The alert may have begun while the node was down. It must go on now that all nodes are up.
 	poll.UntilContext(t, dataTimeout, func(ctx context.Context) error {
@@ -73,7 +72,7 @@ func TestAlertsFireInAReplacement(t *testing.T) {
 	r.cluster.Nodes[1].Kill()
 	r.awaitFiring(t, "EstorajedKeysUnavailable")
 
-	r.start(r.cluster.Nodes[1])
+	rig.Start(t, r.cluster.Nodes[1])
 	poll.UntilContext(t, startTimeout, func(ctx context.Context) error {
 		connected, err := r.queryInstant(ctx, `sum(estorajed_cluster_connected * estorajed_cluster_has_leader) == 3`)
 		if err == nil && len(connected) == 0 {
@@ -92,27 +91,19 @@ func TestAlertsFireInAReplacement(t *testing.T) {
 }
 
 // newCommandRig starts a cluster and Prometheus. command runs a subcommand of the daemon at the first node.
-func newCommandRig(t *testing.T, nodes int) (r *rig, command func(args ...string)) {
+func newCommandRig(t *testing.T, nodes int) (r *observedRig, command func(args ...string)) {
 	t.Helper()
-	r = &rig{t: t, dir: t.TempDir()}
-	adminPorts, err := freeport.Free(1, harness.Hosts(nodes)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	prometheusPorts, err := freeport.Free(1, harness.Host)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminPort := "-admin-port=" + strconv.Itoa(adminPorts[0])
+	r = &observedRig{t: t, dir: t.TempDir()}
+	adminPort := rig.AdminFlag(t, nodes)
 	r.startCluster(nodes, adminPort)
-	r.startPrometheus(net.JoinHostPort(harness.Host, strconv.Itoa(prometheusPorts[0])), nil)
+	r.startPrometheus(rig.FreeAddress(t), nil)
 	r.began = time.Now()
 	first := r.cluster.Nodes[0]
 	return r, func(args ...string) {
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 		defer cancel()
-		out, err := exec.CommandContext(ctx, programPath(t, "estorajed"), append(args, "-host="+first.Host, "-port="+strconv.Itoa(first.Ports.API), adminPort)...).CombinedOutput()
+		out, err := exec.CommandContext(ctx, rig.Built(t, "estorajed"), append(args, "-host="+first.Host, "-port="+strconv.Itoa(first.Ports.API), adminPort)...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v: %v\n%s", args, err, out)
 		}
@@ -120,7 +111,7 @@ func newCommandRig(t *testing.T, nodes int) (r *rig, command func(args ...string
 }
 
 // checkRingAnnotation expects the dashboards to mark the changes of the ring.
-func (r *rig) checkRingAnnotation(t *testing.T) {
+func (r *observedRig) checkRingAnnotation(t *testing.T) {
 	dashboards, err := LoadDashboards("../../../dashboards/grafana")
 	if err != nil {
 		t.Fatal(err)

@@ -50,7 +50,7 @@ func queriesWithoutData() map[string]exemption {
 
 // checkQueries expects data for every query of every dashboard and rule, unless queriesWithoutData says why there is
 // none.
-func (r *rig) checkQueries(t *testing.T) {
+func (r *observedRig) checkQueries(t *testing.T) {
 	queries := append(r.panelQueries(t), r.ruleQueries(t)...)
 	exemptions := queriesWithoutData()
 	var pending []Query
@@ -83,7 +83,7 @@ func (r *rig) checkQueries(t *testing.T) {
 }
 
 // checkHasData returns nil if a query has the data that its panel needs.
-func (r *rig) checkHasData(ctx context.Context, q Query) error {
+func (r *observedRig) checkHasData(ctx context.Context, q Query) error {
 	if q.LatestOnly {
 		return r.checkInstantData(ctx, q.Expr)
 	}
@@ -91,7 +91,7 @@ func (r *rig) checkHasData(ctx context.Context, q Query) error {
 }
 
 // panelQueries returns the queries of all dashboards as Grafana would send them.
-func (r *rig) panelQueries(t *testing.T) (list []Query) {
+func (r *observedRig) panelQueries(t *testing.T) (list []Query) {
 	t.Helper()
 	dashboards, err := LoadDashboards("../../../dashboards/grafana")
 	if err != nil {
@@ -112,7 +112,7 @@ func (r *rig) panelQueries(t *testing.T) (list []Query) {
 
 // ruleQueries returns the queries of all rules that Prometheus has loaded. Each condition of an alert must return data,
 // whether or not the alert fires.
-func (r *rig) ruleQueries(t *testing.T) (list []Query) {
+func (r *observedRig) ruleQueries(t *testing.T) (list []Query) {
 	t.Helper()
 	loaded, err := r.promAPI.Rules(t.Context(), nil)
 	if err != nil {

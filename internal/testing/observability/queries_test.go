@@ -23,7 +23,7 @@ import (
 const dataTimeout = 10 * time.Second
 
 // queryRange returns the values of an expression since the rig started.
-func (r *rig) queryRange(ctx context.Context, expr string) ([]*model.SampleStream, error) {
+func (r *observedRig) queryRange(ctx context.Context, expr string) ([]*model.SampleStream, error) {
 	value, _, _, err := r.promAPI.QueryRange(ctx, expr, prometheus.Range{Start: r.began, End: time.Now(), Step: scrapeInterval})
 	if err != nil {
 		return nil, fmt.Errorf("the Prometheus query %s failed: %w", expr, err)
@@ -36,7 +36,7 @@ func (r *rig) queryRange(ctx context.Context, expr string) ([]*model.SampleStrea
 }
 
 // queryInstant returns the current value of an expression.
-func (r *rig) queryInstant(ctx context.Context, expr string) (model.Vector, error) {
+func (r *observedRig) queryInstant(ctx context.Context, expr string) (model.Vector, error) {
 	value, _, _, err := r.promAPI.Query(ctx, expr, time.Now())
 	if err != nil {
 		return nil, fmt.Errorf("the Prometheus query %s failed: %w", expr, err)
@@ -51,7 +51,7 @@ func (r *rig) queryInstant(ctx context.Context, expr string) (model.Vector, erro
 }
 
 // checkRangeData returns nil if an expression had a value other than NaN at any time since the rig started.
-func (r *rig) checkRangeData(ctx context.Context, expr string) error {
+func (r *observedRig) checkRangeData(ctx context.Context, expr string) error {
 	streams, err := r.queryRange(ctx, expr)
 	if err != nil {
 		return err
@@ -66,7 +66,7 @@ func (r *rig) checkRangeData(ctx context.Context, expr string) error {
 
 // checkInstantData returns nil if each series of an expression currently has a value other than NaN. Panels that show a
 // single number require such a value.
-func (r *rig) checkInstantData(ctx context.Context, expr string) error {
+func (r *observedRig) checkInstantData(ctx context.Context, expr string) error {
 	vector, err := r.queryInstant(ctx, expr)
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func (r *rig) checkInstantData(ctx context.Context, expr string) error {
 }
 
 // variableValues asks Prometheus for the possible values of each dashboard variable, and selects all of them.
-func (r *rig) variableValues(t *testing.T, d Dashboard) map[string]string {
+func (r *observedRig) variableValues(t *testing.T, d Dashboard) map[string]string {
 	t.Helper()
 	vars := map[string]string{}
 	for _, v := range d.Templating.List {
@@ -122,7 +122,7 @@ func (r *rig) variableValues(t *testing.T, d Dashboard) map[string]string {
 }
 
 // checkNodeSelection selects one node of a healthy cluster. The panel of node states must then show only that node.
-func (r *rig) checkNodeSelection(t *testing.T) {
+func (r *observedRig) checkNodeSelection(t *testing.T) {
 	t.Helper()
 	dashboards, err := LoadDashboards("../../../dashboards/grafana")
 	if err != nil {

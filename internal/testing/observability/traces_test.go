@@ -23,7 +23,7 @@ const exportTimeout = 30 * time.Second
 // checkTrace writes through the balancer until a write is both forwarded and traced. All spans of that write must form
 // one trace. A replica forwards only writes of a contended key, so the test writes one key back to back to create
 // contention.
-func (r *rig) checkTrace(t *testing.T) {
+func (r *observedRig) checkTrace(t *testing.T) {
 	var id string
 	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		for id == "" {
@@ -65,7 +65,7 @@ func (r *rig) checkTrace(t *testing.T) {
 }
 
 // checkExemplar checks that an exemplar leads to a trace in Jaeger. Like Grafana, it uses the label trace_id.
-func (r *rig) checkExemplar(t *testing.T) {
+func (r *observedRig) checkExemplar(t *testing.T) {
 	const expr = "estorajed_http_request_duration_seconds_bucket"
 	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		found, err := r.promAPI.QueryExemplars(ctx, expr, r.began, time.Now())

@@ -17,6 +17,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const timeout = time.Minute
@@ -126,11 +127,7 @@ func TestClusterRunsOnOneAddress(t *testing.T) {
 	// The shifted ports cannot come from package freeport, so they lie below its range.
 	c := newCluster([]string{harness.Host, harness.Host, harness.Host}, harness.Ports{API: 10100, Peer: 10101, EtcdClient: 10102, EtcdPeer: 10103}, daemon, t.TempDir())
 	defer c.Kill()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	if err := c.Start(ctx, nil); err != nil {
-		t.Fatal(err)
-	}
+	rig.StartCluster(t, c)
 	if err := request(http.MethodPut, c.Nodes[0].URL("greeting"), "hello"); err != nil {
 		t.Fatal(err)
 	}
