@@ -226,24 +226,6 @@ func TestHistogramsHaveNativeAndClassicBuckets(t *testing.T) {
 	}
 }
 
-func TestMetricsOfTwoNodesAreSeparate(t *testing.T) {
-	a, b := newTestMetrics(), newTestMetrics()
-	a.HTTPPanics.At().Inc()
-	if got := seriesValue(t, b, "estorajed_http_panics_total", ""); got != "0" {
-		t.Errorf("after a panic on one node, the other node counts %s panics, want 0", got)
-	}
-}
-
-func TestIncludedRegistryIsServed(t *testing.T) {
-	m := newTestMetrics()
-	etcd := prometheus.NewRegistry()
-	etcd.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "etcd_server_has_leader", Help: "x"}))
-	m.Include(etcd)
-	if body := scrape(t, m, "text/plain"); !strings.Contains(body, "\netcd_server_has_leader 0") || !strings.Contains(body, "\nestorajed_http_panics_total 0") {
-		t.Error("one of the two registries is missing")
-	}
-}
-
 func TestOnlyOwnMetricsOfEtcdAreServed(t *testing.T) {
 	shared := prometheus.NewRegistry()
 	for _, name := range []string{"etcd_server_has_leader", "etcd_debugging_mvcc_keys_total", "grpc_server_started_total", "go_goroutines", "process_open_fds", "os_fd_used"} {

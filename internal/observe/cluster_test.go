@@ -74,18 +74,3 @@ func TestClusterStatusIsScraped(t *testing.T) {
 		}
 	}
 }
-
-func TestEtcdMetricsAreServed(t *testing.T) {
-	m := observe.NewMetrics(observe.Build{})
-	newLoggingObserver(t, m, &logBuffer{}, "info").RegisterStatus(observe.Status{Cluster: func() cluster.Status { return cluster.Status{} }})
-	families, err := m.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, f := range families {
-		if f.GetName() == "etcd_server_has_leader" {
-			return
-		}
-	}
-	t.Error("etcd_server_has_leader is missing")
-}

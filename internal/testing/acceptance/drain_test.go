@@ -28,11 +28,7 @@ func testDrainUnderLoad(t *testing.T) {
 	c := startTestCluster(t, 4, "-partitions=32", "-drain-on-stop", adminFlag)
 	const stopped, drained = 2, 3
 	client := c.client(0, 1)
-	for i := range drainKeys {
-		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.putColdKeys(t)
 	command := func(args ...string) {
 		t.Helper()
 		out, err := exec.CommandContext(t.Context(), binary, append(args, adminFlag, c.portFlag())...).CombinedOutput()
@@ -70,11 +66,7 @@ func testDrainUnderLoad(t *testing.T) {
 		}
 	}
 	for i := range c.Nodes {
-		for k := range drainKeys {
-			if got, err := c.client(i, 1).Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
-				t.Fatalf("cold/%d at %s: %q, %v", k, harness.NodeName(i), got.Body, err)
-			}
-		}
+		c.requireColdKeys(t, i)
 	}
 	for k := range outageKeys {
 		if _, err := client.Do(t.Context(), http.MethodDelete, fmt.Sprint("load/", k), nil); err != nil {

@@ -1,12 +1,9 @@
 package acceptance
 
 import (
-	"fmt"
-	"net/http"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
@@ -26,12 +23,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 	if err := c.Nodes[0].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	first := c.client(0, 1)
-	for i := range drainKeys {
-		if _, err := first.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.putColdKeys(t)
 	load := c.traffic(t, func(i int) bool { return i == 0 })
 	for i := 1; i < len(c.Nodes); i++ {
 		if err := c.Nodes[i].Start(t.Context()); err != nil {
@@ -58,11 +50,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 	restart(1) // must work although -initialCluster still names the removed first node
 	t.Logf("clients sent %d requests", len(requests))
 	for i := 1; i < len(c.Nodes); i++ {
-		for k := range drainKeys {
-			if got, err := c.client(i, 1).Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
-				t.Fatalf("cold/%d at %s: %q, %v", k, harness.NodeName(i), got.Body, err)
-			}
-		}
+		c.requireColdKeys(t, i)
 	}
 	for _, r := range requests {
 		if r.err != nil {

@@ -21,16 +21,7 @@ import (
 
 // getList sends the query as it is. Request headers are given as alternating names and values.
 func getList(t *testing.T, server harness.Server, query string, header ...string) (harness.Response, error) {
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+server.Address()+"/_keys?"+query, nil)
-	if err != nil {
-		return harness.Response{}, err
-	}
-	for i := 0; i < len(header); i += 2 {
-		req.Header.Set(header[i], header[i+1])
-	}
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
-	return readWhole(resp, err)
+	return sendTo(t, server, http.MethodGet, "/_keys?"+query, "", header...)
 }
 
 func getListOverHTTP10(server harness.Server, query string) (harness.Response, error) {

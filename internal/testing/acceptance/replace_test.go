@@ -3,7 +3,6 @@ package acceptance
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -74,12 +73,7 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 			t.Errorf("%v", r.err)
 		}
 	}
-	client := c.client(0, 1)
-	for k := range drainKeys {
-		if got, err := client.Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
-			t.Fatalf("cold/%d: %q, %v", k, got.Body, err)
-		}
-	}
+	c.requireColdKeys(t, 0)
 }
 
 // TestPausedReplacementCountsAsMissing replaces a disk while moves are paused, so the new node stays empty. Then one
@@ -146,6 +140,17 @@ func TestRestartInMidFillStillShowsMissingCopies(t *testing.T) {
 	c.awaitAllCopies(t)
 	if keys := c.storedKeys(t, 2); keys < drainKeys {
 		t.Errorf("no copy is reported missing, but the new node has %d of %d keys", keys, drainKeys)
+	}
+}
+
+// requireColdKeys fails the test unless the i-th node serves all keys of putColdKeys.
+func (c testCluster) requireColdKeys(t *testing.T, i int) {
+	t.Helper()
+	client := c.client(i, 1)
+	for k := range drainKeys {
+		if got, err := client.Get(t.Context(), fmt.Sprint("cold/", k)); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
+			t.Fatalf("cold/%d at %s: %q, %v", k, harness.NodeName(i), got.Body, err)
+		}
 	}
 }
 

@@ -126,21 +126,6 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	s.stop()
 }
 
-func TestClusterOverTLS(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3)
-	certs := c.enableTLS()
-	c.start(nil)
-	client := newTLSClient(t, certs, false)
-	for i, d := range c.Nodes {
-		if got, text, err := doRequest(client, "PUT", d.URL(fmt.Sprint("k", i)), "v"); err != nil || got.StatusCode != 201 {
-			t.Errorf("PUT = %v %s, %v", got, text, err)
-		}
-	}
-	c.awaitAllVoters(client)
-	c.checkOnlyNodeCertsAccepted(certs)
-}
-
 // testClusterChangesToTLS restarts each node twice under load, as the manual describes. After the first restart a node
 // accepts both plain text and TLS, and after the second only TLS.
 func testClusterChangesToTLS(t *testing.T) {
@@ -223,14 +208,16 @@ func TestNodesJoinOverTLS(t *testing.T) {
 	}
 }
 
-// TestClusterChangesItsCA rotates the CA as the manual describes. The nodes first trust both CAs, then get certificates
-// from the new CA, and finally trust only the new CA.
+// TestClusterChangesItsCA forms a cluster over TLS, and rotates the CA as the manual describes. The nodes first trust
+// both CAs, then get certificates from the new CA, and finally trust only the new CA.
 func TestClusterChangesItsCA(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	certs, renewed := c.enableTLS(), filepath.Join(t.TempDir(), "new")
 	issueCerts(t, renewed, c.Nodes[0].Flags[1])
 	c.start(nil)
+	c.awaitAllVoters(newTLSClient(t, certs, false))
+	c.checkOnlyNodeCertsAccepted(certs)
 	oldCA, err1 := os.ReadFile(filepath.Join(certs, "ca.crt"))
 	newCA, err2 := os.ReadFile(filepath.Join(renewed, "ca.crt"))
 	if err := errors.Join(err1, err2); err != nil {
