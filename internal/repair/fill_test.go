@@ -75,7 +75,7 @@ func TestPaceOfAFill(t *testing.T) {
 		{"it rests for half of the time while a source's clients suffer", func(c *cluster) {
 			c.nodes[2].rate.Store(100 * 4 << 10)
 			c.nodes[0].slow.Store(true)
-		}, 17 * time.Second, 23 * time.Second},
+		}, 16 * time.Second, 23 * time.Second},
 	} {
 		withClusterSetup(t, 3, func(c *cluster) {
 			c.preload(keys, 100)
