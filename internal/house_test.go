@@ -24,8 +24,9 @@ func layers() map[string][]string {
 		"ring":            {"key"},
 		"register":        {"ring"},
 		"rules":           {"key", "register"},
-		"cas":             {"register"},
+		"cas":             {"register", "sleep"},
 		"stack":           {},
+		"sleep":           {},
 		"valueio":         {},
 		"inventory":       {"key", "register"},
 		"api/errcode":     {},
@@ -34,16 +35,16 @@ func layers() map[string][]string {
 		"overview":        {"api/apitypes", "health", "ring", "rules"},
 		"archive/tarfile": {},
 		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
-		"store":         {"key", "register", "inventory", "valueio", "store/hang", "store/index", "store/journal", "store/keyfile", "store/vfs"},
+		"store":         {"key", "register", "inventory", "valueio", "store/hang", "store/index", "store/journal", "store/keyfile", "store/vfs", "sleep"},
 		"store/index":   {"key", "register", "inventory", "store/vfs"},
 		"store/journal": {"key", "register"},
 		"store/keyfile": {"key", "register"},
 		"store/vfs":     {},
 		"store/hang":    {"register", "stack", "store/journal", "store/vfs"},
 		"store/disk":    {"store/vfs"},
-		"peer":          {"health", "key", "ring", "register", "inventory", "socket", "stack", "valueio", "peer/wire"},
+		"peer":          {"health", "key", "ring", "register", "inventory", "socket", "stack", "valueio", "peer/wire", "sleep"},
 		"peer/wire":     {},
-		"cluster":       {"exclusive", "ring", "security"},
+		"cluster":       {"exclusive", "ring", "security", "sleep"},
 		"datadir":       {"exclusive", "ring"},
 		"exclusive":     {},
 		"security":      {"rules", "socket", "textfile"},
@@ -52,13 +53,13 @@ func layers() map[string][]string {
 		"tether":        {},
 		// services: the logic; each service reaches the mechanisms only through interfaces of its own
 		"replica":     {"key", "ring", "register", "inventory", "store/hang"},
-		"listing":     {"key", "ring", "register", "inventory"},
-		"expiry":      {"key", "ring", "register", "inventory"},
-		"watch":       {"key", "ring", "register", "inventory", "listing"},
-		"quota":       {"key", "register", "inventory", "listing", "rules"},
+		"listing":     {"key", "ring", "register", "inventory", "sleep"},
+		"expiry":      {"key", "ring", "register", "inventory", "sleep"},
+		"watch":       {"key", "ring", "register", "inventory", "listing", "sleep"},
+		"quota":       {"key", "register", "inventory", "listing", "rules", "sleep"},
 		"versions":    {"key", "register", "inventory", "listing", "cas", "api/apitypes"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
-		"repair":      {"key", "ring", "register", "inventory"},
+		"repair":      {"key", "ring", "register", "inventory", "sleep"},
 		"rebalance":   {"ring", "inventory"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {"api/errcode", "health"},
@@ -78,10 +79,12 @@ func layers() map[string][]string {
 		"replica/replicatest": {anyPackage},
 		"testing/simulation":  {anyPackage},
 		"testing/virtual":     {anyPackage},
+		"testing/poll":        {"sleep"},
 		"testing/history":     {},
 		"testing/rotation":    {},
 		"testing/mutation":    {anyPackage},
 		"testing/harness":     {anyPackage},
+		"testing/rig":         {"testing/harness", "testing/freeport"},
 		"testing/acceptance":  {anyPackage},
 		"tools/bench":         {anyPackage},
 		"tools/devcluster":    {anyPackage},
@@ -102,7 +105,7 @@ func layers() map[string][]string {
 
 // testPackages lists the packages for tests and tools, which the daemon must not import.
 func testPackages() []string {
-	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/clients", "testing/browser", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
+	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/poll", "testing/harness", "testing/rig", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/clients", "testing/browser", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
 }
 
 // allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may

@@ -17,7 +17,7 @@ import (
 func TestEndpointsAnswer(t *testing.T) {
 	var located key.Key
 	var notReady, problemText string
-	c := testConfig(&memKeys{}, newEventRecorder())
+	c := testConfig(&memKeys{}, new(eventRecorder))
 	c.NotReady = func() string { return notReady }
 	c.Problem = func() string { return problemText }
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -89,7 +89,7 @@ func TestEndpointsAnswer(t *testing.T) {
 }
 
 func TestUnencodableStatusIsLogged(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c := testConfig(&memKeys{}, events)
 	c.Status = func(func(string) bool) any { return func() {} }
 	callHandler(newTestServer(t, c), "GET", "/_cluster_status", nil, nil)
@@ -99,7 +99,7 @@ func TestUnencodableStatusIsLogged(t *testing.T) {
 }
 
 func TestErrorsOfHTTPLibraryBecomeEvents(t *testing.T) {
-	events := newEventRecorder()
+	events := new(eventRecorder)
 	c := testConfig(&memKeys{}, events)
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(200)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
@@ -41,9 +43,9 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 			bad := newFakeNode(t, dropConnection)
 			second := bad.address
 			if tc.failure == "closed" {
-				second = unusedAddress(t)
+				second = rig.FreeAddress(t)
 			}
-			c := harness.NewClient(startBalancer(t, []string{good.address, second}), 1)
+			c := harness.NewClient(rig.StartBalancer(t, []string{good.address, second}), 1)
 			const tries = 20
 			failed := 0
 			for range tries {
@@ -76,7 +78,7 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 	t.Parallel()
 	healthy, leaving := newFakeNode(t, respondOK), newFakeNode(t, respondOK)
-	c := harness.NewClient(startBalancer(t, []string{healthy.address, leaving.address}), 1)
+	c := harness.NewClient(rig.StartBalancer(t, []string{healthy.address, leaving.address}), 1)
 	checkGetsRequests := func() error {
 		before := leaving.requests()
 		for range 4 {
@@ -89,9 +91,9 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 		}
 		return nil
 	}
-	eventually(t, probeTimeout, checkGetsRequests)
+	poll.Until(t, probeTimeout, checkGetsRequests)
 	leaving.draining.Store(true)
-	eventually(t, probeTimeout, func() error {
+	poll.Until(t, probeTimeout, func() error {
 		if checkGetsRequests() == nil {
 			return errors.New("the draining node still gets requests")
 		}
@@ -104,12 +106,12 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 		}
 	}
 	leaving.draining.Store(false)
-	eventually(t, probeTimeout, checkGetsRequests)
+	poll.Until(t, probeTimeout, checkGetsRequests)
 }
 
 func TestBalancerWithoutNodesAnswers503(t *testing.T) {
 	t.Parallel()
-	c := harness.NewClient(startBalancer(t, []string{unusedAddress(t), unusedAddress(t)}), 1)
+	c := harness.NewClient(rig.StartBalancer(t, []string{rig.FreeAddress(t), rig.FreeAddress(t)}), 1)
 	for _, method := range []string{http.MethodGet, http.MethodDelete} {
 		began := time.Now()
 		got, err := c.Do(t.Context(), method, "key", nil)
@@ -133,7 +135,7 @@ func TestBalancerForwardsLateAnswers(t *testing.T) {
 		w.WriteHeader(http.StatusGatewayTimeout)
 		fmt.Fprint(w, "the node's own words")
 	})
-	c := harness.NewClient(startBalancer(t, []string{n.address}), 2)
+	c := harness.NewClient(rig.StartBalancer(t, []string{n.address}), 2)
 	concurrently(t, 2, func(i int) error {
 		method := []string{http.MethodGet, http.MethodPut}[i]
 		got, err := c.Do(t.Context(), method, "key", nil)
@@ -154,7 +156,7 @@ func TestBalancerStopsSoonDespiteAStream(t *testing.T) {
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	b := startBalancer(t, []string{n.address})
+	b := rig.StartBalancer(t, []string{n.address})
 	stream, err := http.Get("http://" + b.Address() + "/_watch")
 	if err != nil {
 		t.Fatal(err)

@@ -9,8 +9,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -23,19 +24,11 @@ const (
 // empty.
 func testDrainUnderLoad(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := startTestCluster(t, 4, "-partitions=32", "-drain-on-stop", adminFlag)
 	const stopped, drained = 2, 3
 	client := c.client(0, 1)
-	for i := range drainKeys {
-		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.putColdKeys(t)
 	command := func(args ...string) {
 		t.Helper()
 		out, err := exec.CommandContext(t.Context(), binary, append(args, adminFlag, c.portFlag())...).CombinedOutput()
@@ -47,7 +40,7 @@ func testDrainUnderLoad(t *testing.T) {
 
 	command("drain", harness.NodeName(drained))
 	c.awaitRebalanced(t, drained, func(m apitypes.Member) bool { return m.Drained && m.Partitions == 0 })
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		if held := c.storedKeys(t, drained); held != 0 {
 			return fmt.Errorf("the drained node has %d keys, want 0", held)
 		}
@@ -73,18 +66,14 @@ func testDrainUnderLoad(t *testing.T) {
 		}
 	}
 	for i := range c.Nodes {
-		for k := range drainKeys {
-			if got, err := c.client(i, 1).Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
-				t.Fatalf("cold/%d at %s: %q, %v", k, harness.NodeName(i), got.Body, err)
-			}
-		}
+		c.requireColdKeys(t, i)
 	}
 	for k := range outageKeys {
 		if _, err := client.Do(t.Context(), http.MethodDelete, fmt.Sprint("load/", k), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		held := 0
 		for i := range c.Nodes {
 			held += c.storedKeys(t, i)
@@ -100,7 +89,7 @@ func testDrainUnderLoad(t *testing.T) {
 // node.
 func (c testCluster) awaitRebalanced(t *testing.T, i int, cond func(m apitypes.Member) bool) {
 	t.Helper()
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		var s apitypes.Status
 		if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 			return err

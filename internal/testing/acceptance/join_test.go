@@ -1,24 +1,17 @@
 package acceptance
 
 import (
-	"fmt"
-	"net/http"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
-	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // testOneNodeBecomesFour adds three nodes, one by one, to a single-node cluster while clients read and write. No
 // request may fail, and no key may be lost. Finally the first node is removed, and the others must work without it.
 func testOneNodeBecomesFour(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := newTestCluster(t, 4, adminFlag)
 	for i, d := range c.Nodes {
 		if i == 0 {
@@ -30,12 +23,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 	if err := c.Nodes[0].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	first := c.client(0, 1)
-	for i := range drainKeys {
-		if _, err := first.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.putColdKeys(t)
 	load := c.traffic(t, func(i int) bool { return i == 0 })
 	for i := 1; i < len(c.Nodes); i++ {
 		if err := c.Nodes[i].Start(t.Context()); err != nil {
@@ -62,11 +50,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 	restart(1) // must work although -initialCluster still names the removed first node
 	t.Logf("clients sent %d requests", len(requests))
 	for i := 1; i < len(c.Nodes); i++ {
-		for k := range drainKeys {
-			if got, err := c.client(i, 1).Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
-				t.Fatalf("cold/%d at %s: %q, %v", k, harness.NodeName(i), got.Body, err)
-			}
-		}
+		c.requireColdKeys(t, i)
 	}
 	for _, r := range requests {
 		if r.err != nil {

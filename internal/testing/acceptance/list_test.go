@@ -15,20 +15,13 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // getList sends the query as it is. Request headers are given as alternating names and values.
 func getList(t *testing.T, server harness.Server, query string, header ...string) (harness.Response, error) {
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+server.Address()+"/_keys?"+query, nil)
-	if err != nil {
-		return harness.Response{}, err
-	}
-	for i := 0; i < len(header); i += 2 {
-		req.Header.Set(header[i], header[i+1])
-	}
-	req.Close = true
-	resp, err := http.DefaultClient.Do(req)
-	return readWhole(resp, err)
+	return sendTo(t, server, http.MethodGet, "/_keys?"+query, "", header...)
 }
 
 func getListOverHTTP10(server harness.Server, query string) (harness.Response, error) {
@@ -126,7 +119,7 @@ func TestListThatLosesItsQuorumIsCutOff(t *testing.T) {
 	if got, err := readWhole(resp, err); got.Status != http.StatusOK || err == nil {
 		t.Errorf("got %v, %v; want a 200 whose body is cut off", got, err)
 	}
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		if n := c.node(0).scrape().value(t, "estorajed_list_requests_total", "format", "text", "result", "unavailable"); n != 1 {
 			return fmt.Errorf("%v lists are counted as unavailable, want 1", n)
 		}
@@ -147,7 +140,7 @@ func TestBalancerPassesOnTheCutOfAList(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})
 	client := http.Client{Timeout: harness.RequestTimeout}
-	resp, err := client.Get("http://" + startBalancer(t, []string{node.address}).Address() + "/_keys")
+	resp, err := client.Get("http://" + rig.StartBalancer(t, []string{node.address}).Address() + "/_keys")
 	close(received)
 	if got, err := readWhole(resp, err); string(got.Body) != "first\n" || err == nil || node.requests() != 1 {
 		t.Errorf("got %q, %v after %d requests; want the first line, an error and no retry", got.Body, err, node.requests())
@@ -192,7 +185,7 @@ func TestListShowsADamagedKeyAndCrossesNodesInOneTrace(t *testing.T) {
 		}
 	}
 	c.start(nil)
-	eventually(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "incomplete=true", "rotten sound") })
+	poll.Until(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "incomplete=true", "rotten sound") })
 	if err := checkListRefused(t, c.Nodes[0], "incomplete=true"); err != nil { // no node can vouch for that key's leaf
 		t.Error(err)
 	}
@@ -200,7 +193,7 @@ func TestListShowsADamagedKeyAndCrossesNodesInOneTrace(t *testing.T) {
 	if !strings.Contains(string(got.Body), `"path":"rotten","damaged":true`) {
 		t.Errorf("the damage is not shown: %s", got.Body)
 	}
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		paths := sink.trace(got.TraceID()).String()
 		for _, want := range []string{"GET /_keys > peer scan > peer scan", "GET /_keys > store scan", "GET /_keys > list read"} {
 			if !strings.Contains(paths, want) {

@@ -3,7 +3,6 @@ package acceptance
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -11,8 +10,9 @@ import (
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // testNodesAreReplacedAndRemoved deletes a node's data directory and replaces the node with an empty one of the same
@@ -21,11 +21,7 @@ import (
 // status may contradict what its clients get.
 func testNodesAreReplacedAndRemoved(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := newTestCluster(t, 4, "-drain-delay="+rollingDrainDelay.String())
 	initialCluster := strings.Join([]string{c.initialClusterEntry(0), c.initialClusterEntry(1), c.initialClusterEntry(2)}, ",")
 	for i, d := range c.Nodes {
@@ -58,10 +54,10 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	c.awaitRebalanced(t, 3, func(m apitypes.Member) bool { return m.Partitions == 24 })
 	load.add(harness.NewClient(c.startBalancer(), 2*outageClients), 2*outageClients)
 	c.remove(t, 1, adminFlag)
-	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0, 2, 3) })
+	poll.Until(t, drainTimeout, func() error { return c.checkVoters(t, 0, 2, 3) })
 	c.remove(t, 3, adminFlag)
 	c.remove(t, 2, adminFlag)
-	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0) })
+	poll.Until(t, drainTimeout, func() error { return c.checkVoters(t, 0) })
 
 	finishWatch()
 	requests := load.stop()
@@ -77,27 +73,18 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 			t.Errorf("%v", r.err)
 		}
 	}
-	client := c.client(0, 1)
-	for k := range drainKeys {
-		if got, err := client.Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
-			t.Fatalf("cold/%d: %q, %v", k, got.Body, err)
-		}
-	}
+	c.requireColdKeys(t, 0)
 }
 
 // TestPausedReplacementCountsAsMissing replaces a disk while moves are paused, so the new node stays empty. Then one
 // more node fails. With real amounts of data, these states last long even without a pause.
 func TestPausedReplacementCountsAsMissing(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(3)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 3)
 	c := startTestCluster(t, 3, "-partitions=16", adminFlag)
 	command := func(name string) {
 		t.Helper()
-		eventually(t, drainTimeout, func() error { // etcd may still be electing a leader
+		poll.Until(t, drainTimeout, func() error { // etcd may still be electing a leader
 			if out, err := exec.CommandContext(t.Context(), binary, name, adminFlag, c.portFlag()).CombinedOutput(); err != nil {
 				return fmt.Errorf("%s: %w: %s", name, err, out)
 			}
@@ -128,7 +115,7 @@ func TestRestartInMidFillStillShowsMissingCopies(t *testing.T) {
 	c.putColdKeys(t)
 	const slowRepair = "-repair-rate=16KiB" // four keys a second
 	c.replaceDisk(t, 2, slowRepair)
-	eventually(t, drainTimeout, func() error {
+	poll.Until(t, drainTimeout, func() error {
 		if keys := c.storedKeys(t, 2); keys < drainKeys/40 {
 			return fmt.Errorf("the new node has only %d keys", keys)
 		}
@@ -153,6 +140,17 @@ func TestRestartInMidFillStillShowsMissingCopies(t *testing.T) {
 	c.awaitAllCopies(t)
 	if keys := c.storedKeys(t, 2); keys < drainKeys {
 		t.Errorf("no copy is reported missing, but the new node has %d of %d keys", keys, drainKeys)
+	}
+}
+
+// requireColdKeys fails the test unless the i-th node serves all keys of putColdKeys.
+func (c testCluster) requireColdKeys(t *testing.T, i int) {
+	t.Helper()
+	client := c.client(i, 1)
+	for k := range drainKeys {
+		if got, err := client.Get(t.Context(), fmt.Sprint("cold/", k)); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
+			t.Fatalf("cold/%d at %s: %q, %v", k, harness.NodeName(i), got.Body, err)
+		}
 	}
 }
 

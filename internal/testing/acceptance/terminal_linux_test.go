@@ -1,7 +1,6 @@
 package acceptance
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +12,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 func TestNodeStopsWhenItsTerminalCloses(t *testing.T) {
@@ -21,7 +23,7 @@ func TestNodeStopsWhenItsTerminalCloses(t *testing.T) {
 	if err := node.process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startTimeout, node.checkReloaded) // while the terminal is open, SIGHUP only triggers a reload
+	poll.Until(t, startTimeout, node.checkReloaded) // while the terminal is open, SIGHUP only triggers a reload
 	terminal.Close()
 	select {
 	case err := <-node.ended:
@@ -37,7 +39,7 @@ func TestNodeUnderNohupSurvivesItsTerminal(t *testing.T) {
 	t.Parallel()
 	node, terminal := startInTerminal(t, "nohup")
 	terminal.Close()
-	eventually(t, startTimeout, node.checkReloaded) // the kernel has sent a SIGHUP, as the terminal is gone
+	poll.Until(t, startTimeout, node.checkReloaded) // the kernel has sent a SIGHUP, as the terminal is gone
 	if err := node.Ready(t.Context()); err != nil {
 		t.Error(err)
 	}
@@ -77,11 +79,7 @@ func startInTerminal(t *testing.T, wrap ...string) (node terminalNode, terminal 
 	t.Cleanup(func() { cmd.Process.Kill() })
 	node.process = cmd.Process
 	go func() { node.ended <- cmd.Wait() }()
-	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
-	defer cancel()
-	if err := node.Ready(ctx); err != nil {
-		t.Fatal(err)
-	}
+	rig.Within(t, startTimeout, node.Ready)
 	return node, terminal
 }
 

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // runEstorajed runs estorajed and returns its combined output.
@@ -109,7 +111,7 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	}
 	first := expiry()
 	issueCerts(t, certs, "n1=127.0.0.1")
-	eventually(t, 20*time.Second, func() error {
+	poll.Until(t, 20*time.Second, func() error {
 		if !strings.Contains(s.Log(), "new certificates are in use") {
 			return errors.New("the node does not use the new certificate")
 		}
@@ -124,21 +126,6 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	s.stop()
 }
 
-func TestClusterOverTLS(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t, 3)
-	certs := c.enableTLS()
-	c.start(nil)
-	client := newTLSClient(t, certs, false)
-	for i, d := range c.Nodes {
-		if got, text, err := doRequest(client, "PUT", d.URL(fmt.Sprint("k", i)), "v"); err != nil || got.StatusCode != 201 {
-			t.Errorf("PUT = %v %s, %v", got, text, err)
-		}
-	}
-	c.awaitAllVoters(client)
-	c.checkOnlyNodeCertsAccepted(certs)
-}
-
 // testClusterChangesToTLS restarts each node twice under load, as the manual describes. After the first restart a node
 // accepts both plain text and TLS, and after the second only TLS.
 func testClusterChangesToTLS(t *testing.T) {
@@ -149,7 +136,7 @@ func testClusterChangesToTLS(t *testing.T) {
 	issueCerts(t, certs, "-client", "caddy")
 	rollingRestart := func(name string, change func(i int), env ...string) {
 		load := newTraffic(t)
-		load.add(harness.NewClient(startBalancer(t, c.Addresses(), env...), 2*outageClients), 2*outageClients)
+		load.add(harness.NewClient(rig.StartBalancer(t, c.Addresses(), env...), 2*outageClients), 2*outageClients)
 		for i := range c.Nodes {
 			c.node(i).stop()
 			change(i)
@@ -195,7 +182,7 @@ func TestNodesJoinOverTLS(t *testing.T) {
 	if got, text, err := doRequest(client, "PUT", c.Nodes[1].URL("k"), "v"); err != nil || got.StatusCode != 201 {
 		t.Fatalf("PUT = %v %s, %v", got, text, err)
 	}
-	eventually(t, outageTimeout, func() error {
+	poll.Until(t, outageTimeout, func() error {
 		_, text, err := doRequest(client, "GET", c.Nodes[0].URL("_nodes/k?copies=true"), "")
 		if err == nil && strings.Count(text, `"state":"value"`) < 3 {
 			err = errors.New(text)
@@ -221,14 +208,16 @@ func TestNodesJoinOverTLS(t *testing.T) {
 	}
 }
 
-// TestClusterChangesItsCA rotates the CA as the manual describes. The nodes first trust both CAs, then get certificates
-// from the new CA, and finally trust only the new CA.
+// TestClusterChangesItsCA forms a cluster over TLS, and rotates the CA as the manual describes. The nodes first trust
+// both CAs, then get certificates from the new CA, and finally trust only the new CA.
 func TestClusterChangesItsCA(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	certs, renewed := c.enableTLS(), filepath.Join(t.TempDir(), "new")
 	issueCerts(t, renewed, c.Nodes[0].Flags[1])
 	c.start(nil)
+	c.awaitAllVoters(newTLSClient(t, certs, false))
+	c.checkOnlyNodeCertsAccepted(certs)
 	oldCA, err1 := os.ReadFile(filepath.Join(certs, "ca.crt"))
 	newCA, err2 := os.ReadFile(filepath.Join(renewed, "ca.crt"))
 	if err := errors.Join(err1, err2); err != nil {
@@ -261,7 +250,7 @@ func TestClusterChangesItsCA(t *testing.T) {
 			}
 			write(filepath.Join(certs, harness.NodeName(i), name), b)
 		}
-		eventually(t, 20*time.Second, func() error {
+		poll.Until(t, 20*time.Second, func() error {
 			if !strings.Contains(d.Log(), "new certificates are in use") {
 				return errors.New("the node does not use the new certificate")
 			}
@@ -286,8 +275,8 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	clientCerts := filepath.Join(certs, "caddy")
 	putViaBalancer := func(env ...string) {
 		t.Helper()
-		b := startBalancer(t, []string{s.Address()}, env...)
-		eventually(t, probeTimeout, func() error {
+		b := rig.StartBalancer(t, []string{s.Address()}, env...)
+		poll.Until(t, probeTimeout, func() error {
 			// Over TLS, Caddy replaces Host. A page from the balancer's own origin may write all the same.
 			got, err := harness.NewClient(b, 0).Put(t.Context(), "k", "v", "Origin", "http://"+b.Address())
 			if err == nil && got.Status >= 300 {
@@ -313,7 +302,7 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 	if _, _, err := doRequest(newTLSClient(t, clientCerts, false), "GET", url, ""); err == nil {
 		t.Error("a client without a certificate was served; want it rejected")
 	}
-	eventually(t, 10*time.Second, func() error {
+	poll.Until(t, 10*time.Second, func() error {
 		if !strings.Contains(s.Log(), "a client's TLS handshake failed") {
 			return errors.New("the log does not say that a client was refused")
 		}
@@ -333,7 +322,7 @@ func TestNodesWithDifferentSchemesNameTheCause(t *testing.T) {
 	if err := errors.Join(secured.Launch(), plain.Launch()); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		if !strings.Contains(plain.Log(), "it speaks TLS") || !strings.Contains(secured.Log(), "it speaks plain text") {
 			return fmt.Errorf("the logs do not name the cause:\n%s\n%s", plain.Log(), secured.Log())
 		}

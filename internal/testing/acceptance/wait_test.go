@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -15,8 +14,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const (
@@ -54,7 +54,7 @@ func changeWaitedKeys(ctx context.Context, client harness.Client, round int, wai
 		if (round+i)%5 == 0 {
 			method = http.MethodDelete
 		}
-		err := harness.Await(ctx, func() error {
+		err := poll.Await(ctx, func() error {
 			resp, err := client.Do(ctx, method, key, nil)
 			if cause := harness.CauseOf(resp, err); cause != "" {
 				return errors.New(cause)
@@ -68,7 +68,7 @@ func changeWaitedKeys(ctx context.Context, client harness.Client, round int, wai
 			return err
 		}
 	}
-	return harness.Await(ctx, func() (err error) {
+	return poll.Await(ctx, func() (err error) {
 		for _, w := range waiters {
 			err = errors.Join(err, w.CheckSees(last))
 		}
@@ -78,11 +78,7 @@ func changeWaitedKeys(ctx context.Context, client harness.Client, round int, wai
 
 func TestWaitersMissNoLastStateWithANodeDownOrDuringMoves(t *testing.T) {
 	t.Parallel()
-	ports, err := freeport.Free(1, harness.Hosts(4)...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	adminFlag := rig.AdminFlag(t, 4)
 	c := startTestCluster(t, 4, "-partitions=16", adminFlag)
 	const killed, drained = 2, 3
 	waiters, client := startWaiters(t, c.startBalancer(), c.Nodes[drained]), c.client(0, 1)
@@ -123,7 +119,7 @@ func TestWaitersMissNoLastStateWithANodeDownOrDuringMoves(t *testing.T) {
 // awaitWaiters waits until the node holds this many waiters of a kind.
 func (n testNode) awaitWaiters(t *testing.T, kind string, want float64) {
 	t.Helper()
-	eventually(t, startTimeout, func() error {
+	poll.Until(t, startTimeout, func() error {
 		if got := n.scrape().value(t, "estorajed_watch_waiters", "kind", kind); got != want {
 			return fmt.Errorf("the node holds %v waiters of the kind %s, want %v", got, kind, want)
 		}
@@ -162,7 +158,7 @@ func TestNodeThatLosesItsQuorumTellsItsWaiters(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 2)
 	client, polled, streamed := c.client(0, 2), make(chan harness.Response, 1), make(chan harness.Response, 1)
-	eventually(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "", "") })
+	poll.Until(t, startTimeout, func() error { return checkList(t, c.Nodes[0], "", "") })
 	stream, err := http.Get(c.Nodes[0].URL("_watch"))
 	go func() {
 		resp, _ := readWhole(stream, err) // after an error, the body lacks its last event
@@ -187,7 +183,7 @@ func TestBalancerHoldsALongPollLongerThanARead(t *testing.T) {
 	const held = 9 * time.Second // the balancer gives up on a plain read after 8 s
 	n := newTestNode(t, t.TempDir())
 	n.start()
-	client := harness.NewClient(startBalancer(t, []string{n.Address()}), 1)
+	client := harness.NewClient(rig.StartBalancer(t, []string{n.Address()}), 1)
 	requireStatus(t, http.StatusNotFound)(client.Wait(t.Context(), "k", "", held))
 }
 
@@ -195,12 +191,12 @@ func TestExpiryReachesWaitersThroughTheBalancer(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, t.TempDir())
 	n.start()
-	balancer := startBalancer(t, []string{n.Address()})
+	balancer := rig.StartBalancer(t, []string{n.Address()})
 	waiters := startWaiters(t, balancer)
 	await := func(etag string) {
 		t.Helper()
 		for _, w := range waiters {
-			eventually(t, lastStateTimeout, func() error { return w.CheckSees(map[string]string{"w/0": etag}) })
+			poll.Until(t, lastStateTimeout, func() error { return w.CheckSees(map[string]string{"w/0": etag}) })
 		}
 	}
 	etag := requireStatus(t, http.StatusCreated)(sendTo(t, balancer, http.MethodPut, "/w/0?ttl=1h", "holder")).ETag()
@@ -219,16 +215,12 @@ func TestWatchCommandGoesOnAtAnotherNode(t *testing.T) {
 	client := c.client(1, 1)
 	requireStatus(t, http.StatusCreated)(client.Put(t.Context(), "app/a", "v"))
 	command := harness.Program{Args: []string{binary, "watch", "app/", "-url", c.Nodes[0].URL("")}, Healthy: c.Nodes[0].URL("_health")}
-	command.LogPath = filepath.Join(t.TempDir(), "out")
-	if err := command.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	defer command.Kill()
+	rig.StartProgram(t, &command)
 	want := ""
 	awaitLines := func(lines string) {
 		t.Helper()
 		want += lines
-		eventually(t, lastStateTimeout, func() error {
+		poll.Until(t, lastStateTimeout, func() error {
 			if got := command.Log(); got != want {
 				return fmt.Errorf("the command has printed %q, want %q", got, want)
 			}

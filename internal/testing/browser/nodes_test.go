@@ -3,7 +3,6 @@
 package browser
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -14,6 +13,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 const binary = "../../../bin/estorajed" // 'make test-page' builds it
@@ -23,20 +24,6 @@ func check(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-func eventually(t *testing.T, try func(ctx context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	check(t, harness.Await(ctx, func() error { return try(ctx) }))
-}
-
-func start(t *testing.T, d *harness.Daemon) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	check(t, d.Start(ctx))
 }
 
 // A node is a daemon, and a client that may read and write all of its keys.
@@ -53,10 +40,8 @@ func nodeOf(t *testing.T, d *harness.Daemon) *node {
 
 func startNode(t *testing.T, flags ...string) *node {
 	t.Helper()
-	d, err := harness.New(binary, t.TempDir(), flags...)
-	check(t, err)
-	t.Cleanup(d.Kill)
-	start(t, d)
+	d := rig.NewNode(t, binary, t.TempDir(), flags...)
+	rig.Start(t, d)
 	return nodeOf(t, d)
 }
 
@@ -126,7 +111,7 @@ func writeFile(t *testing.T, path, content string) string {
 // awaitOnlyFile waits until dir holds one file, with this content.
 func awaitOnlyFile(t *testing.T, dir, want string) {
 	t.Helper()
-	eventually(t, func(context.Context) error {
+	poll.Until(t, patience, func() error {
 		entries, err := os.ReadDir(dir)
 		if err != nil || len(entries) != 1 {
 			return fmt.Errorf("%s holds %v, want one file: %w", dir, entries, err)

@@ -14,6 +14,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -51,7 +53,7 @@ func (l *Lock) Contend(ctx context.Context, server Server, rng *rand.Rand) error
 	c := NewClient(server, 1)
 	c.API.Timeout = l.Timeout
 	defer c.API.CloseIdleConnections()
-	for pause(ctx, RandomDuration(rng, leasePause)) {
+	for sleep.For(ctx, RandomDuration(rng, leasePause)) == nil {
 		if rng.IntN(8) == 0 {
 			l.writeWitness(ctx, c, fmt.Sprintf("%s/witness/%x", l.Key, rng.Uint64()))
 		}
@@ -82,7 +84,7 @@ func (l *Lock) keep(ctx context.Context, c Client, rng *rand.Rand, h *hold, etag
 		if rng.IntN(4) == 0 {
 			wait = time.Until(h.until) - RandomDuration(rng, 4*leaseSlack)
 		}
-		if !pause(ctx, wait) {
+		if sleep.For(ctx, wait) != nil {
 			break
 		}
 		kind, method, ttl := "renew", http.MethodPatch, leaseTTL
@@ -135,15 +137,6 @@ func (l *Lock) send(ctx context.Context, c Client, kind, method, key string, ttl
 	return resp, r
 }
 
-// pause waits for d. It returns false if ctx has ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
-}
-
 // CheckHolders returns how often the lock was held. The error is a Violation unless the holders followed each other in
 // the order of their fencing tokens. All contenders must have stopped.
 func (l *Lock) CheckHolders() (holds int, _ error) {
@@ -163,7 +156,7 @@ func (l *Lock) CheckHolders() (holds int, _ error) {
 func (l *Lock) CheckWitnesses(ctx context.Context, c Client) (int, error) {
 	for _, key := range l.witnesses {
 		var resp Response
-		if err := Await(ctx, func() (err error) {
+		if err := poll.Await(ctx, func() (err error) {
 			if resp, err = c.Get(ctx, key); CauseOf(resp, err) != "" {
 				return errors.New(CauseOf(resp, err))
 			}

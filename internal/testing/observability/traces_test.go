@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
+
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 // exportTimeout is how long it may take until Jaeger shows a finished span.
@@ -21,9 +23,9 @@ const exportTimeout = 30 * time.Second
 // checkTrace writes through the balancer until a write is both forwarded and traced. All spans of that write must form
 // one trace. A replica forwards only writes of a contended key, so the test writes one key back to back to create
 // contention.
-func (r *rig) checkTrace(t *testing.T) {
+func (r *observedRig) checkTrace(t *testing.T) {
 	var id string
-	eventually(t, exportTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		for id == "" {
 			resp, err := sendRequest(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/traced", size: 10}, 0)
 			if err != nil {
@@ -38,7 +40,7 @@ func (r *rig) checkTrace(t *testing.T) {
 	})
 	const forwarded = "caddy balance > estorajed PUT /{key} > estorajed coordinate put > estorajed peer carry > estorajed peer carry > "
 	const synced = "estorajed store put > estorajed journal sync"
-	eventually(t, exportTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		tr, err := r.trace(ctx, id)
 		if err != nil {
 			return err
@@ -63,9 +65,9 @@ func (r *rig) checkTrace(t *testing.T) {
 }
 
 // checkExemplar checks that an exemplar leads to a trace in Jaeger. Like Grafana, it uses the label trace_id.
-func (r *rig) checkExemplar(t *testing.T) {
+func (r *observedRig) checkExemplar(t *testing.T) {
 	const expr = "estorajed_http_request_duration_seconds_bucket"
-	eventually(t, exportTimeout, func(ctx context.Context) error {
+	poll.UntilContext(t, exportTimeout, func(ctx context.Context) error {
 		found, err := r.promAPI.QueryExemplars(ctx, expr, r.began, time.Now())
 		if err != nil {
 			return err

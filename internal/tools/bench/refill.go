@@ -12,7 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 const (
@@ -86,7 +88,7 @@ func (r *refiller) awaitIdle(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
 	defer unix.Sync()
-	return harness.Await(ctx, func() error {
+	return poll.Await(ctx, func() error {
 		pending, err := sumMetric(r.servers, "estorajed_store_pending_files", "")
 		if err == nil && pending > 0 {
 			err = fmt.Errorf("%.0f key files are not written yet", pending)
@@ -186,14 +188,7 @@ func (r *refiller) awaitRefilled(ctx context.Context, meanwhile func(context.Con
 }
 
 // pause waits until the next poll.
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(refillPollInterval):
-		return nil
-	}
-}
+func pause(ctx context.Context) error { return sleep.For(ctx, refillPollInterval) }
 
 // sumMetric adds up a metric of several servers.
 func sumMetric(servers []server, name, label string) (sum float64, err error) {
