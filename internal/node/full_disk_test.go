@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store"
@@ -37,12 +37,12 @@ func TestRefusalOfALongValueIsTold(t *testing.T) {
 
 func TestSweepReliesOnNoReplicaThatMayLackKeys(t *testing.T) {
 	first := ring.NewPartitions([]int{0})
-	for _, report := range []peer.State{{}, {Ready: true, Full: true}, {Ready: true, Incomplete: first}, {Ready: true, Damaged: first}} {
+	for _, report := range []health.Report{{}, {Ready: true, Full: true}, {Ready: true, Incomplete: first}, {Ready: true, Damaged: first}} {
 		if holdsAllCopies(report, 0) {
 			t.Errorf("the sweep is left to %+v", report)
 		}
 	}
-	if !holdsAllCopies(peer.State{Ready: true, Incomplete: first}, 1) {
+	if !holdsAllCopies(health.Report{Ready: true, Incomplete: first}, 1) {
 		t.Error("two replicas sweep a complete partition")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
@@ -51,7 +52,7 @@ func (f *fakeEndpoint) Stage(_ context.Context, id register.Stamp, body io.Reade
 }
 
 func (f *fakeEndpoint) Unstage(v register.Value) { f.args = append(f.args, v) }
-func (f *fakeEndpoint) State() peer.State        { return peer.State{Ready: true, Epoch: 3} }
+func (f *fakeEndpoint) State() health.Report     { return health.Report{Ready: true, Epoch: 3} }
 func (f *fakeEndpoint) Table() []byte            { return []byte("table") }
 
 func (f *fakeEndpoint) Digests(context.Context, ring.NodeID, inventory.DigestRequest) (inventory.Digests, error) {

@@ -97,7 +97,7 @@ const rttSmoothing = 4
 
 // recordPeerState records the state that the other node reports.
 func (s *session) recordPeerState(state *wire.State) {
-	reported := &State{
+	reported := &health.Report{
 		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), State: health.State(state.GetName()),
 		Stored: register.Time(state.GetStored()), Bound: register.Time(state.GetBound()),
 		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
@@ -110,11 +110,11 @@ func (s *session) recordPeerState(state *wire.State) {
 	}
 }
 
-func (s *session) state() State {
+func (s *session) state() health.Report {
 	if reported := s.reported.Load(); reported != nil {
 		return *reported
 	}
-	return State{}
+	return health.Report{}
 }
 
 // state returns the state that this node reports to its peers.

@@ -57,9 +57,6 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A State is what a node says of itself in each heartbeat.
-type State = health.Report
-
 // Local serves requests from other nodes. It is safe for concurrent use.
 type Local interface {
 	// Ask, Read, Stage and Unstage act on this node's own replica. Ask answers a Paxos message. Stage stores a value
@@ -76,7 +73,7 @@ type Local interface {
 	Execute(ctx context.Context, k key.Key, o register.Order) register.Report
 	// Get coordinates a linearizable read.
 	Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
-	State() State
+	State() health.Report
 	// Table returns the node's ring table in its encoded form.
 	Table() []byte
 	// Digests and List describe this node's copies to another node. Each answer fits in an envelope.
@@ -116,7 +113,7 @@ type Config struct {
 	// OnPeerState is called with the state that another node reports. The callback should advance this node's clock to
 	// State.Clock. Otherwise a write that this node forwards to the other node could arrive already expired, because
 	// this node computes the write's deadline from its own clock. May be nil.
-	OnPeerState func(State)
+	OnPeerState func(health.Report)
 	// Wall returns the wall clock that this node's heartbeats report. OnClock is called with that of another node, and
 	// with the round-trip time of the heartbeat that brought it. Both may be nil.
 	Wall    func() time.Time
@@ -251,7 +248,7 @@ type Status struct {
 	Streams int           // long values in transfer
 	Since   time.Time     // when Up last changed
 	Cause   error         // why the peer is down
-	Report  State         // all that the peer last said of itself; zero while it is down
+	Report  health.Report // all that the peer last said of itself; zero while it is down
 }
 
 // Status describes every peer that Peers.To has returned, sorted by node number.
@@ -312,11 +309,11 @@ func (p *Peer) Ready() bool {
 }
 
 // Report returns the peer's latest State. It is zero while the peer is down.
-func (p *Peer) Report() State {
+func (p *Peer) Report() health.Report {
 	if s := p.link.Load().session; s != nil {
 		return s.state()
 	}
-	return State{}
+	return health.Report{}
 }
 
 // KeepsLineage reports whether the peer is up and keeps a register.Lineage: a memory of a key's chosen states that

@@ -14,6 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -43,7 +44,7 @@ type fakeLocal struct {
 	scan    func(epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error)
 	ready   atomic.Bool
 	epoch   atomic.Uint64
-	copies  atomic.Pointer[State] // the rest of what State returns
+	copies  atomic.Pointer[health.Report] // the rest of what State returns
 	table   []byte
 }
 
@@ -112,8 +113,8 @@ func (f *fakeLocal) Scan(_ context.Context, epoch uint64, r inventory.ScanReques
 	return f.scan(epoch, r)
 }
 
-func (f *fakeLocal) State() State {
-	var s State
+func (f *fakeLocal) State() health.Report {
+	var s health.Report
 	if copies := f.copies.Load(); copies != nil {
 		s = *copies
 	}

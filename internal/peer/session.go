@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
 )
@@ -30,10 +31,10 @@ type session struct {
 	cancel     context.CancelFunc
 	done       chan struct{} // closed when the session has ended
 
-	rtt      atomic.Int64          // smoothed round-trip time of heartbeats, in nanoseconds
-	reported atomic.Pointer[State] // what the peer last said of itself
-	received atomic.Bool           // a message has arrived since the last check for silence
-	began    time.Time             // the base of sentAt, so that a step of the wall clock changes no round-trip time
+	rtt      atomic.Int64                  // smoothed round-trip time of heartbeats, in nanoseconds
+	reported atomic.Pointer[health.Report] // what the peer last said of itself
+	received atomic.Bool                   // a message has arrived since the last check for silence
+	began    time.Time                     // the base of sentAt, so that a step of the wall clock changes no round-trip time
 	sentAt   sentTimes
 
 	transfersDone chan struct{} // signaled when the last transfer of a long value ends; capacity 1

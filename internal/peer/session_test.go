@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -190,7 +191,7 @@ func TestHeartbeatsCarryStateOfCopies(t *testing.T) {
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
 	last := ring.NewPartitions([]int{ring.PartitionsMax - 1})
-	server.local.copies.Store(&State{Full: true, Incomplete: last, Damaged: last, Unreachable: []ring.NodeID{3, 4}})
+	server.local.copies.Store(&health.Report{Full: true, Incomplete: last, Damaged: last, Unreachable: []ring.NodeID{3, 4}})
 	peer := waitUp(t, network.start(network.config(1, 1)).To(2))
 	poll.Until(t, testTimeout, func() error {
 		if r := peer.status().Report; !r.Full || r.Incomplete != last || r.Damaged != last || !slices.Equal(r.Unreachable, []ring.NodeID{3, 4}) {
@@ -205,7 +206,7 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
 	clientConfig := network.config(1, 1)
-	clientConfig.OnPeerState = func(s State) { clock.Store(uint64(s.Clock)) }
+	clientConfig.OnPeerState = func(s health.Report) { clock.Store(uint64(s.Clock)) }
 	peer := waitUp(t, network.start(clientConfig).To(2))
 	server.local.epoch.Store(7)
 	server.local.ready.Store(false)

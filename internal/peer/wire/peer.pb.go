@@ -601,7 +601,7 @@ func (x *Heard) GetBegan() uint64 {
 	return 0
 }
 
-// A State is the current condition of a node (peer.State).
+// A State is the current condition of a node (health.Report).
 type State struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Ready bool                   `protobuf:"varint,1,opt,name=ready,proto3" json:"ready,omitempty"`  // the node takes requests
