@@ -20,9 +20,10 @@ import (
 )
 
 const (
-	everydayKeys   = 2000
-	outstandingMax = 4000             // requests without an answer; further ones count as failed
-	clientPatience = 15 * time.Second // after that, a request counts as failed
+	everydayKeys      = 2000
+	everydayValueSize = 1 << 10
+	outstandingMax    = 4000             // requests without an answer; further ones count as failed
+	clientPatience    = 15 * time.Second // after that, a request counts as failed
 )
 
 // A fixedLoad sends requests at a fixed rate, whether or not answers come, as real clients do.
@@ -73,7 +74,7 @@ func (l *fixedLoad) writeEverydayKeys(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(manyKeysConns)
 	for n := range everydayKeys {
-		g.Go(func() error { return callAndDiscard(ctx, l.nodes[0], write(everydayKey(n), 1<<10, nil)) })
+		g.Go(func() error { return callAndDiscard(ctx, l.nodes[0], write(everydayKey(n), everydayValueSize, nil)) })
 	}
 	return g.Wait()
 }
@@ -81,7 +82,7 @@ func (l *fixedLoad) writeEverydayKeys(ctx context.Context) error {
 // readsAndWrites is one write to four reads.
 func readsAndWrites(n int64) client.Request {
 	if n%5 == 0 {
-		return write(everydayKey(rand.IntN(everydayKeys)), 1<<10, nil)
+		return write(everydayKey(rand.IntN(everydayKeys)), everydayValueSize, nil)
 	}
 	return client.Request{Path: everydayKey(rand.IntN(everydayKeys))}
 }

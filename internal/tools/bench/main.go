@@ -74,7 +74,6 @@ type bench struct {
 	only              []string // parts to run; empty means all
 	rounds            int
 	repetitions       int           // how often the slow parts repeat their whole measurement
-	catchUpKeys       int           // number of keys for the 'repair' benchmark
 	duration          time.Duration // duration of one measurement
 	conns             []int         // numbers of client connections to measure with
 	manyKeysCount     int           // number of keys for the 'keys', 'lists' and 'page' benchmarks
@@ -99,7 +98,6 @@ func parts() []part {
 		{"syncs", "Syncs per acknowledged write", (*bench).measureSyncs},
 		{"allocs", "Allocations per request", (*bench).measureAllocs},
 		{"keys", "Many keys", (*bench).measureManyKeys},
-		{"repair", "A node that was away", (*bench).measureCatchUp},
 		{"rebuild", "A node that has lost its disk", (*bench).measureRebuild},
 		{"lists", "Lists and exports", (*bench).measureLists},
 		{"expiry", "Keys that expire", (*bench).measureExpiry},
@@ -125,13 +123,12 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, rebuild, lists, expiry, quotas, steady, waiters, page, moves, overload, telemetry, tls, baseline, nginx, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, rebuild, lists, expiry, quotas, steady, waiters, page, moves, overload, telemetry, tls, baseline, nginx, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, load-large, away, many; small=20000 also sets the number of keys (default all)")
 	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
-	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster', 'telemetry' and 'repair' benchmarks, in place of -rounds")
-	flags.IntVar(&b.catchUpKeys, "repair-keys", 100_000, "number of keys for the 'repair' benchmark; the node misses writes to a tenth of them")
+	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster' and 'telemetry' benchmarks, in place of -rounds")
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
 	flags.IntVar(&b.manyKeysCount, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
 	flags.IntVar(&b.waiters, "waiters", 10_000, "number of long polls for the 'waiters' benchmark")
@@ -161,8 +158,8 @@ func parseFlags(args []string) (*bench, error) {
 			return nil, fmt.Errorf("-only %s: unknown benchmark %q", *only, name)
 		}
 	}
-	if b.rounds < 1 || b.repetitions < 1 || b.duration <= 0 || b.manyKeysCount < 1 || b.catchUpKeys < 1 || b.waiters < 1 {
-		return nil, errors.New("-rounds, -repeat, -length, -keys, -repair-keys and -waiters must be positive")
+	if b.rounds < 1 || b.repetitions < 1 || b.duration <= 0 || b.manyKeysCount < 1 || b.waiters < 1 {
+		return nil, errors.New("-rounds, -repeat, -length, -keys and -waiters must be positive")
 	}
 	var err error
 	b.rebuildCases, err = parseRebuildCases(*rebuild)

@@ -78,7 +78,7 @@ func (r *rebuildReport) addVerdict(c *refiller, figure, format string, value flo
 func (b *bench) measureRebuild(ctx context.Context) error {
 	fmt.Printf("Three nodes hold %d partitions. The third is killed, and started again with an empty directory and -add. "+
 		"The time runs from that start until its keys and its digest equal those of the others. Each row is one run.\n\n", refillPartitions)
-	fmt.Println("| case | keys | value, bytes | clients wrote, keys/s | first key after, s | time, s | refill, keys/s | values received per key | syncs per key | peak memory of the new node, MiB | of a source, MiB |")
+	fmt.Println("| case | keys | value, bytes | clients wrote, keys/s | first key after, s | time, s | refill, keys/s | bytes received, to those lacked | syncs per key | peak memory of the new node, MiB | of a source, MiB |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	var report rebuildReport
 	for _, c := range b.rebuildCases {
@@ -172,7 +172,7 @@ func (r *refiller) measureUnderLoad(ctx context.Context, report *rebuildReport) 
 	if err := clients.writeEverydayKeys(ctx); err != nil {
 		return err
 	}
-	r.keys += everydayKeys
+	r.keys, r.everyday = r.keys+everydayKeys, everydayKeys
 	if err := r.awaitIdle(ctx); err != nil {
 		return err
 	}

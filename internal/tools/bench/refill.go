@@ -30,6 +30,7 @@ type refiller struct {
 	*bench // a copy, with the folder and the value size of this cluster
 	*side
 	keys      int
+	everyday  int           // those of the keys that the clients use; their values are small
 	missed    int           // if not 0, the node keeps its disk, and misses this many new keys
 	copiedFor time.Duration // of the latest refill, from its first key on
 	written   result        // the clients' writes of all keys
@@ -118,6 +119,10 @@ func (r *refiller) refill(ctx context.Context, title string, meanwhile func(cont
 	}
 	took, keys := time.Since(began), float64(r.keys-r.keptKeys())
 	r.copiedFor = time.Since(firstKeyAt)
+	lacked := keys * float64(r.valueSize)
+	if r.missed == 0 {
+		lacked += float64(r.everyday * (everydayValueSize - r.valueSize))
+	}
 	bytes, bytesErr := sumMetric(r.servers, repairBytesMetric, "") // a copy counts at the node that repairs it
 	syncs, syncsErr := sumMetric(r.servers[newNode:], "estorajed_journal_syncs_total", `result="ok"`)
 	newPeak, newErr := peakMemory(r.servers[newNode:])
@@ -126,7 +131,7 @@ func (r *refiller) refill(ctx context.Context, title string, meanwhile func(cont
 		return 0, err
 	}
 	fmt.Printf("| %s | %d | %d | %.0f | %.1f | %.1f | %.0f | %.2f | %.3f | %d | %d |\n", title, r.keys, r.valueSize, r.written.rate(),
-		firstKeyAt.Sub(began).Seconds(), took.Seconds(), keys/took.Seconds(), (bytes-bytesBefore)/float64(r.valueSize)/keys, syncs/keys, newPeak>>20, sourcePeak>>20)
+		firstKeyAt.Sub(began).Seconds(), took.Seconds(), keys/took.Seconds(), (bytes-bytesBefore)/lacked, syncs/keys, newPeak>>20, sourcePeak>>20)
 	return took, nil
 }
 
