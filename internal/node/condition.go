@@ -23,6 +23,7 @@ func (n *Node) Condition() string {
 		parts.replica.Status()
 		parts.repair.Status()
 		parts.peers.Status()
+		parts.store.Status()
 	}
 	fit := n.fitness()
 	state, reason := strings.ReplaceAll(string(fit.State), "_", " "), ""
