@@ -29,13 +29,13 @@ func testCluster(members int, holders ...ring.NodeID) Cluster {
 }
 
 // with reads one letter for each node: well (+), down (-), incomplete (i), full (f), failed disk (r), hung disk (h),
-// about to stop (d), cut off from n2 (c), or owing writes to n2 (o).
+// about to stop (d), cut off from n2 (c), owing writes to n2 (o), late by its own answer (l), or silent when asked (s).
 func (c Cluster) with(letters string) Cluster {
 	c.Reports = map[ring.NodeID]Report{}
 	for i, letter := range letters {
 		if r, up := map[rune]Report{
 			'+': {Ready: true}, 'i': {Ready: true, Incomplete: ring.NewPartitions([]int{0})}, 'f': {Ready: true, Full: true},
-			'r': {State: ReadOnly}, 'h': {State: DiskHung}, 'd': {State: Draining},
+			'r': {State: ReadOnly}, 'h': {State: DiskHung}, 'd': {State: Draining}, 'l': {Ready: true}, 's': {Ready: true},
 			'o': {Ready: true, Behind: []ring.NodeID{2}}, 'c': {Ready: true, Unreachable: []ring.NodeID{2}},
 		}[letter]; up {
 			c.Reports[ring.NodeID(i+1)] = r
@@ -100,7 +100,8 @@ func TestNodeThatTakesNoWritesSaysSo(t *testing.T) {
 
 func TestPlanStop(t *testing.T) {
 	const yes, notYet, never = "yes", "not yet", "never"
-	three := testCluster(3, 1, 2, 3)
+	three, forgotten := testCluster(3, 1, 2, 3), testCluster(2, 1, 2)
+	forgotten.Forgotten = []string{"n3"}
 	for _, tc := range []struct {
 		name          string
 		cluster       Cluster
@@ -117,6 +118,9 @@ func TestPlanStop(t *testing.T) {
 		{"another disk is full", three, "+f+", "+++", 1, notYet, "disk is full or has failed: n2"},
 		{"another node is about to stop", three, "+d+", "+++", 1, notYet, "unreachable: n2"},
 		{"another node has just missed writes", three, "o++", "+++", 3, notYet, "still copying: n2"},
+		{"an older node is catching up", three, "+l+", "+++", 1, notYet, "still copying: n2"},
+		{"another node has only just gone", three, "+s+", "+++", 1, notYet, "unreachable: n2"},
+		{"a forgotten node will not return", forgotten, "++", "++", 1, never, "each key has only 2 copies"},
 		{"a copy is lost", testCluster(3, 1, 2, lostNode), "+++", "++x", 1, notYet, "lost: the former n3"},
 		{"the successor of a voter has no vote", testCluster(3, 1, 2, lostNode), "+++", "++x", 3, yes, "it holds no partitions"},
 		{"the others cannot reach each other", three, "c++", "+++", 3, notYet, "n1 cannot reach n2"},
@@ -131,7 +135,12 @@ func TestPlanStop(t *testing.T) {
 		for i, letter := range tc.voters {
 			voters = append(voters, Voter{Name: fmt.Sprint("n", i+1), Healthy: letter == '+', Former: letter == 'x'})
 		}
-		answered := map[ring.NodeID]bool{1: false, 2: false, 3: false, 4: false, 5: false}
+		answered := map[ring.NodeID]bool{}
+		for i, letter := range tc.nodes {
+			if letter != 's' {
+				answered[ring.NodeID(i+1)] = letter == 'l'
+			}
+		}
 		text, err := tc.cluster.with(tc.nodes).Staying(answered).PlanStop(tc.stop, voters)
 		answer := yes
 		if err != nil {
@@ -188,23 +197,22 @@ func TestJudgeNamesTheWorstFault(t *testing.T) {
 		facts    Facts
 		state    State
 		notReady string
-		refusal  error
+		writes   bool
 	}{
-		{Facts{Phase: Serving}, Serving, "", nil},
-		{Facts{Phase: Starting, Waiting: "waiting for n2", Failed: failed}, Starting, "waiting for n2", failed},
-		{Facts{Phase: Stopping, OldTable: old}, Stopping, "the node is draining", nil},
-		{Facts{Phase: Draining, Unfit: register.ErrHung}, Draining, "when the disk answers", register.ErrHung},
-		{Facts{Phase: Serving, Unfit: register.ErrHung, OldTable: old, Failed: failed}, DiskHung, "when the disk answers", register.ErrHung},
-		{Facts{Phase: Serving, Unfit: register.ErrClock, Failed: failed}, ClockAhead, ClockAdvice, register.ErrClock},
-		{Facts{Phase: Serving, Failed: failed, Full: true}, ReadOnly, "sync failed; move this data directory", failed},
-		{Facts{Phase: Serving, OldTable: old, Failed: failed}, ReadOnly, "old table", failed},
-		{Facts{Phase: Serving, Full: true}, Serving, "", register.ErrFull},
-		{Facts{Phase: Serving, Full: true, RoomElsewhere: true}, Serving, "the disk is so full", register.ErrFull},
+		{Facts{Phase: Serving}, Serving, "", true},
+		{Facts{Phase: Starting, Waiting: "waiting for n2", Failed: failed}, Starting, "waiting for n2", false},
+		{Facts{Phase: Stopping, OldTable: old}, Stopping, "the node is draining", true},
+		{Facts{Phase: Draining, Unfit: register.ErrHung}, Draining, "when the disk answers", false},
+		{Facts{Phase: Serving, Unfit: register.ErrHung, OldTable: old, Failed: failed}, DiskHung, "when the disk answers", false},
+		{Facts{Phase: Serving, Unfit: register.ErrClock, Failed: failed}, ClockAhead, ClockAdvice, false},
+		{Facts{Phase: Serving, Failed: failed, Full: true}, ReadOnly, "sync failed; move this data directory", false},
+		{Facts{Phase: Serving, OldTable: old, Failed: failed}, ReadOnly, "old table", false},
+		{Facts{Phase: Serving, Full: true}, Serving, "", false},
+		{Facts{Phase: Serving, Full: true, RoomElsewhere: true}, Serving, "the disk is so full", false},
 	} {
 		got := Judge(tc.facts)
-		if got.State != tc.state || got.Ready() != (tc.notReady == "") || !strings.Contains(got.NotReady, tc.notReady) ||
-			!errors.Is(got.Refusal, tc.refusal) || (got.NoWrites == "") != (tc.refusal == nil) {
-			t.Errorf("%+v: got %+v; want %s, %q, %v", tc.facts, got, tc.state, tc.notReady, tc.refusal)
+		if got.State != tc.state || got.Ready() != (tc.notReady == "") || !strings.Contains(got.NotReady, tc.notReady) || (got.NoWrites == "") != tc.writes {
+			t.Errorf("%+v: got %+v; want %s, %q, %v", tc.facts, got, tc.state, tc.notReady, tc.writes)
 		}
 	}
 }

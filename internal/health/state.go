@@ -64,7 +64,6 @@ type Fitness struct {
 	State    State
 	NotReady string // why a balancer should send it no requests; "" if it is ready
 	NoWrites string // why it refuses all writes of its clients; "" if it takes them
-	Refusal  error  // the error of those writes
 }
 
 // Ready reports whether a balancer should send the node requests.
@@ -78,14 +77,14 @@ func Judge(f Facts) Fitness {
 	fit := Fitness{State: Serving}
 	switch {
 	case errors.Is(f.Unfit, register.ErrHung):
-		fit = Fitness{DiskHung, fmt.Sprintf("%v; the node returns by itself when the disk answers", f.Unfit), "its " + DiskHung.UnfitCause(), f.Unfit}
+		fit = Fitness{DiskHung, fmt.Sprintf("%v; the node returns by itself when the disk answers", f.Unfit), "its " + DiskHung.UnfitCause()}
 	case f.Unfit != nil:
-		fit = Fitness{ClockAhead, fmt.Sprintf("%v: %s", f.Unfit, ClockAdvice), "its " + ClockAhead.UnfitCause(), f.Unfit}
+		fit = Fitness{ClockAhead, fmt.Sprintf("%v: %s", f.Unfit, ClockAdvice), "its " + ClockAhead.UnfitCause()}
 	case f.Failed != nil:
 		const advice = "move this data directory to a healthy disk and start the node there; meanwhile the other nodes continue without this one"
-		fit = Fitness{ReadOnly, fmt.Sprintf("%v; %s", f.Failed, advice), "its disk has failed", f.Failed}
+		fit = Fitness{ReadOnly, fmt.Sprintf("%v: %v; %s", register.ErrFailed, f.Failed, advice), "its disk has failed"}
 	case f.Full:
-		fit.NoWrites, fit.Refusal = "its disk is so full that it cannot begin a write", register.ErrFull
+		fit.NoWrites = "its disk is so full that it cannot begin a write"
 		if f.RoomElsewhere { // otherwise the node stays in the rotation, because it still serves reads
 			fit.NotReady = "the disk is so full that this node cannot begin a write; it returns by itself when there is room"
 		}

@@ -2,14 +2,12 @@ package node
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
@@ -23,7 +21,6 @@ func (n *Node) Condition() string {
 		parts.replica.Status()
 		parts.repair.Status()
 		parts.peers.Status()
-		parts.store.Status()
 	}
 	fit := n.fitness()
 	state, reason := strings.ReplaceAll(string(fit.State), "_", " "), ""
@@ -46,19 +43,16 @@ func (n *Node) Condition() string {
 	return state + ": " + reason
 }
 
-// fitness gathers the facts of this node, and has them judged. It does no I/O, and is cheap enough for each write.
+// fitness gathers the facts of this node, and has them judged.
 func (n *Node) fitness() health.Fitness {
 	f := health.Facts{Phase: n.phase.Load().(health.State)}
 	if f.Phase == health.Starting {
 		f.Waiting = n.waitReason()
 	}
 	if p := n.parts.Load(); p != nil {
-		f.Unfit, f.OldTable = p.replica.Unfit(), n.outdatedTable()
-		if err := p.store.Writable(0); errors.Is(err, register.ErrFailed) {
-			f.Failed = err
-		}
-		diskFull, journalFull := p.store.Full()
-		f.Full = journalFull || diskFull && p.replica.Status().CeilingStuck
+		s := p.store.Status()
+		f.Unfit, f.OldTable, f.Failed = p.replica.Unfit(), n.outdatedTable(), s.Failed
+		f.Full = s.JournalFull || s.Full && p.replica.Status().CeilingStuck
 		f.RoomElsewhere = f.Full && slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return s.Ready && !s.Report.Full })
 	}
 	if err := n.disk.Err(); err != nil {

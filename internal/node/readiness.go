@@ -56,13 +56,14 @@ func (r readiness) awaitReady(ctx context.Context) (*parts, error) {
 
 func (r readiness) notReadyError() error { return &register.NotReadyError{Why: r.waitReason()} }
 
-// writable returns an error if a write of the given size would be refused now.
+// writable returns an error if a write of the given size would be refused now. It runs for each write, so it only
+// asks the parts that would refuse it.
 func (n *Node) writable(size int64) error {
 	parts := n.parts.Load()
 	if parts == nil {
 		return readiness{n}.notReadyError()
 	}
-	if err := n.fitness().Refusal; err != nil && !errors.Is(err, register.ErrFull) { // a small value may still fit
+	if err := parts.replica.Unfit(); err != nil {
 		return err
 	}
 	if parts.repair.PurgesBehind() {

@@ -249,8 +249,7 @@ type Usage struct {
 // Status returns the state of the store at this moment.
 func (s *Store) Status() Status {
 	st := Status{SyncsFiles: s.cfg.SyncEach, JournalLimit: 2 * s.cfg.SegmentBytes, CacheLimit: max(s.cfg.CacheBytes, 0)}
-	st.Usage, _ = s.space.lastUsage()
-	st.Full, st.JournalFull = s.Full()
+	st.Usage, st.Full = s.space.lastUsage()
 	st.Refusals, st.RefusedBytes = s.space.refusals.Load(), s.space.refusedBytes()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -271,15 +270,8 @@ func (s *Store) Status() Status {
 		st.CacheEntries, st.CacheBytes = s.cache.EstimatedSize(), int64(s.cache.WeightedSize())
 	}
 	st.Evictions = s.evictions.Load()
+	st.JournalFull = !s.m.hasRoom() && isFull(s.stallErr)
 	st.Failed, st.Index = s.m.failed, s.m.index.status()
 	st.CheckpointAge = time.Since(s.lastCheckpointAt)
 	return st
-}
-
-// Full returns Status.Full and Status.JournalFull, without the cost of the whole status.
-func (s *Store) Full() (disk, journal bool) {
-	_, disk = s.space.lastUsage()
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return disk, !s.m.hasRoom() && isFull(s.stallErr)
 }
