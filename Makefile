@@ -163,7 +163,7 @@ test-platforms: bin/vmlinuz ## the portable code that a Mac runs, with power cut
 	go test -tags portable -vet=off $(PORTABLE)
 	go test -tags portable -vet=off -run 'Contract|Stray' ./internal/store
 	ACCEPTANCE_BINARY='$(CURDIR)/bin/portable/estorajed' go test -tags system -vet=off -count=1 ./internal/testing/acceptance \
-		-run '^Test(SystemPowerCutLosesNoAcknowledgedWrite|SystemFullDiskRefusesOnlyWrites|ClusterOverTLS|NodeSurvivesDamagedEtcdDatabase)$$|^TestSystemFailedSync/^fsync'
+		-run '^Test(SystemPowerCutLosesNoAcknowledgedWrite|SystemFullDiskRefusesOnlyWrites|ClusterChangesItsCA|NodeSurvivesDamagedEtcdDatabase)$$|^TestSystemFailedSync/^fsync'
 	OTHER_BUILDS='$(CURDIR)/bin/portable/estorajed $(CURDIR)/bin/cross/linux-arm/emulated' BUILD_386='$(CURDIR)/bin/cross/linux-386/estorajed' \
 		KERNEL='$(CURDIR)/bin/vmlinuz' go test -tags system -vet=off -count=1 -run '^TestPlatform' -v ./internal/testing/acceptance
 

@@ -167,7 +167,7 @@ func writeResult(w http.ResponseWriter, msg string, err error) {
 	case notYet:
 		writeError(w, errcode.Unavailable, err.Error())
 	case err != nil:
-		writeError(w, errcode.Conflict, err.Error())
+		writeError(w, errcode.CommandFailed, err.Error())
 	default:
 		writeJSON(w, http.StatusAccepted, map[string]string{"status": msg})
 	}

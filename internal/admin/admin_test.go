@@ -82,7 +82,7 @@ func TestCommandsHaveRoutes(t *testing.T) {
 		{"POST", "/_cluster/pause", "", 202, "pause", `{"status":"so be it"}`},
 		{"POST", "/_cluster/resume", "", 202, "resume", `{"status":"so be it"}`},
 		{"POST", "/_cluster/cancel", "", 202, "cancel", `{"status":"so be it"}`},
-		{"POST", "/_cluster/drain/nobody", "", 409, "drain nobody", `{"code":"conflict","error":"there is no such node"}`},
+		{"POST", "/_cluster/drain/nobody", "", 409, "drain nobody", `{"code":"command_failed","error":"there is no such node"}`},
 		{"GET", "/_cluster/pause", "", 405, "", ""},
 		{"POST", "/_cluster/unknown", "", 404, "", ""},
 		{"POST", "/_cluster/pause", "Origin: http://page.example", 403, "", "not from web pages"},

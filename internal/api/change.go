@@ -22,7 +22,7 @@ func (x *exchange) command() error {
 func (x *exchange) remove() error {
 	message, err := x.server.config.Remove(x.ctx, x.params.ByName("node"))
 	if err != nil {
-		return refuse(errcode.Conflict, "%v", err)
+		return refuse(errcode.CommandFailed, "%v", err)
 	}
 	x.sendJSON(http.StatusAccepted, map[string]string{"status": message})
 	return nil

@@ -91,7 +91,8 @@ var rejections = map[errcode.Code]string{
 	errcode.BadRequest: ReasonBadRequest, errcode.BadValue: ReasonBadRequest, errcode.Unsupported: ReasonBadRequest, errcode.LocalOnly: ReasonBadRequest,
 	errcode.DepthRequired: ReasonBadRequest, errcode.NotAcceptable: ReasonBadRequest, errcode.Conflict: ReasonBadRequest,
 	errcode.LockLost: ReasonBadRequest, errcode.LengthRequired: ReasonBadRequest, errcode.UpgradeRequired: ReasonBadRequest,
-	errcode.TooLarge: ReasonTooLarge, errcode.QuotaExceeded: ReasonQuota, errcode.ClientStalled: ReasonSlow, errcode.Overloaded: ReasonOverload,
+	errcode.CommandFailed: ReasonBadRequest,
+	errcode.TooLarge:      ReasonTooLarge, errcode.QuotaExceeded: ReasonQuota, errcode.ClientStalled: ReasonSlow, errcode.Overloaded: ReasonOverload,
 	errcode.DiskFull: ReasonFull, errcode.DiskFailed: ReasonFailed, errcode.ShuttingDown: ReasonDraining, errcode.NotReady: ReasonNotReady,
 	errcode.Unauthorized: ReasonUnauthorized, errcode.Forbidden: ReasonForbidden, errcode.TokenDenied: ReasonForbidden,
 }

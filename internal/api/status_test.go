@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -171,5 +172,23 @@ func TestRequestEventsDescribeTheRequest(t *testing.T) {
 		if events.started[i] != w.Route || !slices.Contains(Routes(), w.Route) {
 			t.Errorf("request %d started on route %s", i+1, events.started[i])
 		}
+	}
+}
+
+// Released dashboards and alerts count rejections by these reasons.
+func TestCodesCountUnderTheirReasons(t *testing.T) {
+	got := map[string]string{}
+	for _, row := range errcode.Table {
+		got[rejections[row.Code]] = strings.TrimSpace(got[rejections[row.Code]] + " " + string(row.Code))
+	}
+	want := map[string]string{
+		"":            "not_found precondition_failed bad_range locked internal no_quorum damaged keys_lost unavailable outcome_unknown",
+		"bad_request": "bad_value bad_request unsupported local_only depth_required not_acceptable conflict command_failed lock_lost length_required upgrade_required",
+		"bad_key":     "bad_key no_endpoint", "malformed": "tls_required", "method": "method_not_allowed", "too_large": "too_large",
+		"slow": "client_stalled", "overload": "overloaded", "full": "disk_full", "failed": "disk_failed", "quota": "quota_exceeded",
+		"draining": "shutting_down", "not_ready": "not_ready", "unauthorized": "unauthorized", "forbidden": "token_denied forbidden",
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("the codes of each reason:\n got %q\nwant %q", got, want)
 	}
 }

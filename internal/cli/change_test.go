@@ -142,7 +142,7 @@ func TestChangeWithAURLGoesToThatNodeAlone(t *testing.T) {
 		{func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprintf(w, `{"status":"%s %s %s"}`, r.Method, r.URL, r.Header.Get("Authorization"))
 		}, "POST /_cluster/weight/n?weight=2 Bearer secret\n"},
-		{respond(http.StatusForbidden, `{"error":"the token x lacks the scope admin"}`), "put another token into ESTORAJED_TOKEN"},
+		{respond(http.StatusForbidden, `{"error":"no","code":"token_denied"}`), "put another token into ESTORAJED_TOKEN"},
 		{respond(http.StatusBadRequest, `{"error":"this name is reserved"}`), "a balancer or an older release"},
 		{respond(http.StatusBadGateway, ""), "may have taken effect"},
 	} {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It generates
@@ -69,14 +70,7 @@ func load(ctx context.Context, in *invocation) error {
 }
 
 func (g *loadGenerator) run(ctx context.Context) {
-	ticker := time.NewTicker(loadRequestInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for range sleep.Every(ctx, loadRequestInterval) {
 		succeeded := g.send(ctx)
 		g.sent.Add(1)
 		if !succeeded && ctx.Err() == nil {

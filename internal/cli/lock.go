@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/tether"
 )
 
@@ -145,9 +146,7 @@ func runLocked(ctx context.Context, in *invocation, l *client.Lock) error {
 // keepLock renews the lease until ctx ends. It returns the error of a renewal that has not succeeded by then.
 func keepLock(ctx context.Context, l *client.Lock, command *tether.Command) error {
 	for {
-		select {
-		case <-time.After(time.Until(l.Expires.Add(step(l) - l.TTL))):
-		case <-ctx.Done():
+		if sleep.For(ctx, time.Until(l.Expires.Add(step(l)-l.TTL))) != nil {
 			return nil
 		}
 		if err := l.Renew(ctx); err != nil {

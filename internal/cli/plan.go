@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Timing of -wait.
@@ -56,10 +57,8 @@ func (r changeRequest) runUntilYes(ctx context.Context, in *invocation) error {
 			notedAt = time.Now()
 			fmt.Fprintf(in.stderr, "waiting: %s\n", printable(withAdvice(err).Error()))
 		}
-		select {
-		case <-ctx.Done():
+		if sleep.For(ctx, waitInterval) != nil {
 			return err
-		case <-time.After(waitInterval):
 		}
 	}
 }

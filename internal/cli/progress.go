@@ -9,6 +9,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -40,13 +41,8 @@ func (m *meter) show() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		for ticks := time.Tick(progressInterval); ; {
-			select {
-			case now := <-ticks:
-				m.draw(now)
-			case <-ctx.Done():
-				return
-			}
+		for now := range sleep.Every(ctx, progressInterval) {
+			m.draw(now)
 		}
 	})
 	return func() {

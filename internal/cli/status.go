@@ -9,6 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/overview"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const watchInterval = 2 * time.Second
@@ -26,10 +27,8 @@ func status(ctx context.Context, in *invocation) error {
 	}
 	clearScreen := watch && isTerminal(stdout)
 	for pause := time.Second; ; pause = watchInterval {
-		select {
-		case <-ctx.Done():
+		if sleep.For(ctx, pause) != nil { // wait, because request rates are computed from two samples
 			return nil
-		case <-time.After(pause): // wait, because request rates are computed from two samples
 		}
 		current, err := fetchOverview(ctx, t, prev)
 		if err != nil {

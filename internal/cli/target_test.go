@@ -134,7 +134,7 @@ func TestHostThatSpeaksTLSGetsNoTokenInPlainText(t *testing.T) {
 		if r.Header.Get("Authorization") != "" {
 			t.Error("the token arrived in plain text")
 		}
-		respond(http.StatusBadRequest, `{"error":"this port speaks TLS"}`)(w, r)
+		respond(http.StatusBadRequest, `{"error":"it speaks TLS","code":"tls_required"}`)(w, r)
 	}))
 	for installed, want := range map[string]string{"": "speaks TLS", "certs: " + filepath.Join(issue(t), "here"): "https://localhost:"} {
 		in, err := parsed(fmt.Sprint("status ESTORAJED_TOKEN=secret -host localhost -port ", port), map[string]string{config.InstalledFile: installed})

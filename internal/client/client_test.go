@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
 func clientOf(t *testing.T, rawURL string) Client {
@@ -148,5 +150,30 @@ func TestTimeoutEndsASilentRequest(t *testing.T) {
 	c.Timeout = 10 * time.Millisecond
 	if _, err := c.Status(t.Context()); !errors.Is(err, context.DeadlineExceeded) || !strings.HasSuffix(err.Error(), "within 10ms") {
 		t.Errorf("got %v, want a timeout that names its length", err)
+	}
+}
+
+func TestCodeComesFromTheBodyOrFromAnOlderText(t *testing.T) {
+	for _, tc := range []struct {
+		status int
+		body   string
+		want   errcode.Code
+	}{
+		{503, `{"error":"reworded","code":"damaged"}`, errcode.Damaged},
+		{400, `{"error":"?ttl=x; nothing was stored","code":"bad_request"}`, errcode.BadRequest},
+		{400, `{"error":"this port speaks TLS: write https:// instead of http://; nothing was done"}`, errcode.TLSRequired},
+		{400, "Client sent an HTTP request to an HTTPS server.", errcode.TLSRequired},
+		{400, `{"error":"Content-Type is 2000 bytes; nothing was stored"}`, errcode.BadValue},
+		{400, `{"error":"?ttl=never is not part of the key; nothing was done"}`, errcode.Unsupported},
+		{403, `{"error":"the token x lacks the scope admin"}`, errcode.TokenDenied},
+		{404, `{"error":"there is no endpoint"}`, errcode.NoEndpoint},
+		{404, "", ""},
+		{503, `{"error":"a PUT, POST or DELETE without a condition makes the key usable again"}`, errcode.Damaged},
+		{503, `{"error":"no quorum"}`, ""},
+	} {
+		_, err := clientOf(t, serve(t, respond(tc.status, tc.body))).Call(t.Context(), Request{Path: "/k"})
+		if got := CodeOf(err); got != tc.want || StatusOf(err) != tc.status {
+			t.Errorf("%d %s has the code %q (%v), want %q", tc.status, tc.body, got, err, tc.want)
+		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -90,9 +92,7 @@ func (p *Pool) Retry(ctx context.Context, try func(c Client, progressed func()) 
 			return fmt.Errorf("gave up after %v: %w", p.patience, err)
 		}
 		p.retries.Add(1)
-		select {
-		case <-time.After(min(firstPause<<min(failures-1, 10), longestPause)):
-		case <-ctx.Done():
+		if sleep.For(ctx, min(firstPause<<min(failures-1, 10), longestPause)) != nil {
 			return context.Cause(ctx)
 		}
 		if err := p.turnFrom(ctx, used); err != nil {

@@ -10,19 +10,14 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // watchClocks compares this node's clock with those of its peers until ctx ends; see replica.Replica.CompareClocks.
 func (n *Node) watchClocks(ctx context.Context) error {
-	tick := time.NewTicker(peer.HeartbeatInterval)
-	defer tick.Stop()
 	r := n.parts.Load().replica
-	for wasAhead, wasIgnoring := false, false; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	wasAhead, wasIgnoring := false, false
+	for range sleep.Every(ctx, peer.HeartbeatInterval) {
 		n.compareClocks(ctx)
 		s := r.Status()
 		if s.Lead > 0 && !wasAhead {
@@ -33,6 +28,7 @@ func (n *Node) watchClocks(ctx context.Context) error {
 		}
 		wasAhead, wasIgnoring = s.Lead > 0, s.IgnoredStep > 0
 	}
+	return nil
 }
 
 const stepAdvice = "correct the clock; if the new time is right, restart the node"

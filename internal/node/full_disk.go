@@ -9,6 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/store"
 )
 
@@ -85,15 +86,9 @@ const (
 
 // watchFullDisk keeps n.largest up to date while the disk is full, so that no request for the status waits for a sum.
 func (n *Node) watchFullDisk(ctx context.Context) error {
-	tick := time.NewTicker(fullPoll)
-	defer tick.Stop()
 	var nextSum time.Time
-	for p, logged := n.parts.Load(), false; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	p, logged := n.parts.Load(), false
+	for range sleep.Every(ctx, fullPoll) {
 		s := n.storeStatus(p)
 		if !s.Full {
 			n.largest.Store(nil)
@@ -112,6 +107,7 @@ func (n *Node) watchFullDisk(ctx context.Context) error {
 			nextSum = time.Now().Add(max(largestRest*time.Since(began), largestRestMin))
 		}
 	}
+	return nil
 }
 
 // readForDelete is readRecord for a caller that only deletes the version that it gets. If full disks keep the read from

@@ -10,6 +10,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A node "joins" a partition when the partition starts moving to that node. If the node held the partition in the past,
@@ -104,10 +105,8 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 			return nil
 		}
 		n.logger.Warn("this node cannot join its new partitions yet", "error", err)
-		select {
-		case <-ctx.Done():
+		if sleep.For(ctx, discardInterval) != nil {
 			return nil
-		case <-time.After(discardInterval):
 		}
 	}
 }
@@ -115,18 +114,13 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 // discardMovedLoop discards the copies of partitions that this node has left, once all live nodes use the new table.
 // Until then a node with the old table may still read values from this node.
 func (n *Node) discardMovedLoop(ctx context.Context) error {
-	tick := time.NewTicker(discardInterval)
-	defer tick.Stop()
-	for doneEpoch := uint64(0); ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	doneEpoch := uint64(0)
+	for range sleep.Every(ctx, discardInterval) {
 		if t := n.table(); t.Epoch > doneEpoch && n.peersReachedEpoch(t.Epoch) && n.discardMoved(ctx, t) == nil {
 			doneEpoch = t.Epoch
 		}
 	}
+	return nil
 }
 
 // peersReachedEpoch reports whether all nodes that are up use the ring table of the given epoch, or a later one.

@@ -12,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A node that starts at a new address has either moved, or is a clone: its directory is a copy of one that is still in
@@ -102,13 +103,6 @@ func (n *Node) candidateAddresses(m cluster.Member) (list []string) {
 func (n *Node) awaitRegistration(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, registrationTimeout)
 	defer cancel()
-	tick := time.NewTicker(probeRetryDelay)
-	defer tick.Stop()
-	for len(n.view.Load().Members) > 1 && len(n.cluster.Unregistered()) > 0 {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for len(n.view.Load().Members) > 1 && len(n.cluster.Unregistered()) > 0 && sleep.For(ctx, probeRetryDelay) == nil {
 	}
 }

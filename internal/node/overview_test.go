@@ -2,25 +2,27 @@ package node
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
 func (s *testNode) awaitOverview(what string, holds func(o *apitypes.Overview) bool) *apitypes.Overview {
 	s.t.Helper()
-	for deadline, tick := time.Now().Add(time.Minute), time.Tick(100*time.Millisecond); ; <-tick {
-		var o apitypes.Overview
+	var o apitypes.Overview
+	poll.Until(s.t, time.Minute, func() error {
 		_, body := s.call("GET", "/_overview", "")
-		if err := json.Unmarshal([]byte(body), &o); err == nil && len(o.Members) > 0 && holds(&o) {
-			return &o
+		o = apitypes.Overview{}
+		if err := json.Unmarshal([]byte(body), &o); err != nil || len(o.Members) == 0 || !holds(&o) {
+			return fmt.Errorf("the overview does not show %s: %s", what, body)
 		}
-		if time.Now().After(deadline) {
-			s.t.Fatalf("the overview never showed %s: %s", what, body)
-		}
-	}
+		return nil
+	})
+	return &o
 }
 
 func TestOverviewFollowsTheCluster(t *testing.T) {

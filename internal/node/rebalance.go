@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 func (n *Node) newRebalancer() *rebalance.Rebalancer {
@@ -76,14 +77,7 @@ const retireInterval = time.Second
 // retireRemoved unregisters the nodes that are being removed. A node stays registered until it holds no partition, and
 // all live nodes use the current ring table.
 func (n *Node) retireRemoved(ctx context.Context) error {
-	tick := time.NewTicker(retireInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for range sleep.Every(ctx, retireInterval) {
 		view, intent := n.view.Load(), n.cluster.Intent()
 		for _, m := range view.Members {
 			if !intent.Nodes[m.Name].Remove || view.Table.HasNode(m.Node) || !n.peersReachedEpoch(view.Table.Epoch) {
@@ -95,6 +89,7 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 			}
 		}
 	}
+	return nil
 }
 
 // giveBackIfFull drains this node if its disk fills up while it takes its first share of the partitions. The copies
@@ -103,8 +98,6 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 //
 // A node that already has its share keeps it. Draining that node could fill the other disks, too.
 func (n *Node) giveBackIfFull(ctx context.Context) error {
-	tick := time.NewTicker(drainPollInterval)
-	defer tick.Stop()
 	self := n.identity
 	for joining := false; ; {
 		holdsAny := slices.ContainsFunc(n.table().Sets, func(s ring.Set) bool { return slices.Contains(s.Current, self.Node) })
@@ -114,10 +107,8 @@ func (n *Node) giveBackIfFull(ctx context.Context) error {
 		if joining && receives && n.diskFull() && n.requestGiveBack(ctx) == nil {
 			n.logger.Warn("the disk is full, so this new node gives its partitions back; give it a larger disk or a lower -weight, and restart it")
 		}
-		select {
-		case <-ctx.Done():
+		if sleep.For(ctx, drainPollInterval) != nil {
 			return nil
-		case <-tick.C:
 		}
 	}
 }
@@ -164,11 +155,9 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 	n.logger.Info("giving the partitions to the other nodes", "partitions", remaining)
 	n.leaving.Store(true)
 	defer n.leaving.Store(false)
-	for tick := time.NewTicker(drainPollInterval); n.countHeldPartitions() > 0; {
-		select {
-		case <-ctx.Done():
+	for n.countHeldPartitions() > 0 {
+		if sleep.For(ctx, drainPollInterval) != nil {
 			return
-		case <-tick.C:
 		}
 		if held := n.countHeldPartitions(); held != remaining {
 			remaining, lastProgress = held, time.Now()

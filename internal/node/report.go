@@ -8,6 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // report returns what this node says of itself in each heartbeat. The node must know its cluster.
@@ -30,15 +31,9 @@ func (n *Node) report() health.Report {
 // watchMissedWrites tells repair when this node has missed writes although it kept running. That happens while it is
 // frozen or cut off from a peer, which the peer then reports, and while it refuses writes.
 func (n *Node) watchMissedWrites(ctx context.Context) error {
-	tick := time.NewTicker(peer.HeartbeatInterval / 2)
-	defer tick.Stop()
 	p := n.parts.Load()
-	for wasRefusing, wasReported := false, false; ; {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	wasRefusing, wasReported := false, false
+	for range sleep.Every(ctx, peer.HeartbeatInterval/2) {
 		refusing := n.fullDetector.full(p.store.Status(), time.Now()) || p.replica.Unfit() != nil
 		reported := slices.ContainsFunc(p.peers.Status(), func(s peer.Status) bool { return slices.Contains(s.Report.Behind, n.identity.Node) })
 		if wasRefusing && !refusing || reported && !wasReported {
@@ -46,4 +41,5 @@ func (n *Node) watchMissedWrites(ctx context.Context) error {
 		}
 		wasRefusing, wasReported = refusing, reported
 	}
+	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
@@ -264,9 +265,7 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 		}
 		s.portOpen.Store(starting)
 		s.witness.Store(witness)
-		select {
-		case <-time.After(probeRetryDelay):
-		case <-ctx.Done():
+		if sleep.For(ctx, probeRetryDelay) != nil {
 			return
 		}
 	}
@@ -330,17 +329,10 @@ func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
 
 // persistPeerProgress stores the peers' known progress periodically, and once more when ctx ends.
 func (n *Node) persistPeerProgress(ctx context.Context, peers *peer.Peers) {
-	tick := time.NewTicker(progressSaveInterval)
-	defer tick.Stop()
 	var written []peer.KnownProgress
 	failed := false
 	for {
-		done := false
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			done = true
-		}
+		done := sleep.For(ctx, progressSaveInterval) != nil
 		if current := peers.Known(); !slices.Equal(current, written) {
 			err := n.config.Directory.Save(datadir.PeerProgressFile, current)
 			if err == nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/socket"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/hang"
@@ -164,14 +165,8 @@ func (n *Node) watchCertificates(ctx context.Context) error {
 // logExpiredCertificate logs an error when the certificate expires, and every hour until it is replaced. It polls,
 // because the certificate and the system's time may both change.
 func (n *Node) logExpiredCertificate(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for hourly := (&rate.Sometimes{Interval: time.Hour}); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	hourly := (&rate.Sometimes{Interval: time.Hour})
+	for range sleep.Every(ctx, time.Second) {
 		if n.certificateProblem() == "" {
 			hourly = &rate.Sometimes{Interval: time.Hour}
 			continue
@@ -257,14 +252,7 @@ const (
 func (n *Node) awaitPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, peerWaitTimeout)
 	defer cancel()
-	tick := time.NewTicker(peerPollInterval)
-	defer tick.Stop()
-	for !n.allPeersUp() {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for !n.allPeersUp() && sleep.For(ctx, peerPollInterval) == nil {
 	}
 }
 

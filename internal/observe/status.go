@@ -42,55 +42,36 @@ type Status struct {
 // RegisterStatus registers the given functions to be called on every scrape of /metrics.
 func (o *Observer) RegisterStatus(parts Status) {
 	m := o.metrics
-	if read := parts.Store; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeStore(s, read()) })
-	}
-	if read := parts.Replica; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) {
-			v := read()
-			s.Gauge(m.ReplicaWaiting, float64(v.Waiting))
-			s.Gauge(m.ReplicaPromises, float64(v.Promises))
-			s.Gauge(m.ReplicaProven, float64(v.Proven))
-			s.Gauge(m.ReplicaStep, v.IgnoredStep.Seconds())
-			s.Gauge(m.ReplicaAhead, v.Ahead.Seconds())
-		})
-	}
-	if read := parts.Coordinator; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) {
-			v := read()
-			s.Gauge(m.Operations, float64(v.Operations))
-			s.Gauge(m.OperationsLimit, float64(v.Limit))
-			s.Gauge(m.TurnsWaiting, float64(v.Waiting))
-		})
-	}
-	if read := parts.Peers; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.scrapePeers(s, read()) })
-	}
-	if read := parts.Expiry; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeExpiry(s, read()) })
-	}
-	if read := parts.Prefixes; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.scrapePrefixes(s, read()) })
-	}
-	if read := parts.Repair; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeRepair(s, read()) })
-	}
+	onScrape(m, parts.Store, o.scrapeStore)
+	onScrape(m, parts.Replica, func(s *telemetry.Scrape, v replica.Status) {
+		s.Gauge(m.ReplicaWaiting, float64(v.Waiting))
+		s.Gauge(m.ReplicaPromises, float64(v.Promises))
+		s.Gauge(m.ReplicaProven, float64(v.Proven))
+		s.Gauge(m.ReplicaStep, v.IgnoredStep.Seconds())
+		s.Gauge(m.ReplicaAhead, v.Ahead.Seconds())
+	})
+	onScrape(m, parts.Coordinator, func(s *telemetry.Scrape, v coordinator.Status) {
+		s.Gauge(m.Operations, float64(v.Operations))
+		s.Gauge(m.OperationsLimit, float64(v.Limit))
+		s.Gauge(m.TurnsWaiting, float64(v.Waiting))
+	})
+	onScrape(m, parts.Peers, o.scrapePeers)
+	onScrape(m, parts.Expiry, o.scrapeExpiry)
+	onScrape(m, parts.Prefixes, o.scrapePrefixes)
+	onScrape(m, parts.Repair, o.scrapeRepair)
 	if read := parts.Cluster; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeCluster(s, read()) })
 		m.Include(telemetry.EtcdGatherer(prometheus.DefaultGatherer)) // etcd's code uses the default Prometheus registry
 	}
-	if read := parts.Rebalancer; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) {
-			v := read()
-			s.Gauge(m.RingMisplaced, float64(v.Misplaced))
-			s.Gauge(m.RingMoving, float64(len(v.Moves)))
-			s.Counter(m.RingMoves, float64(v.Completed), MoveCompleted)
-			s.Counter(m.RingMoves, float64(v.RolledBack), MoveRolledBack)
-			s.Gauge(m.RingOldestMove, v.Oldest().Seconds())
-			s.Gauge(m.RingMovesEnd, v.TimeLeft.Seconds())
-			s.Flag(m.RingHeld, v.Paused || v.Canceled)
-		})
-	}
+	onScrape(m, parts.Rebalancer, func(s *telemetry.Scrape, v rebalance.Status) {
+		s.Gauge(m.RingMisplaced, float64(v.Misplaced))
+		s.Gauge(m.RingMoving, float64(len(v.Moves)))
+		s.Counter(m.RingMoves, float64(v.Completed), MoveCompleted)
+		s.Counter(m.RingMoves, float64(v.RolledBack), MoveRolledBack)
+		s.Gauge(m.RingOldestMove, v.Oldest().Seconds())
+		s.Gauge(m.RingMovesEnd, v.TimeLeft.Seconds())
+		s.Flag(m.RingHeld, v.Paused || v.Canceled)
+	})
 	if read := parts.Watch; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeWatch(s, read) })
 	}
@@ -113,20 +94,19 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Gauge(m.HTTPConnectionsLimit, float64(limit))
 		})
 	}
-	if read := parts.TokensRefused; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { s.Flag(m.TokensRefused, read()) })
-	}
-	if read := parts.CertExpiry; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { s.Gauge(m.TLSExpiry, float64(max(0, read().Unix()))) })
-	}
-	if read := parts.Node; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) {
-			fit := read()
-			for v, state := range health.States() {
-				s.Flag(m.State, state == fit.State, v)
-			}
-			s.Flag(m.Ready, fit.Ready())
-		})
+	onScrape(m, parts.TokensRefused, func(s *telemetry.Scrape, refused bool) { s.Flag(m.TokensRefused, refused) })
+	onScrape(m, parts.CertExpiry, func(s *telemetry.Scrape, end time.Time) { s.Gauge(m.TLSExpiry, float64(max(0, end.Unix()))) })
+	onScrape(m, parts.Node, func(s *telemetry.Scrape, fit health.Fitness) {
+		for v, state := range health.States() {
+			s.Flag(m.State, state == fit.State, v)
+		}
+		s.Flag(m.Ready, fit.Ready())
+	})
+}
+
+func onScrape[T any](m *Metrics, read func() T, write func(*telemetry.Scrape, T)) {
+	if read != nil {
+		m.OnScrape(func(s *telemetry.Scrape) { write(s, read()) })
 	}
 }
 

@@ -50,3 +50,16 @@ func TestRingSpansFollowTheVerdict(t *testing.T) {
 		t.Error("at a node that takes no writes:", diff)
 	}
 }
+
+func TestEachVersionShowsItsRelease(t *testing.T) {
+	for want, m := range map[string]apitypes.Member{
+		"0.4+1234567": {Version: "0.4+1234567", Release: "0.4"},
+		"0.3+79037c4": {Version: "79037c4", Release: "0.3"},
+		"79037c4":     {Version: "79037c4"}, // as an older node tells it
+	} {
+		page := ForPage(Sources{Own: apitypes.Status{Members: []apitypes.Member{m}}})
+		if got := page.Members[0].VersionText; got != want {
+			t.Errorf("%+v shows as %s, want %s", m, got, want)
+		}
+	}
+}

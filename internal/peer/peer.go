@@ -111,7 +111,7 @@ type Config struct {
 	// Describe answers Peer.Describe. It must not block. May be nil.
 	Describe func() ([]byte, error)
 	// OnPeerState is called with the state that another node reports. The callback should advance this node's clock to
-	// State.Clock. Otherwise a write that this node forwards to the other node could arrive already expired, because
+	// Report.Clock. Otherwise a write that this node forwards to the other node could arrive already expired, because
 	// this node computes the write's deadline from its own clock. May be nil.
 	OnPeerState func(health.Report)
 	// Wall returns the wall clock that this node's heartbeats report. OnClock is called with that of another node, and
@@ -302,13 +302,13 @@ func (p *Peer) Node() ring.NodeID { return p.node }
 // Up reports whether there is a session with the peer.
 func (p *Peer) Up() bool { return p.link.Load().session != nil }
 
-// Ready reports whether the peer is up and, according to its latest State, accepts requests.
+// Ready reports whether the peer is up and, according to its latest report, accepts requests.
 func (p *Peer) Ready() bool {
 	s := p.link.Load().session
 	return s != nil && s.state().Ready
 }
 
-// Report returns the peer's latest State. It is zero while the peer is down.
+// Report returns the peer's latest report. It is zero while the peer is down.
 func (p *Peer) Report() health.Report {
 	if s := p.link.Load().session; s != nil {
 		return s.state()

@@ -21,6 +21,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const (
@@ -127,16 +128,10 @@ func New(config Config) *Rebalancer {
 
 // Run calls step once per stepInterval, until ctx ends.
 func (r *Rebalancer) Run(ctx context.Context) error {
-	tick := time.NewTicker(stepInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-			r.step(ctx, time.Now())
-		}
+	for range sleep.Every(ctx, stepInterval) {
+		r.step(ctx, time.Now())
 	}
+	return nil
 }
 
 // step refreshes the view and the plan. On a deciding node, step also publishes the next table.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/store/hang"
 )
 
@@ -28,19 +29,13 @@ const (
 func (r *Replica) Run(ctx context.Context) error {
 	var purges sync.WaitGroup
 	defer purges.Wait()
-	ticker := time.NewTicker(tickInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-			r.tick(ctx)
-			if !r.purging.Swap(true) {
-				purges.Go(func() { r.purge(ctx) }) // in the background, so that purges do not delay r.tick
-			}
+	for range sleep.Every(ctx, tickInterval) {
+		r.tick(ctx)
+		if !r.purging.Swap(true) {
+			purges.Go(func() { r.purge(ctx) }) // in the background, so that purges do not delay r.tick
 		}
 	}
+	return nil
 }
 
 func (r *Replica) tick(ctx context.Context) {

@@ -22,6 +22,8 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // The names of the files in a certificate folder.
@@ -86,17 +88,10 @@ func OpenCertificates(folder string) (*Certificates, error) {
 //
 // A retry that fails in the same way does not call onChange.
 func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Time, err error)) {
-	tick := time.NewTicker(certPollInterval)
-	defer tick.Stop()
 	var latest snapshot
 	reported, rejected := snapshot{files: c.current.Load().files}, false
 	copyPending := false // etcd's copy is older than the certificate in use
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range sleep.Every(ctx, certPollInterval) {
 		if copyPending && c.copyFiles() == nil {
 			copyPending = false
 			if !rejected { // after a rejection, a nil error would wrongly say that the rejected files are in use

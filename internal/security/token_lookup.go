@@ -12,6 +12,8 @@ import (
 	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // TokenPrefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find
@@ -58,14 +60,8 @@ func (t *Tokens) reload() error {
 // Watch reloads the file when it changes, until ctx ends. After each change it reports the number of valid tokens. If
 // the new file is rejected, err says why, and the previous version stays in use.
 func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) {
-	ticker := time.NewTicker(tokenPollInterval)
-	defer ticker.Stop()
-	for last := t.lastParsed; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	last := t.lastParsed
+	for range sleep.Every(ctx, tokenPollInterval) {
 		file := readTokenFile(t.path)
 		if file == last && file != t.lastParsed { // two reads must agree, as the file may be half written
 			t.lastParsed = file

@@ -3,6 +3,7 @@ package sleep
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -15,4 +16,22 @@ func For(ctx context.Context, d time.Duration) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// Every yields once in each period, until ctx ends. Like a ticker, it drops the periods that the loop's body overruns.
+func Every(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		tick := time.NewTicker(period)
+		defer tick.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-tick.C:
+				if !yield(now) {
+					return
+				}
+			}
+		}
+	}
 }

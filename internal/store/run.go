@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // Timing and limits of the store's background goroutines.
@@ -135,15 +136,8 @@ func (s *Store) failQueued(cause error) {
 // housekeeping periodically checks the free space, and starts a checkpoint when the journal is idle. It also removes
 // large values that were uploaded (staged) but never used by a record.
 func (s *Store) housekeeping(ctx context.Context) {
-	tick := time.NewTicker(housekeepingInterval)
-	defer tick.Stop()
 	full := false
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range sleep.Every(ctx, housekeepingInterval) {
 		s.mu.Lock()
 		if s.m.idle() && time.Since(s.lastBatchAt) > s.cfg.IdleCheckpoint {
 			s.m.requestCheckpoint()

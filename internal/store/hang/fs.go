@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
@@ -17,15 +18,8 @@ const (
 // Probe keeps removing a file that does not exist, until ctx ends. That writes nothing, but it blocks on a frozen file
 // system. If fsys is a result of Detector.Watch, even an idle node thus notices the freeze.
 func Probe(ctx context.Context, fsys vfs.FS) {
-	tick := time.NewTicker(probeInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			_ = fsys.Remove(probeName)
-		}
+	for range sleep.Every(ctx, probeInterval) {
+		_ = fsys.Remove(probeName)
 	}
 }
 

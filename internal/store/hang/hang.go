@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
@@ -41,14 +42,8 @@ func New() *Detector {
 
 // Run checks the calls in progress until ctx ends. It calls changed when the disk begins to hang, and when it recovers.
 func (d *Detector) Run(ctx context.Context, changed func(hung bool)) {
-	tick := time.NewTicker(checkInterval)
-	defer tick.Stop()
-	for was := false; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	was := false
+	for range sleep.Every(ctx, checkInterval) {
 		ordinary, bulk := d.ordinary.age(), d.bulk.age()
 		hung := ordinary >= Timeout || bulk >= bulkTimeout
 		switch {

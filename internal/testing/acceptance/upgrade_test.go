@@ -3,6 +3,7 @@
 package acceptance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -146,20 +147,24 @@ func (u *upgradeCluster) runStage(name string, change func()) {
 // binary that the test started.
 func (c testCluster) versions() (all []string) {
 	c.t.Helper()
-	var s struct {
-		Members []struct{ Name, Version string }
-	}
+	type member struct{ Name, Version, Release string }
+	var s struct{ Members []member }
 	if err := c.getJSON(c.t.Context(), 0, "_cluster_status", &s); err != nil {
 		c.t.Fatal(err)
 	}
 	for i, d := range c.Nodes {
-		j := slices.IndexFunc(s.Members, func(m struct{ Name, Version string }) bool { return m.Name == harness.NodeName(i) })
+		j := slices.IndexFunc(s.Members, func(m member) bool { return m.Name == harness.NodeName(i) })
 		if j < 0 {
 			c.t.Fatalf("%s is not a member: %+v", harness.NodeName(i), s)
 		}
 		version := s.Members[j].Version
 		if (version == filepath.Base(d.Binary)) != (d.Binary != binary) {
 			c.t.Errorf("%s runs %s but reports version %q", harness.NodeName(i), d.Binary, version)
+		}
+		// Only a node of this release knows the numbers.
+		release := cmp.Or(map[string]string{"acff133": "0.1", "7532159": "0.2", "79037c4": "0.3"}[version], "0.4")
+		if got := s.Members[j].Release; c.Nodes[0].Binary == binary && got != release {
+			c.t.Errorf("%s has the version %s and the release %q, want %s", harness.NodeName(i), version, got, release)
 		}
 		all = append(all, version)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // The heartbeat interval and timeout.
@@ -45,14 +46,7 @@ type session struct {
 
 // runHeartbeats simulates the heartbeats between all nodes until ctx ends.
 func (w *world) runHeartbeats(ctx context.Context) {
-	tick := time.NewTicker(heartbeatInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range sleep.Every(ctx, heartbeatInterval) {
 		for _, path := range w.paths {
 			path.sendHeartbeat()
 		}
