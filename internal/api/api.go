@@ -28,6 +28,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -122,7 +123,8 @@ type Config struct {
 	RecentRequests func() apitypes.RecentRequests
 	// List implements /_keys; see listing.Lister.List.
 	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
-	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far.
+	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far. It is
+	// required if List is set.
 	Export func(ctx context.Context, keyRequests func() uint64) (*listing.Export, error)
 	// Watcher implements /_watch and the parameter wait.
 	Watcher Watcher
@@ -176,29 +178,22 @@ const (
 )
 
 func (l Limits) withDefaults() Limits {
-	setDefault(&l.HeaderTimeout, headerTimeout)
-	setDefault(&l.IdleTimeout, idleTimeout)
-	setDefault(&l.StallTimeout, stallTimeout)
-	setDefault(&l.StopTimeout, stopTimeout)
-	setDefault(&l.HeaderBytes, defaultHeaderBytes)
-	setDefault(&l.Connections, defaultConnections)
-	setDefault(&l.InFlight, defaultInFlight)
-	setDefault(&l.Transfers, defaultTransfers)
-	setDefault(&l.Lists, defaultLists)
-	setDefault(&l.Exports, defaultExports)
-	setDefault(&l.Polls, defaultPolls)
-	setDefault(&l.Streams, defaultStreams)
-	setDefault(&l.Stalled, defaultStalled)
-	setDefault(&l.AdmitTimeout, admitTimeout)
-	setDefault(&l.Refusals, defaultRefusals)
+	l.HeaderTimeout = cmp.Or(l.HeaderTimeout, headerTimeout)
+	l.IdleTimeout = cmp.Or(l.IdleTimeout, idleTimeout)
+	l.StallTimeout = cmp.Or(l.StallTimeout, stallTimeout)
+	l.StopTimeout = cmp.Or(l.StopTimeout, stopTimeout)
+	l.HeaderBytes = cmp.Or(l.HeaderBytes, defaultHeaderBytes)
+	l.Connections = cmp.Or(l.Connections, defaultConnections)
+	l.InFlight = cmp.Or(l.InFlight, defaultInFlight)
+	l.Transfers = cmp.Or(l.Transfers, defaultTransfers)
+	l.Lists = cmp.Or(l.Lists, defaultLists)
+	l.Exports = cmp.Or(l.Exports, defaultExports)
+	l.Polls = cmp.Or(l.Polls, defaultPolls)
+	l.Streams = cmp.Or(l.Streams, defaultStreams)
+	l.Stalled = cmp.Or(l.Stalled, defaultStalled)
+	l.AdmitTimeout = cmp.Or(l.AdmitTimeout, admitTimeout)
+	l.Refusals = cmp.Or(l.Refusals, defaultRefusals)
 	return l
-}
-
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
 }
 
 // A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener and enforces the Limits.
@@ -250,7 +245,7 @@ func (s *Server) newConns() *httpconn.Server {
 			HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout, StallTimeout: l.StallTimeout, StopTimeout: l.StopTimeout,
 			HeaderBytes: l.HeaderBytes, Connections: l.Connections, Stalled: l.Stalled,
 		},
-		RefusePlainText: s.refusePlainText, RefuseSlowHeader: s.refuseSlowHeader, Unreadable: s.reportUnreadable, HandshakeFailed: c.Events.tlsHandshakeFailed,
+		RefusePlainText: s.refusePlainText, RefuseSlowHeader: s.refuseSlowHeader, Unreadable: s.reportUnreadable, HandshakeFailed: c.Events.TLSHandshakeFailed,
 		Failed: func(err error) { c.Events.failed(context.Background(), err) },
 	})
 }

@@ -89,7 +89,7 @@ const (
 var rejections = map[errcode.Code]string{
 	errcode.BadKey: ReasonBadKey, errcode.NoEndpoint: ReasonBadKey, errcode.TLSRequired: ReasonMalformed, errcode.MethodNotAllowed: ReasonMethod,
 	errcode.BadRequest: ReasonBadRequest, errcode.BadValue: ReasonBadRequest, errcode.Unsupported: ReasonBadRequest, errcode.LocalOnly: ReasonBadRequest,
-	errcode.DepthRequired: ReasonBadRequest, errcode.NotAcceptable: ReasonBadRequest, errcode.Conflict: ReasonBadRequest,
+	errcode.DepthRequired: ReasonBadRequest, errcode.Conflict: ReasonBadRequest,
 	errcode.LockLost: ReasonBadRequest, errcode.LengthRequired: ReasonBadRequest, errcode.UpgradeRequired: ReasonBadRequest,
 	errcode.CommandFailed: ReasonBadRequest,
 	errcode.TooLarge:      ReasonTooLarge, errcode.QuotaExceeded: ReasonQuota, errcode.ClientStalled: ReasonSlow, errcode.Overloaded: ReasonOverload,
@@ -127,23 +127,5 @@ func (e *Events) rejected(ctx context.Context, reason string) {
 func (e *Events) failed(ctx context.Context, err error) {
 	if e.Failed != nil {
 		e.Failed(ctx, err)
-	}
-}
-
-func (e *Events) forcedUnlock(ctx context.Context, id, who, token string) {
-	if e.ForcedUnlock != nil {
-		e.ForcedUnlock(ctx, id, who, token)
-	}
-}
-
-func (e *Events) tlsHandshakeFailed(client net.Addr, err error) {
-	if e.TLSHandshakeFailed != nil {
-		e.TLSHandshakeFailed(client, err)
-	}
-}
-
-func (e *Events) panicked(ctx context.Context, cause any, stack []byte) {
-	if e.Panicked != nil {
-		e.Panicked(ctx, cause, stack)
 	}
 }

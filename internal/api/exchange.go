@@ -85,7 +85,9 @@ func (x *exchange) finish() {
 	x.conn.Finish()
 	cause := recover()
 	if cause != nil && cause != http.ErrAbortHandler {
-		x.server.config.Events.panicked(x.ctx, cause, debug.Stack())
+		if report := x.server.config.Events.Panicked; report != nil {
+			report(x.ctx, cause, debug.Stack())
+		}
 		cause = x.respondToPanic()
 	}
 	summary := Summary{

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/listing"
 )
@@ -14,8 +13,6 @@ import (
 func (x *exchange) sendArchive() error {
 	q := x.listing.query
 	switch {
-	case x.server.config.Export == nil:
-		return refuse(errcode.NotAcceptable, "this node lists keys as text/plain or application/json")
 	case q.Limit > 0: // a key that is deleted before its value is read would make a page look like the last
 		return badListRequest("an archive has no pages: leave out limit")
 	case x.request.Method == http.MethodHead:

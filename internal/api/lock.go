@@ -95,7 +95,9 @@ func (x *exchange) unlockAs(body []byte) error {
 		id = held.ID // a further attempt must not free the next holder's lock
 		_, err := x.write(register.Change{Kind: register.Tombstone, Condition: register.IfVersion(held.version)}, nil, 0)
 		if err == nil && (!named || lockInfoOf(body).Who != held.Who) { // Terraform itself repeats all that its LOCK said
-			x.server.config.Events.forcedUnlock(x.ctx, held.ID, held.Who, x.tokenName)
+			if report := x.server.config.Events.ForcedUnlock; report != nil {
+				report(x.ctx, held.ID, held.Who, x.tokenName)
+			}
 		}
 		return err
 	})

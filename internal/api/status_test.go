@@ -183,7 +183,7 @@ func TestCodesCountUnderTheirReasons(t *testing.T) {
 	}
 	want := map[string]string{
 		"":            "not_found precondition_failed bad_range locked internal no_quorum damaged keys_lost unavailable outcome_unknown",
-		"bad_request": "bad_value bad_request unsupported local_only depth_required not_acceptable conflict command_failed lock_lost length_required upgrade_required",
+		"bad_request": "bad_value bad_request unsupported local_only depth_required conflict command_failed lock_lost length_required upgrade_required",
 		"bad_key":     "bad_key no_endpoint", "malformed": "tls_required", "method": "method_not_allowed", "too_large": "too_large",
 		"slow": "client_stalled", "overload": "overloaded", "full": "disk_full", "failed": "disk_failed", "quota": "quota_exceeded",
 		"draining": "shutting_down", "not_ready": "not_ready", "unauthorized": "unauthorized", "forbidden": "token_denied forbidden",

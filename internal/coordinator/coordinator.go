@@ -56,6 +56,7 @@
 package coordinator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -137,12 +138,8 @@ type Coordinator struct {
 
 // New makes a coordinator; it starts nothing.
 func New(c Config) *Coordinator {
-	if c.MaxOperations == 0 {
-		c.MaxOperations = OperationsMax
-	}
-	if c.Timeout == 0 {
-		c.Timeout = DefaultTimeout
-	}
+	c.MaxOperations = cmp.Or(c.MaxOperations, OperationsMax)
+	c.Timeout = cmp.Or(c.Timeout, DefaultTimeout)
 	if c.Peer == nil {
 		c.Peer = func(ring.NodeID) Peer { return nil }
 	}

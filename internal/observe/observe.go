@@ -85,12 +85,8 @@ type Observer struct {
 
 // New returns an Observer. It starts no goroutines.
 func New(c Config) *Observer {
-	if c.Slow == 0 {
-		c.Slow = DefaultSlow
-	}
-	if c.Quick == 0 {
-		c.Quick = DefaultQuick
-	}
+	c.Slow = cmp.Or(c.Slow, DefaultSlow)
+	c.Quick = cmp.Or(c.Quick, DefaultQuick)
 	if c.NameOf == nil {
 		c.NameOf = ring.NodeID.String
 	}

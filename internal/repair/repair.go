@@ -39,6 +39,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math/rand/v2"
@@ -125,9 +126,7 @@ func New(c Config) *Repairer {
 	if c.Jitter == nil {
 		c.Jitter = func(limit time.Duration) time.Duration { return rand.N(limit + 1) }
 	}
-	if c.TombstoneAge == 0 {
-		c.TombstoneAge = TombstoneAge
-	}
+	c.TombstoneAge = cmp.Or(c.TombstoneAge, TombstoneAge)
 	if c.Slow == nil {
 		c.Slow = func() bool { return false }
 	}

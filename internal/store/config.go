@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
@@ -58,15 +59,10 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	setDefault := func(v *int64, d int64) {
-		if *v == 0 {
-			*v = d
-		}
-	}
-	setDefault(&c.SegmentBytes, segmentBytesFor(c.FS))
-	setDefault(&c.SegmentEntries, defaultSegmentEntries)
-	setDefault(&c.BatchBytes, defaultBatchBytes)
-	setDefault(&c.CacheBytes, defaultCacheBytes)
+	c.SegmentBytes = cmp.Or(c.SegmentBytes, segmentBytesFor(c.FS))
+	c.SegmentEntries = cmp.Or(c.SegmentEntries, defaultSegmentEntries)
+	c.BatchBytes = cmp.Or(c.BatchBytes, defaultBatchBytes)
+	c.CacheBytes = cmp.Or(c.CacheBytes, defaultCacheBytes)
 	if c.Salt == nil {
 		c.Salt = func() uint32 {
 			var b [4]byte
@@ -77,12 +73,8 @@ func (c Config) withDefaults() Config {
 	if c.Clock == nil {
 		c.Clock = time.Now
 	}
-	if c.FileWriters == 0 {
-		c.FileWriters = defaultFileWriters
-	}
-	if c.IdleCheckpoint == 0 {
-		c.IdleCheckpoint = defaultIdleCheckpoint
-	}
+	c.FileWriters = cmp.Or(c.FileWriters, defaultFileWriters)
+	c.IdleCheckpoint = cmp.Or(c.IdleCheckpoint, defaultIdleCheckpoint)
 	return c
 }
 

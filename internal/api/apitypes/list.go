@@ -1,5 +1,7 @@
 package apitypes
 
+import "github.com/estorajed/estorajed/internal/api/errcode"
+
 // A ListEntry is one element of "keys" in the JSON form of /_keys. A folder has only Key, Path and Folder. A damaged key
 // has only Key, Path and Damaged.
 type ListEntry struct {
@@ -22,3 +24,21 @@ const ListWarningHeader = "Estorajed-Warning"
 
 // ListNarrowedHeader is set on a list whose token may read only some of the keys with the prefix.
 const ListNarrowedHeader = "Estorajed-Narrowed"
+
+// EventStreamType is the media type of /_watch.
+const EventStreamType = "text/event-stream"
+
+// The names of the events of /_watch.
+const (
+	EventReset  = "reset"  // a put for each existing key follows
+	EventSynced = "synced" // keys without a put since the reset do not exist
+	EventPut    = "put"    // its data is a ListEntry
+	EventDelete = "delete" // its data is a ListEntry with only Key and Path
+	EventError  = "error"  // the last event; its data is a WatchError
+)
+
+// A WatchError says why a stream has ended.
+type WatchError struct {
+	errcode.Body
+	Status int `json:"status"` // the HTTP status that a new request would have got for this error
+}

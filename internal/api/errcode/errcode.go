@@ -20,7 +20,6 @@ var (
 	NotFound           = define("not_found", 404, "there is no such key, version or folder")
 	NoEndpoint         = define("no_endpoint", 404, "there is no such endpoint or command here")
 	MethodNotAllowed   = define("method_not_allowed", 405, "`Allow` has the methods of this path")
-	NotAcceptable      = define("not_acceptable", 406, "the node cannot list in this format")
 	ClientStalled      = define("client_stalled", 408, "the header or the body came too slowly")
 	Conflict           = define("conflict", 409, "the key's present state does not allow this")
 	CommandFailed      = define("command_failed", 409, "a command for the cluster was refused, or etcd did not confirm it")

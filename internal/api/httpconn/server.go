@@ -42,8 +42,8 @@ type Config struct {
 	RefuseSlowHeader func(w io.Writer, client net.Addr)
 	// Unreadable reports a request that net/http could not read, and answers by itself.
 	Unreadable      func(client net.Addr, status, bodyBytes int)
-	HandshakeFailed func(client net.Addr, err error)
-	Failed          func(err error) // reports net/http's own log messages
+	HandshakeFailed func(client net.Addr, err error) // may be nil
+	Failed          func(err error)                  // reports net/http's own log messages
 }
 
 // Limits bound the time and memory that connections can use. All must be positive.

@@ -60,7 +60,7 @@ func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Co
 	if err == nil {
 		return secured
 	}
-	if ctx.Err() == nil && !security.IsProbeError(err) {
+	if ctx.Err() == nil && !security.IsProbeError(err) && s.config.HandshakeFailed != nil {
 		s.config.HandshakeFailed(c.RemoteAddr(), err)
 	}
 	c.aborted.Store(true)
