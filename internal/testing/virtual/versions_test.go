@@ -100,6 +100,9 @@ func (w *world) changeKept(rng *rng, k key.Key, acknowledged *sync.Map) {
 		input, change.Kind, body, size = history.Operation{Key: string(k), Kind: history.Delete}, register.Tombstone, nil, 0
 	}
 	keeper := versions.Keeper{Keys: n.coord, KeepFor: func(key.Key) time.Duration { return 24 * time.Hour }}
+	if rng.chance(100) {
+		keeper.Keys = failingCopies{n.coord, k}
+	}
 	outcome, answered, err := send(n, func() (register.Outcome, error) { return keeper.Write(n.ctx, k, change, body, size) })
 	_, unknown := errors.AsType[*register.UnknownError](err)
 	switch {
@@ -117,6 +120,19 @@ func (w *world) changeKept(rng *rng, k key.Key, acknowledged *sync.Map) {
 	}
 	op.Input = input
 	w.recordOp(op)
+}
+
+// failingCopies loses the writes of all keys but one. Other faults seldom hit a copy and spare the write that follows.
+type failingCopies struct {
+	versions.Keys
+	spared key.Key
+}
+
+func (f failingCopies) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
+	if k != f.spared {
+		return register.Outcome{}, &register.UnknownError{Cause: register.ErrUnreachable}
+	}
+	return f.Keys.Write(ctx, k, change, body, size)
 }
 
 // readNumber reads a key at any node. The number is 0 if the key has no value.
