@@ -163,7 +163,7 @@ func nodeConfig(c config.Config, b Build) node.Config {
 		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
 		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
 		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, AllowHosts: c.AllowHosts, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
-		Version: b.Version, Revision: b.Revision,
+		Version: b.Version,
 	}
 }
 

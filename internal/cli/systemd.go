@@ -8,6 +8,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/estorajed/estorajed/internal/node"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // reportInterval is the interval between reports to systemd. If half the watchdog timeout is shorter, that is used
@@ -37,8 +38,6 @@ func reportToSystemd(ctx, stopping context.Context, n *node.Node, drainDelay tim
 	if limit, err := daemon.SdWatchdogEnabled(false); err == nil && limit > 0 {
 		interval = min(interval, limit/2)
 	}
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
 	readyAt := time.Now().Add(readyDelayMax)
 	for announced := false; ; {
 		state := "STATUS=" + printable(n.Condition())
@@ -52,10 +51,8 @@ func reportToSystemd(ctx, stopping context.Context, n *node.Node, drainDelay tim
 			state += extendTimeoutLine(drainDelay + handoverExtension)
 		}
 		daemon.SdNotify(false, state)
-		select {
-		case <-ctx.Done():
+		if sleep.For(ctx, interval) != nil {
 			return
-		case <-tick.C:
 		}
 	}
 }

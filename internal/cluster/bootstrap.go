@@ -107,7 +107,6 @@ func (c Config) newVoterClient() *http.Client {
 // A bootstrap is a temporary HTTP server that serves this voter's introduction. It uses etcd's peer port until etcd
 // starts.
 type bootstrap struct {
-	ports  ports
 	server *http.Server
 	wg     sync.WaitGroup
 }
@@ -122,7 +121,7 @@ func openBootstrap(c Config, p ports) *bootstrap {
 }
 
 func serveUntilEtcdStarts(c Config, p ports, handler http.Handler) *bootstrap {
-	b := &bootstrap{ports: p, server: &http.Server{Handler: handler, ReadHeaderTimeout: readHeaderTimeout}}
+	b := &bootstrap{server: &http.Server{Handler: handler, ReadHeaderTimeout: readHeaderTimeout}}
 	b.wg.Go(func() { _ = b.server.Serve(c.Network.Listen(p.peer)) }) // runs until b.close is called
 	return b
 }

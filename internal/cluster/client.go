@@ -74,6 +74,16 @@ func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }
 
+// connectAndRead returns the etcd client, and the state that a change is based on.
+func (c *Cluster) connectAndRead(ctx context.Context) (*clientv3.Client, keySnapshot, error) {
+	etcd, err := c.etcdClient()
+	if err != nil {
+		return nil, nil, err
+	}
+	snap, _, err := c.readSnapshot(ctx, etcd)
+	return etcd, snap, err
+}
+
 // readSnapshot does a linearizable read of all cluster state in etcd. The returned header holds etcd's cluster id and
 // the revision.
 func (c *Cluster) readSnapshot(ctx context.Context, etcd *clientv3.Client) (keySnapshot, *pb.ResponseHeader, error) {

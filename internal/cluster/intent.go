@@ -88,21 +88,17 @@ const maxIntentAttempts = 10 // limits UpdateIntent's attempts when other nodes 
 
 // UpdateIntent updates the intent in etcd. It passes the current intent and all members to the callback, which edits
 // the intent. If the callback returns an error, nothing is updated.
-func (c *Cluster) UpdateIntent(ctx context.Context, change func(intent *Intent, members []Member) error) error {
-	etcd, err := c.etcdClient()
-	if err != nil {
-		return err
-	}
+func (c *Cluster) UpdateIntent(ctx context.Context, change func(intent *Intent, members []Member) error) (err error) {
 	for range maxIntentAttempts {
-		if err = c.tryUpdateIntent(ctx, etcd, change); !errors.Is(err, errConflict) {
+		if err = c.tryUpdateIntent(ctx, change); !errors.Is(err, errConflict) {
 			break
 		}
 	}
 	return err
 }
 
-func (c *Cluster) tryUpdateIntent(ctx context.Context, etcd *clientv3.Client, change func(intent *Intent, members []Member) error) error {
-	snap, _, err := c.readSnapshot(ctx, etcd)
+func (c *Cluster) tryUpdateIntent(ctx context.Context, change func(intent *Intent, members []Member) error) error {
+	etcd, snap, err := c.connectAndRead(ctx)
 	if err != nil {
 		return fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
@@ -129,11 +125,7 @@ func (c *Cluster) tryUpdateIntent(ctx context.Context, etcd *clientv3.Client, ch
 // PublishTable also fails if t brings a removed node back into the ring. The caller may have planned t before it
 // learned of the removal. The removed node stops soon, so its partitions could lose their quorum.
 func (c *Cluster) PublishTable(ctx context.Context, revision int64, t *ring.Table) error {
-	etcd, err := c.etcdClient()
-	if err != nil {
-		return err
-	}
-	snap, _, err := c.readSnapshot(ctx, etcd)
+	etcd, snap, err := c.connectAndRead(ctx)
 	if err != nil {
 		return err
 	}

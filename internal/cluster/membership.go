@@ -23,11 +23,7 @@ import (
 // Retire unregisters a node after an operator has asked to remove it. Retire fails while the ring table still includes
 // the node.
 func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
-	etcd, err := c.etcdClient()
-	if err != nil {
-		return err
-	}
-	snap, _, err := c.readSnapshot(ctx, etcd)
+	etcd, snap, err := c.connectAndRead(ctx)
 	if err != nil {
 		return err
 	}
@@ -113,11 +109,7 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 // Forget unregisters nodes whose data directories are gone for good: all of them, or none. It does so even if keys are
 // lost, and returns that loss. If confirmed is false, Forget only computes the loss, and changes nothing.
 func (c *Cluster) Forget(ctx context.Context, names []string, confirmed bool) (ring.Loss, error) {
-	etcd, err := c.etcdClient()
-	if err != nil {
-		return ring.Loss{}, err
-	}
-	snap, _, err := c.readSnapshot(ctx, etcd)
+	etcd, snap, err := c.connectAndRead(ctx)
 	if err != nil {
 		return ring.Loss{}, fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
@@ -149,11 +141,7 @@ func (c *Cluster) Forget(ctx context.Context, names []string, confirmed bool) (r
 
 // AcceptSize empties View.Forgotten: the cluster is meant to be as small as it is.
 func (c *Cluster) AcceptSize(ctx context.Context) error {
-	etcd, err := c.etcdClient()
-	if err != nil {
-		return err
-	}
-	snap, _, err := c.readSnapshot(ctx, etcd)
+	etcd, snap, err := c.connectAndRead(ctx)
 	if err != nil {
 		return fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
@@ -220,11 +208,7 @@ func (c *Cluster) Latest(ctx context.Context) (View, error) {
 		c.askMembers(ctx)
 		c.monitor.poll(ctx)
 	}
-	etcd, err := c.etcdClient()
-	if err != nil {
-		return View{}, err
-	}
-	snap, _, err := c.readSnapshot(ctx, etcd)
+	_, snap, err := c.connectAndRead(ctx)
 	if err != nil {
 		return View{}, err
 	}

@@ -50,11 +50,10 @@ type voterMonitor struct {
 	closed    bool
 }
 
-// An etcdStatus is what the voters said at the last poll. The fields term, revision, size and full come from the
+// An etcdStatus is what the voters said at the last poll. The fields revision, size and full come from the
 // healthy voter with the highest applied Raft index.
 type etcdStatus struct {
 	voters   []Voter // sorted by name
-	term     uint64
 	revision int64
 	size     int64 // size of the database, in bytes
 	full     bool  // a voter's database reached the quota: etcd accepts no changes
@@ -240,7 +239,7 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 		for i, v := range voters {
 			voters[i].Damaged = slices.Contains(alarms, Alarm{pb.AlarmType_CORRUPT.String(), v.Name})
 		}
-		m.latest = etcdStatus{voters, best.RaftTerm, best.Header.Revision, best.DbSize, full, alarms}
+		m.latest = etcdStatus{voters, best.Header.Revision, best.DbSize, full, alarms}
 	}
 	for url, conn := range m.conns {
 		if !slices.ContainsFunc(voters, func(v Voter) bool { return v.URL == url }) {

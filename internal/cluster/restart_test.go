@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
@@ -200,7 +202,7 @@ func TestClusterSurvivesLossOfAVoter(t *testing.T) {
 					healthy++
 				}
 			}
-			return healthy == 3 && len(s.Voters) == 5 && s.Leader != ""
+			return healthy == 3 && len(s.Voters) == 5 && slices.ContainsFunc(s.Voters, func(v cluster.Voter) bool { return v.Leader })
 		})
 	}
 }

@@ -17,8 +17,6 @@ type Status struct {
 	IsVoter   bool    // this node runs an etcd, and that etcd has not failed
 	Voters    []Voter // the nodes that run etcd, sorted by name
 	HasLeader bool
-	Leader    string // name of etcd's leader, or "" if there is none
-	Term      uint64
 	Revision  int64
 	Size      int64   // size of etcd's database in bytes; a non-voter reports a voter's size
 	Full      bool    // etcd accepts no changes, because its database reached the quota
@@ -124,13 +122,8 @@ type state struct {
 func (c *Cluster) Status() Status {
 	s := Status{Starting: time.Since(c.started) < startupGracePeriod}
 	etcd := c.monitor.status()
-	s.Voters, s.Term, s.Revision, s.Size, s.Full, s.Alarms = etcd.voters, etcd.term, etcd.revision, etcd.size, etcd.full, etcd.alarms
-	for _, v := range s.Voters {
-		if v.Leader {
-			s.HasLeader, s.Leader = true, v.Name
-		}
-		s.HasLeader = s.HasLeader || v.Healthy // a healthy voter knows a leader
-	}
+	s.Voters, s.Revision, s.Size, s.Full, s.Alarms = etcd.voters, etcd.revision, etcd.size, etcd.full, etcd.alarms
+	s.HasLeader = slices.ContainsFunc(s.Voters, func(v Voter) bool { return v.Leader || v.Healthy }) // a healthy voter knows a leader
 	if embedded := c.localEtcd().running(); embedded != nil {
 		s.IsVoter = true
 		s.Size = embedded.Server.Backend().Size()

@@ -68,8 +68,8 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	n.limits.StallTimeout = n.config.StallTimeout
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
-		Keys: n.keys(), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		TimeLeft: n.timeLeft, OnServed: n.expirer.Served, Ledger: n.ledger,
+		Keys: o.Keys(n.expirer), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
+		TimeLeft: n.expirer.TimeLeft, OnServed: n.expirer.Served, Ledger: n.ledger,
 		Outdated:        func() []string { return n.membersBelow(cluster.LevelExpiry) },
 		ShowingVersions: func() []string { return n.membersBelow(cluster.LevelVersions) },
 		Events:          o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,

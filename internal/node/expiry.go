@@ -5,13 +5,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/versions"
 )
@@ -49,12 +47,6 @@ func (n *Node) hearClock(from ring.NodeID, wall time.Time, rtt time.Duration) {
 		n.clock.Hear(from, wall, rtt)
 	}
 }
-
-// keys returns the operations on keys as clients see them.
-func (n *Node) keys() api.Keys { return n.observer.Keys(n.expirer) }
-
-// timeLeft implements api.Config.TimeLeft.
-func (n *Node) timeLeft(rec *register.Record) (time.Duration, bool) { return n.expirer.TimeLeft(rec) }
 
 // sweeps implements expiry.Config.Sweeps. A replica sweeps only the keys that it holds. So this node does not rely on
 // one that may lack copies. That replica sweeps too, because it may hold keys that this node lacks.

@@ -52,7 +52,10 @@ func (n *Node) scanIndex(r inventory.ScanRequest) (inventory.Scan, error) {
 
 // readRecord reads a key on which a list found no agreement. The read is not counted as a client's read.
 func (n *Node) readRecord(ctx context.Context, k key.Key) (register.Record, error) {
-	rec, body, err := readiness{n}.Read(ctx, k, false)
+	return withoutValue(readiness{n}.Read(ctx, k, false))
+}
+
+func withoutValue(rec register.Record, body io.ReadSeekCloser, err error) (register.Record, error) {
 	if body != nil {
 		body.Close()
 	}

@@ -70,7 +70,6 @@ type Config struct {
 	DrainOnStop    bool          // move this node's partitions to other nodes before stopping
 	StallTimeout   time.Duration // a client is disconnected after this long without progress; 0 selects the default
 	Version        string
-	Revision       string
 
 	Certificates *security.Certificates // TLS certificates; nil means plain text
 	PlainText    bool                   // accept plain text as well as TLS on the same ports, if Certificates is set

@@ -39,10 +39,8 @@ func (r readiness) awaitReady(ctx context.Context) (*parts, error) {
 	if parts == nil || r.refusal.Load() != nil {
 		return nil, r.notReadyError()
 	}
-	select {
-	case <-r.peersReady:
+	if r.serving() {
 		return parts, nil
-	default:
 	}
 	select {
 	case <-r.peersReady:

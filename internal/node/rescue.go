@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -68,7 +67,7 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 func peerPortOpen(ctx context.Context, m cluster.Member) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(m.Host, strconv.Itoa(m.PeerPort)))
+	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", peerAddressOf(m))
 	if err == nil {
 		conn.Close()
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -87,18 +88,14 @@ func (n *Node) copies(ctx context.Context, k key.Key) []apitypes.Copy {
 	defer cancel()
 	_, part := n.locate(k)
 	set := n.table().Sets[part]
-	list := make([]apitypes.Copy, 0, len(set.Current))
-	for id := range set.Members() {
-		list = append(list, apitypes.Copy{Node: n.nameOf(id)})
-	}
+	holders := slices.Collect(set.Members())
+	list := make([]apitypes.Copy, len(holders))
 	var wg sync.WaitGroup
-	i := 0
-	for id := range set.Members() {
-		c := &list[i]
-		i++
+	for i, id := range holders {
+		list[i].Node = n.nameOf(id)
 		wg.Go(func() {
 			a, err := n.look(ctx, k, id, set.Epoch)
-			api.DescribeCopy(c, a, err)
+			api.DescribeCopy(&list[i], a, err)
 		})
 	}
 	wg.Wait()

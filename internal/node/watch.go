@@ -19,13 +19,9 @@ import (
 
 func (n *Node) newHub() *watch.Hub {
 	return watch.New(watch.Config{
-		Members: n.memberIDs, Feed: n.fetchNotices, List: readiness{n}.List, TimeLeft: n.timeLeft,
+		Members: n.memberIDs, Feed: n.fetchNotices, List: readiness{n}.List, TimeLeft: n.expirer.TimeLeft,
 		Read: func(ctx context.Context, k key.Key) (register.Record, error) {
-			rec, body, err := n.expirer.Read(ctx, k, false) // unlike n.keys, it stays out of the service level
-			if body != nil {
-				body.Close()
-			}
-			return rec, err
+			return withoutValue(n.expirer.Read(ctx, k, false)) // unlike a client's read, it stays out of the service level
 		},
 	})
 }

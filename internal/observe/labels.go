@@ -145,12 +145,6 @@ const (
 	RequestStage
 )
 
-// Values of the "cause" label of keys that cannot be repaired.
-const (
-	BlockedDamaged = iota // other copies are damaged too
-	BlockedSilent         // other replicas do not answer
-)
-
 // Values of the "result" label: how a comparison of copies with a peer ended.
 const (
 	RepairEqual = iota

@@ -130,8 +130,6 @@ func TestIndexesMatchLabelValues(t *testing.T) {
 		name  string
 		index int
 	}{
-		{observe.RepairObstacles, string(repair.ObstacleDamaged), observe.BlockedDamaged},
-		{observe.RepairObstacles, string(repair.ObstacleSilent), observe.BlockedSilent},
 		{observe.Requests, "read", observe.RequestRead},
 		{observe.Requests, "carry", observe.RequestExecute},
 		{observe.Requests, "get", observe.RequestGet},

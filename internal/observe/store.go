@@ -21,7 +21,7 @@ func (o *Observer) Store(next replica.Store) replica.Store {
 
 type instrumentedStore struct {
 	*Observer
-	next replica.Store
+	replica.Store // its other methods are too cheap or too rare to be worth measuring
 }
 
 // storeSpanNames has the span name for each store operation.
@@ -41,7 +41,7 @@ func (s *instrumentedStore) record(ctx context.Context, op, result int, start st
 
 func (s *instrumentedStore) Head(ctx context.Context, k key.Key) (rec register.Record, err error) {
 	start := startStopwatch()
-	rec, err = s.next.Head(ctx, k)
+	rec, err = s.Store.Head(ctx, k)
 	result := resultOfRead(&rec, err)
 	took := s.record(ctx, StoreHead, result, start)
 	endSpan(s.backdateSpan(ctx, storeSpanNames[StoreHead], start, took, result, trace.SpanKindInternal), result, err)
@@ -50,7 +50,7 @@ func (s *instrumentedStore) Head(ctx context.Context, k key.Key) (rec register.R
 
 func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	start := startStopwatch()
-	rec, body, err := s.next.Read(ctx, k)
+	rec, body, err := s.Store.Read(ctx, k)
 	result := resultOfRead(&rec, err)
 	took := s.record(ctx, StoreRead, result, start)
 	if !traceOf(ctx).Sampled {
@@ -65,10 +65,6 @@ func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Recor
 	}}, err
 }
 
-func (s *instrumentedStore) Peek(k key.Key, withValue bool) (register.Stamp, bool) {
-	return s.next.Peek(k, withValue)
-}
-
 // resultOfRead is like resultOf, but returns ResultNotFound if a successful read found no value.
 func resultOfRead(rec *register.Record, err error) int {
 	result := resultOf(err)
@@ -80,7 +76,7 @@ func resultOfRead(rec *register.Record, err error) int {
 
 func (s *instrumentedStore) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	start := startStopwatch()
-	v, err := s.next.Stage(ctx, id, body, size)
+	v, err := s.Store.Stage(ctx, id, body, size)
 	result := resultOfUpload(body, err)
 	took := s.record(ctx, StoreStage, result, start)
 	span := s.backdateSpan(ctx, storeSpanNames[StoreStage], start, took, result, trace.SpanKindInternal)
@@ -88,13 +84,10 @@ func (s *instrumentedStore) Stage(ctx context.Context, id register.Stamp, body i
 	return v, err
 }
 
-// Unstage drops a value that Stage received. It is too cheap to be worth measuring.
-func (s *instrumentedStore) Unstage(v register.Value) { s.next.Unstage(v) }
-
 func (s *instrumentedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
 	ctx, span := s.tracer.Start(ctx, storeSpanNames[StorePut])
 	start := startStopwatch()
-	err := s.next.Put(ctx, k, epoch, rec)
+	err := s.Store.Put(ctx, k, epoch, rec)
 	result := resultOf(err)
 	s.record(ctx, StorePut, result, start)
 	endSpan(span, result, err, valueBytesKey.Int64(rec.Value.Length))
@@ -102,44 +95,24 @@ func (s *instrumentedStore) Put(ctx context.Context, k key.Key, epoch uint64, re
 }
 
 func (s *instrumentedStore) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
-	ctx, span := s.tracer.Start(ctx, storeSpanNames[StorePurge])
-	start := startStopwatch()
-	err := s.next.Purge(ctx, k, ballot)
-	result := resultOf(err)
-	s.record(ctx, StorePurge, result, start)
-	endSpan(span, result, err)
-	return err
+	return s.measure(ctx, StorePurge, func(ctx context.Context) error { return s.Store.Purge(ctx, k, ballot) })
 }
 
 func (s *instrumentedStore) Clear(ctx context.Context, k key.Key) error {
-	ctx, span := s.tracer.Start(ctx, storeSpanNames[StoreClear])
-	start := startStopwatch()
-	err := s.next.Clear(ctx, k)
-	result := resultOf(err)
-	s.record(ctx, StoreClear, result, start)
-	endSpan(span, result, err)
-	return err
+	return s.measure(ctx, StoreClear, func(ctx context.Context) error { return s.Store.Clear(ctx, k) })
 }
-
-// Ceiling returns the upper bound of this node's Paxos ballots. It only reads memory, so it is not instrumented.
-func (s *instrumentedStore) Ceiling() register.Time { return s.next.Ceiling() }
 
 func (s *instrumentedStore) RaiseCeiling(ctx context.Context, t register.Time) error {
-	ctx, span := s.tracer.Start(ctx, storeSpanNames[StoreRaiseCeiling])
+	return s.measure(ctx, StoreRaiseCeiling, func(ctx context.Context) error { return s.Store.RaiseCeiling(ctx, t) })
+}
+
+// measure runs a call of the store within a span.
+func (s *instrumentedStore) measure(ctx context.Context, op int, call func(context.Context) error) error {
+	ctx, span := s.tracer.Start(ctx, storeSpanNames[op])
 	start := startStopwatch()
-	err := s.next.RaiseCeiling(ctx, t)
+	err := call(ctx)
 	result := resultOf(err)
-	s.record(ctx, StoreRaiseCeiling, result, start)
+	s.record(ctx, op, result, start)
 	endSpan(span, result, err)
 	return err
-}
-
-// LowerCeiling is not measured: it is rare, and the node logs it.
-func (s *instrumentedStore) LowerCeiling(ctx context.Context, t register.Time) error {
-	return s.next.LowerCeiling(ctx, t)
-}
-
-// HighestBallot is not measured either.
-func (s *instrumentedStore) HighestBallot(ctx context.Context) (register.Time, error) {
-	return s.next.HighestBallot(ctx)
 }

@@ -240,14 +240,11 @@ type Status struct {
 	Up      bool          // there is a session
 	Ready   bool          // the peer says that it takes requests; false while it is down
 	Epoch   uint64        // ring epoch that the peer last reported
-	Start   uint64        // the peer's incarnation number in the current or last session
-	Release string        // the peer's software version
 	RTT     time.Duration // smoothed round-trip time of heartbeats
 	Queue   int           // envelopes that wait to be sent
 	Pending int           // operations that wait for their answer
 	Streams int           // long values in transfer
 	Since   time.Time     // when Up last changed
-	Cause   error         // why the peer is down
 	Report  health.Report // all that the peer last said of itself; zero while it is down
 }
 
@@ -285,7 +282,6 @@ type linkState struct {
 	since   time.Time
 	cause   error  // why the peer is down
 	start   uint64 // the peer's incarnation number in the current or last session
-	release string
 	epoch   uint64 // ring epoch that the peer last reported; set only while the peer is down
 }
 
@@ -332,9 +328,7 @@ func (p *Peer) name() string { return p.peers.nameOf(p.node) }
 
 func (p *Peer) status() Status {
 	st := p.link.Load()
-	s := Status{
-		Node: p.node, Since: st.since, Cause: st.cause, Start: st.start, Release: st.release, Epoch: st.epoch,
-	}
+	s := Status{Node: p.node, Since: st.since, Epoch: st.epoch}
 	if sess := st.session; sess != nil {
 		state := sess.state()
 		s.Up, s.Ready, s.Epoch, s.RTT = true, state.Ready, state.Epoch, time.Duration(sess.rtt.Load())

@@ -208,7 +208,7 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 		// Store the link state while holding the lock. After the unlock, another goroutine may see that this session
 		// has ended and open a new session. A Store call after the unlock could overwrite the new session's link state.
 		p.link.Store(&linkState{
-			since: s.endState.since, cause: cause, start: s.handshake.GetStart(), release: s.handshake.GetRelease(), epoch: s.state().Epoch,
+			since: s.endState.since, cause: cause, start: s.handshake.GetStart(), epoch: s.state().Epoch,
 		})
 	}
 	s.mu.Unlock()

@@ -180,7 +180,7 @@ func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
 		if took := time.Since(began); took > 2*time.Second {
 			t.Errorf("reconnecting took %v, want at most 2s", took)
 		}
-		if got := peer.status().Start; got != start+2 {
+		if got := peer.link.Load().start; got != start+2 {
 			t.Errorf("the connected peer has incarnation number %d, want %d", got, start+2)
 		}
 	}
@@ -223,7 +223,7 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 		}
 		return nil
 	})
-	if s := peer.status(); s.Node != 2 || s.Start != 1 || s.Release != "test" || s.Cause != nil || time.Since(s.Since) > testTimeout {
+	if s := peer.status(); s.Node != 2 || !s.Up || time.Since(s.Since) > testTimeout {
 		t.Errorf("unexpected peer status %+v", s)
 	}
 	if got := clock.Load(); got != uint64(fakeClockTime) {
@@ -300,7 +300,7 @@ func TestOnlyOtherKnownNodesArePeers(t *testing.T) {
 		t.Error("To did not return the same non-nil peer on each call for a known node")
 	}
 	checkUnreachable(t, n.To(9))
-	if list := n.Status(); len(list) != 1 || list[0].Node != 9 || list[0].Up || list[0].Cause == nil {
+	if list := n.Status(); len(list) != 1 || list[0].Node != 9 || list[0].Up || n.To(9).link.Load().cause == nil {
 		t.Errorf("unexpected peer status %+v", list)
 	}
 }

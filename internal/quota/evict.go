@@ -191,7 +191,7 @@ func (l *Ledger) evictOne(ctx context.Context, a *account, e entry) error {
 		}
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		a.evictions, a.evictedBytes = a.evictions+1, a.evictedBytes+uint64(e.cost)
+		a.evictions++
 		a.evictionAge = max(time.Since(e.version.Time.Wall()), time.Millisecond)
 		return nil
 	}

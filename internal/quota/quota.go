@@ -72,8 +72,8 @@ type account struct {
 	queued   int64   // the bytes that they need together
 	stuck    bool    // the latest eviction could not make enough room
 
-	evictions, evictedBytes uint64
-	evictionAge             time.Duration
+	evictions   uint64
+	evictionAge time.Duration
 }
 
 // New makes a Ledger without rules; it starts nothing.
@@ -202,10 +202,10 @@ type Status struct {
 	Quota       rules.Quota
 	QuotaUsed   int64 // bytes of the keys for which this is the longest prefix with a quota
 
-	Requests                [Results]uint64
-	BytesIn, BytesOut       uint64
-	Evictions, EvictedBytes uint64
-	EvictionAge             time.Duration // of the entry that this node evicted last, since it was written or renewed
+	Requests          [Results]uint64
+	BytesIn, BytesOut uint64
+	Evictions         uint64
+	EvictionAge       time.Duration // of the entry that this node evicted last, since it was written or renewed
 }
 
 // Status returns the accounts, sorted by prefix.
@@ -215,7 +215,7 @@ func (l *Ledger) Status() (list []Status) {
 		a.mu.Lock()
 		s := Status{
 			Prefix: a.prefix, Counted: a.last.began != 0 && !a.last.outdated, Keys: a.last.keys, Bytes: a.last.bytes, Quota: a.quota, QuotaUsed: a.used(),
-			BytesIn: a.bytesIn.Load(), BytesOut: a.bytesOut.Load(), Evictions: a.evictions, EvictedBytes: a.evictedBytes, EvictionAge: a.evictionAge,
+			BytesIn: a.bytesIn.Load(), BytesOut: a.bytesOut.Load(), Evictions: a.evictions, EvictionAge: a.evictionAge,
 		}
 		a.mu.Unlock()
 		for result := range s.Requests {

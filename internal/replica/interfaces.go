@@ -63,8 +63,6 @@ type Events struct {
 	// Refused is called when the replica refuses a prepare, accept or learn message. Either the replica has seen a
 	// higher ballot, or the request is too old (see Status.Floor). A retry needs a ballot above lowerBound.
 	Refused func(ctx context.Context, phase register.Phase, lowerBound register.Stamp)
-	// Stale is called when a message's epoch differs from this node's epoch for the key.
-	Stale func(ctx context.Context, localEpoch, msgEpoch uint64)
 	// Waited is called after a request has waited for the disk I/O of another request for the same key.
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched is called after each attempt to fetch a missing value from another node.

@@ -154,7 +154,7 @@ func (r *Replica) RecentlyWritten(k key.Key, window time.Duration) bool {
 // bytes.
 func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *io.ReadSeekCloser) (register.Answer, error) {
 	if localEpoch := r.epoch(k); m.Epoch != localEpoch {
-		return r.staleAnswer(ctx, localEpoch, m.Epoch), nil
+		return r.staleAnswer(localEpoch, m.Epoch), nil
 	}
 	if err := r.admit(m.Time()); err != nil {
 		return register.Answer{}, refusal(m.Phase, err)
@@ -172,7 +172,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 			(*body).Close()
 			*body = nil
 		}
-		return r.staleAnswer(ctx, localEpoch, m.Epoch), nil
+		return r.staleAnswer(localEpoch, m.Epoch), nil
 	}
 	answer := q.Answer()
 	if answer.Reply == register.Shown && m.Evidence != 0 {
@@ -195,10 +195,7 @@ func refusal(phase register.Phase, cause error) error {
 }
 
 // staleAnswer answers a message whose epoch differs from this node's epoch for the key.
-func (r *Replica) staleAnswer(ctx context.Context, localEpoch, msgEpoch uint64) register.Answer {
-	if r.events.Stale != nil {
-		r.events.Stale(ctx, localEpoch, msgEpoch)
-	}
+func (r *Replica) staleAnswer(localEpoch, msgEpoch uint64) register.Answer {
 	if msgEpoch > localEpoch {
 		r.onNewerEpoch(msgEpoch)
 	}

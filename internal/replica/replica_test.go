@@ -98,13 +98,10 @@ func TestRoundMakesRecordDurable(t *testing.T) {
 }
 
 func TestNewerEpochIsRefused(t *testing.T) {
-	var seen [2]uint64
-	d := driver{t, newReplica(&replicatest.Store{}, replica.Events{
-		Stale: func(_ context.Context, have, got uint64) { seen = [2]uint64{have, got} },
-	})}
+	d := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}
 	a, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Look, Epoch: 2})
-	if err != nil || a.Reply != register.Stale || a.Epoch != 1 || seen != [2]uint64{1, 2} {
-		t.Errorf("Ask = %+v, %v, with event %v; want Stale with epoch 1, and event [1 2]", a, err, seen)
+	if err != nil || a.Reply != register.Stale || a.Epoch != 1 {
+		t.Errorf("Ask = %+v, %v; want Stale with epoch 1", a, err)
 	}
 }
 

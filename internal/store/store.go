@@ -236,7 +236,6 @@ type Status struct {
 	RefusedBytes int64
 
 	CheckpointAge time.Duration // time since the last checkpoint was saved
-	SyncsFiles    bool          // each file is synced individually, because syncfs is not trusted on this file system
 }
 
 // Usage describes the free and reserved space of the data directory's file system.
@@ -248,7 +247,7 @@ type Usage struct {
 
 // Status returns the state of the store at this moment.
 func (s *Store) Status() Status {
-	st := Status{SyncsFiles: s.cfg.SyncEach, JournalLimit: 2 * s.cfg.SegmentBytes, CacheLimit: max(s.cfg.CacheBytes, 0)}
+	st := Status{JournalLimit: 2 * s.cfg.SegmentBytes, CacheLimit: max(s.cfg.CacheBytes, 0)}
 	st.Usage, st.Full = s.space.lastUsage()
 	st.Refusals, st.RefusedBytes = s.space.refusals.Load(), s.space.refusedBytes()
 	s.mu.RLock()
