@@ -75,7 +75,13 @@ func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
 			t.Errorf("%v requests count as %s, want %v", got, result, want)
 		}
 	}
-	send(http.StatusCreated, "PUT", "/f/small", "v")
+	poll.Until(t, outageTimeout, func() error { // the room may come back only with the next count
+		got, err := sendTo(t, c.Nodes[0], "PUT", "/f/small", "v", "Authorization", team)
+		if err == nil && got.Status != http.StatusCreated {
+			err = fmt.Errorf("got %s after the delete", got)
+		}
+		return err
+	})
 }
 
 const cacheQuota = 24 << 20
