@@ -1,10 +1,11 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster test test-rules test-system test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster test test-rules test-system test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
 DEBS      ?= bin
+DIST      ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 ARGS      ?=
 SEED      ?=
 PROFILE   ?=
@@ -18,8 +19,8 @@ VULNDB    ?=
 SHOTS     ?=
 DATA      ?= data-cluster
 TREE      ?= bin/.debian
-# The commits of the releases 0.1, 0.2 and 0.3. make test-upgrade checks that each works in a cluster with the current code.
-RELEASED  := acff133 7532159 79037c4
+# The commits of the releases 0.1 to 0.4. make test-upgrade checks that each works in a cluster with the current code.
+RELEASED  := acff133 7532159 79037c4 7e26c03d
 # Go module versions of the third-party programs that are built below. They can differ from the release numbers: module
 # v0.316 is Prometheus 3.16, and module v1.75 contains Jaeger 2.12.
 CADDY     := v2.11.9
@@ -100,6 +101,16 @@ deb: nfpm ## bin/estorajed_VERSION_ARCH.deb, the Debian package; ARCH=amd64 buil
 	@for arch in $(ARCH); do \
 		$(MAKE) -s build BINARY=bin/deb/estorajed GOOS=linux GOARCH=$$arch && packaging/deb/build.sh $$arch '$(VERSION)' $(DEBS) || exit; \
 	done
+
+dist: ## bin/dist: what a release publishes, with SHA256SUMS; DIST=linux/amd64 builds only that platform (needs GNU tar and coreutils)
+	@rm -rf bin/dist bin/.dist; mkdir -p bin/.dist
+	$(if $(filter linux/%,$(DIST)),@$(MAKE) -s deb ARCH='$(notdir $(filter linux/%,$(DIST)))' DEBS=bin/.dist)
+	@for platform in $(DIST); do \
+		os=$${platform%/*} arch=$${platform#*/}; \
+		$(MAKE) -s build BINARY=bin/archive/estorajed GOOS=$$os GOARCH=$$arch && packaging/archive.sh $$os $$arch '$(VERSION)' bin/archive/estorajed bin/.dist || exit; \
+	done
+	@cd bin/.dist && sha256sum estorajed_* > SHA256SUMS && cat SHA256SUMS
+	@mv bin/.dist bin/dist
 
 start: image ## docker-compose.yml: three nodes behind Caddy with Grafana, Prometheus and Jaeger; profile=load adds traffic, profile=fourth a node; profile=alone is one node
 	@packaging/stack.sh start $(profile)
@@ -199,7 +210,13 @@ debian-tree: ## the Debian root file system that make test-package boots; TREE=f
 		rm -rf '$(TREE).part/var/cache/apt' '$(TREE).part/var/lib/apt/lists' && mv '$(TREE).part' '$(TREE)'; \
 	}
 
-test-package: debian-tree ## the Debian package on three machines, from install to purge (needs root, systemd-container, iproute2, lintian and groff-base); TREE as above
+# The package of the last release, from its own files.
+bin/deb/v0-test0: | released nfpm
+	rm -rf bin/.package && mkdir -p bin/.package/bin/deb bin/.package/out bin/deb && git archive $(lastword $(RELEASED)) | tar -x -C bin/.package
+	cp bin/released/$(lastword $(RELEASED)) bin/.package/bin/deb/estorajed && cp bin/nfpm bin/.package/bin/
+	bin/.package/packaging/deb/build.sh $$(go env GOHOSTARCH) v0-test0 out && mv bin/.package/out $@ && rm -rf bin/.package
+
+test-package: debian-tree caddy prometheus bin/deb/v0-test0 ## the Debian package on three machines, from install to purge, and the manual's first day (needs root, systemd-container, iproute2, curl, lintian and groff-base); TREE as above
 	go test -tags system -count=1 -run Roff ./internal/cli
 	@for version in v0-test1 v0-test2; do $(MAKE) -s deb ARCH=$$(go env GOHOSTARCH) VERSION=$$version DEBS=bin/deb/$$version || exit; done
 	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 15m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging

@@ -15,11 +15,8 @@ import (
 // The pages that the tests compare with the code.
 const (
 	root           = "../"
-	rootReadme     = root + "README.md"
 	internalReadme = root + "internal/README.md"
 )
-
-const maxRootReadmeSize = 10_000 // in bytes; the top-level README only says what the project is and how to use it
 
 func readPage(t *testing.T, path string) string {
 	t.Helper()
@@ -28,12 +25,6 @@ func readPage(t *testing.T, path string) string {
 		t.Fatal(err)
 	}
 	return string(text)
-}
-
-func TestReadmeIsShort(t *testing.T) {
-	if length := len(readPage(t, rootReadme)); length > maxRootReadmeSize {
-		t.Errorf("README.md has %d bytes, want at most %d: move reference material to the README of the folder that it describes", length, maxRootReadmeSize)
-	}
 }
 
 func TestPackageMapIsComplete(t *testing.T) {

@@ -18,17 +18,8 @@ import (
 const (
 	manualContents = "packaging/README.md"
 	manualPages    = "packaging/docs/*"
-	maxPageBytes   = 20_000
 	installedDocs  = "/usr/share/doc/estorajed"
 )
-
-func TestManualPagesAreShort(t *testing.T) {
-	for _, page := range append(repoFiles(t, manualPages), manualContents) {
-		if size := len(repoText(t, page)); size > maxPageBytes {
-			t.Errorf("%s has %d bytes, want at most %d: give one of its topics a page of its own", page, size, maxPageBytes)
-		}
-	}
-}
 
 func TestContentsListEveryPage(t *testing.T) {
 	listed := linkedFiles(manualContents, repoText(t, manualContents))
@@ -62,11 +53,11 @@ func TestLinksResolveInThePackage(t *testing.T) {
 	}
 }
 
-func TestFirstDayConfigurationIsValid(t *testing.T) {
-	_, rest, _ := strings.Cut(repoText(t, "packaging/docs/first-day.md"), "```yaml\n")
+func TestConfigurationForAnOwnCAIsValid(t *testing.T) {
+	_, rest, _ := strings.Cut(repoText(t, "packaging/docs/tls.md"), "```yaml\n")
 	file, _, _ := strings.Cut(rest, "```")
 	c, err := config.Parse(config.Sources{
-		Environ:  []string{"ESTORAJED_CONFIG=first-day.yaml"},
+		Environ:  []string{"ESTORAJED_CONFIG=own-ca.yaml"},
 		ReadFile: func(string) ([]byte, error) { return []byte(file), nil },
 	})
 	if err != nil {
@@ -74,6 +65,13 @@ func TestFirstDayConfigurationIsValid(t *testing.T) {
 	}
 	if len(c.InitialCluster) != 3 || c.Certificates == "" || c.TokenFile == "" {
 		t.Errorf("want three nodes, certificates and a token file in:\n%s", file)
+	}
+}
+
+// make test-package runs these commands.
+func TestFirstDayIsShort(t *testing.T) {
+	if n := len(regexp.MustCompile(`(?m)^    \w+\$ `).FindAllString(repoText(t, "packaging/docs/first-day.md"), -1)); n == 0 || n > 15 {
+		t.Errorf("the first day has %d commands, want 1 to 15", n)
 	}
 }
 

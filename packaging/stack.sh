@@ -78,7 +78,7 @@ Some services are still unhealthy after two minutes. If the logs above call a da
 	cat <<-END
 
 		  $url                  the store: curl -d hello $url/greeting; curl $url/greeting
-		  $url/_ui/             the page: the cluster and its keys, in a browser
+		  $url/_ui/             the web UI: the cluster and its keys, in a browser
 		  http://$(address grafana 3000)                  Grafana: health, balance and latency
 		  http://$(address prometheus 9090)/alerts           Prometheus: metrics and alerts
 		  http://$(address jaeger 16686)                 Jaeger: what each request did, on which node

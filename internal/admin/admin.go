@@ -24,7 +24,8 @@ import (
 // Commands is the interface through which Handler changes the cluster. Each command method returns a one-line
 // description of its effect. An error is also a single line, and means that nothing was changed.
 type Commands interface {
-	Cluster() string // returns the cluster's id, or "" if it is not known yet
+	// IsNamed reports whether a name is the cluster's id, or the address of this node's API.
+	IsNamed(name string) bool
 	Drain(ctx context.Context, node string) (string, error)
 	Remove(ctx context.Context, node string) (string, error)
 	Forget(ctx context.Context, nodes []string, confirmed bool) (string, error) // a dry run unless confirmed
@@ -70,12 +71,12 @@ func Handler(c Commands) http.Handler {
 }
 
 // Routes returns the routes of the commands, without any guard. A request may name the intended cluster with
-// ?cluster=ID. It is refused if this node's cluster has another id.
+// ?cluster=ID, or with the address of this node's API in place of the id. It is refused if that names another one.
 func Routes(c Commands) *http.ServeMux {
 	routes := http.NewServeMux()
 	add := func(pattern string, fn func(r *http.Request) (string, error)) {
 		routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			if clusterID := r.URL.Query().Get("cluster"); clusterID != "" && clusterID != c.Cluster() {
+			if clusterID := r.URL.Query().Get("cluster"); clusterID != "" && !c.IsNamed(clusterID) {
 				writeResult(w, "", errors.New("the node on this admin port belongs to another cluster; nothing was changed: use a different -admin-port for each cluster"))
 				return
 			}

@@ -30,7 +30,7 @@ func (f *fakeCommands) Drain(_ context.Context, n string) (string, error) {
 func (f *fakeCommands) Plan(_ context.Context, change, n string, weight float64) (string, error) {
 	return f.record("plan %s %s %v", change, n, weight)
 }
-func (f *fakeCommands) Cluster() string { return "ours" }
+func (f *fakeCommands) IsNamed(name string) bool { return name == "ours" }
 func (f *fakeCommands) Forget(_ context.Context, nodes []string, confirmed bool) (string, error) {
 	return f.record("forget %s %v", strings.Join(nodes, " "), confirmed)
 }

@@ -21,6 +21,32 @@ func inFlight(x *exchange) error {
 	return x.acquire(&x.server.requests)
 }
 
+// While purges are busy, so many writes run at once, and further ones wait this long before they get 429.
+const (
+	slowedWrites       = 32
+	slowedWriteTimeout = 250 * time.Millisecond
+	slowedFor          = 5 * time.Second // afterwards; a short rest must not let a flood of writes in
+)
+
+// writeSlot is inFlight for a request that changes a key. While purges are busy, writes have a short queue of their own.
+// Otherwise they would take all slots, and reads would wait for seconds behind writes that are refused in the end.
+func writeSlot(x *exchange) error {
+	if x.server.config.PurgesBusy() {
+		x.server.slowedAt.Store(new(x.began))
+	} else if at := x.server.slowedAt.Load(); at == nil || x.began.Sub(*at) > slowedFor {
+		return inFlight(x)
+	}
+	x.server.keyRequests.Add(1)
+	if !x.conn.Admit() {
+		return errTooManyConnections
+	}
+	err := x.acquireWithin(&x.server.slowedWrites, slowedWriteTimeout)
+	if errors.Is(err, register.ErrOverload) {
+		return register.ErrPurgesBehind
+	}
+	return err
+}
+
 // lists admits at most Limits.Lists lists and Limits.Exports exports at a time. They take no slot from requests on keys.
 func lists(x *exchange) error {
 	if !x.conn.Admit() {
@@ -72,7 +98,11 @@ type semaphore chan struct{}
 //
 // Clients without a token get at most half of the slots that a client can hold for long.
 func (x *exchange) acquire(sem *semaphore) error {
-	if x.isStranger && sem != &x.server.requests && 2*len(*sem) >= cap(*sem) {
+	return x.acquireWithin(sem, x.server.limits.AdmitTimeout)
+}
+
+func (x *exchange) acquireWithin(sem *semaphore, timeout time.Duration) error {
+	if x.isAnonymous && sem != &x.server.requests && 2*len(*sem) >= cap(*sem) {
 		return register.ErrOverload
 	}
 	select {
@@ -81,7 +111,7 @@ func (x *exchange) acquire(sem *semaphore) error {
 		return nil
 	default:
 	}
-	timer := time.NewTimer(x.server.limits.AdmitTimeout)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	var refusals semaphore // a nil channel disables its select case; set when AdmitTimeout expires
 	for {
@@ -116,7 +146,7 @@ func (x *exchange) release() {
 // Stalled frees the request's slot in Server.requests or Server.lists, so that a stalled client blocks no others. A
 // request for a long value, or an export, holds a slot in another semaphore, and keeps that slot.
 func (x *exchange) Stalled() {
-	for _, sem := range [...]*semaphore{&x.server.requests, &x.server.lists} {
+	for _, sem := range [...]*semaphore{&x.server.requests, &x.server.slowedWrites, &x.server.lists} {
 		if x.slot.CompareAndSwap(sem, nil) {
 			<-*sem
 		}

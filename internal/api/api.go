@@ -22,8 +22,9 @@
 //
 // Where to read next: routes.go has the table of routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys, list.go lists them, and wait.go and watch.go wait for them to change.
-// lock.go, fence.go and propfind.go serve Terraform and rclone, and versions.go serves earlier values.
-// origin.go, host.go and sandbox.go keep browsers safe.
+// lock.go and propfind.go serve Terraform and rclone, and versions.go and restore.go serve earlier values.
+// origin.go, host.go and sandbox.go keep browsers safe. policy.go changes tokens and rules, and revocation.go ends the
+// requests that they no longer allow.
 // Package httpconn handles the connections.
 package api
 
@@ -33,7 +34,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"sync"
@@ -42,49 +42,49 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/versions"
 )
 
-// Keys carries out operations on keys. Its methods may run concurrently.
-type Keys interface {
-	// Write applies change to k if the change's condition holds. It returns once the change is durable. body is nil for
-	// a tombstone. size is the body's length in bytes, or -1 if unknown. Write reads body to its end, and does not use
-	// it after returning. A returned error is either defined in register/errors.go, or is an error from body.Read,
-	// possibly wrapped. After an error from body.Read, nothing is stored.
-	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
-	// Read returns the key's record. If the record holds a value, body reads that value from its start. The caller must
-	// close body. With eventual=true, the read is eventually consistent and needs only one replica's copy. Reading from
-	// body yields only verified data. Damaged data is reported as a *register.DamageError.
-	Read(ctx context.Context, k key.Key, eventual bool) (rec register.Record, body io.ReadSeekCloser, err error)
-}
+// List is listing.Lister.List.
+type List = func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
 
-// Config is what a Server is built from. Keys and MaxValueSize are required. Some fields, such as Metrics and Status,
-// implement an endpoint. If such a field is nil, its endpoint is disabled. /_health and /_ready are always enabled.
+// Config is what a Server is built from. All its functions, handlers and interfaces are required, except Traceparent
+// and Admit.
 type Config struct {
-	Keys         Keys
-	MaxValueSize int64 // bytes; longer bodies get 413
+	Keys         cas.Keys // applies the rules of a write; see package chain
+	MaxValueSize int64    // bytes; longer bodies get 413
 	// Writable returns register.ErrFull, ErrFailed, ErrOverload or ErrStopped if a value of this size would be refused now. A size
-	// of -1 means unknown. The server calls Writable before it reads a request body. If Writable is nil, the check is
-	// skipped.
+	// of -1 means unknown. The server calls Writable before it reads a request body.
 	Writable func(size int64) error
-	Limits   Limits
-	Events   Events
+	// PurgesBusy reports whether expired keys or tombstones are removed without a rest. Fewer writes then run at once; see writeSlot.
+	PurgesBusy func() bool
+	Limits     Limits
+	Events     Events
 
 	// TimeLeft returns how long it takes until a read finds the record's value expired. The result is positive, so a
-	// waiter may sleep that long and then read again. For a record that never expires, ok is false. It may be nil.
+	// waiter may sleep that long and then read again. For a record that never expires, ok is false.
 	TimeLeft func(*register.Record) (left time.Duration, ok bool)
-	// OnServed is called when a GET or HEAD has found a value, but not for a read that a write makes. It may be nil.
+	// OnServed is called when a GET or HEAD has found a value, but not for a read that a write makes.
 	OnServed func(key.Key, *register.Record)
-	// Ledger has the rules for prefixes, which may change at any time, and admits writes by their quotas. It may be nil.
-	Ledger *quota.Ledger
-	// Outdated returns the names of the members whose release lacks expiry and waiting. It may be nil.
-	Outdated func() []string
-	// ShowingVersions returns the names of the members whose release would list earlier versions as keys. It may be nil.
-	ShowingVersions func() []string
+	Now      register.Calendar
+	// Rules returns the rules for prefixes, which may change at any time.
+	Rules func() *rules.Table
+	// KeptSince is rules.KeepHistory.Since, for all members together.
+	KeptSince func(k string, isPrefix bool, now time.Time) (since time.Time, ok bool)
+	// Destroy is versions.Keeper.Destroy.
+	Destroy func(context.Context, versions.Destruction) (lacksMarker bool, err error)
+	// CountRequest is quota.Ledger.CountRequest.
+	CountRequest func(k key.Key, result quota.Result, bytesIn, bytesOut int64)
+	// MembersBelow returns the names of the members whose release has a lower level.
+	MembersBelow func(release.Level) []string
 
 	// TLS is the TLS configuration for Serve. It must offer h2 and http/1.1. If it is nil, Serve uses plain HTTP.
 	TLS       *tls.Config
@@ -92,6 +92,10 @@ type Config struct {
 
 	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool             // leave /metrics open to clients without a token
+	// Admit holds a request until the node knows the cluster's present tokens and rules, or refuses it.
+	Admit   func(context.Context) error
+	Policy  Policy  // implements /_policy
+	Inviter Inviter // implements /_invite and /_join
 
 	ClientCertificates bool     // TLS asks clients for a certificate, so a browser may be logged in without a token
 	AllowOrigins       []string // the foreign origins whose pages may use the API; see security.ParseOrigins
@@ -105,26 +109,25 @@ type Config struct {
 	// The name is empty if the operation had no coordinator.
 	Hop func(ctx context.Context) (coordinator string, hops int)
 
-	// NotReady implements /_ready. It says why the node should get no requests now, or returns "". If NotReady is nil,
-	// the node is always ready.
+	// NotReady implements /_ready. It says why the node should get no requests now, or returns "".
 	NotReady func() string
 	// Problem describes any problem that does not stop the node from serving. /_ready includes this text in its
-	// response. Problem returns "" if there is no such problem. Problem may be nil.
+	// response. Problem returns "" if there is no such problem.
 	Problem func() string
 	Metrics http.Handler
 	Nodes   func() []apitypes.Node                         // for /_nodes_discovery and /_nodes_discovery_plain
-	Members func() []apitypes.Node                         // like Nodes, but with those that are down; required if Nodes is set
+	Members func() []apitypes.Node                         // like Nodes, but with those that are down
 	Locate  func(key.Key) (apitypes.Placement, error)      // for /_nodes/{key}
 	Copies  func(context.Context, key.Key) []apitypes.Copy // for /_nodes/{key}?copies=true
 	// Status and Overview implement /_cluster_status and /_overview. They name only prefixes that the client may read.
 	Status   func(mayRead func(prefix string) bool) any
 	Overview func(mayRead func(prefix string) bool) *apitypes.Overview
+	StatusOf func(node string) apitypes.Status // as that member reports it; zero if it does not
 	// RecentRequests implements /_requests.
 	RecentRequests func() apitypes.RecentRequests
 	// List implements /_keys; see listing.Lister.List.
-	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
-	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far. It is
-	// required if List is set.
+	List List
+	// Export supplies the values for one list as an archive. keyRequests counts the requests for keys so far.
 	Export func(ctx context.Context, keyRequests func() uint64) (*listing.Export, error)
 	// Watcher implements /_watch and the parameter wait.
 	Watcher Watcher
@@ -137,13 +140,8 @@ type Config struct {
 
 // Limits bound the time and memory that clients can use. A field that is zero takes its default value.
 type Limits struct {
-	HeaderTimeout time.Duration // from a request's first byte to the end of its headers
-	IdleTimeout   time.Duration // between two requests of a connection
-	StallTimeout  time.Duration // how long an upload or download may make no progress at all
-	StopTimeout   time.Duration // grace period for requests in progress when the server stops
-	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
-	Connections   int           // maximum connections that stay open; a few more are closed after one request
-	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
+	httpconn.Limits
+	InFlight int // maximum concurrent requests on keys; further ones wait for a slot
 	// Transfers bounds concurrent uploads and downloads of long values (over register.InlineMax). They are counted
 	// separately from InFlight, so that they do not block short requests.
 	Transfers    int
@@ -151,7 +149,6 @@ type Limits struct {
 	Exports      int           // maximum concurrent lists in the tar form, which run far longer than others
 	Polls        int           // maximum concurrent long polls; further ones wait for a slot
 	Streams      int           // maximum concurrent streams of /_watch; further ones wait for a slot
-	Stalled      int           // maximum clients that are making no progress; further ones are disconnected
 	AdmitTimeout time.Duration // how long a request waits for a slot before it gets 429
 	Refusals     int           // maximum 429 responses being written at once; further ones wait
 }
@@ -198,20 +195,23 @@ func (l Limits) withDefaults() Limits {
 
 // A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener and enforces the Limits.
 type Server struct {
-	config        Config           // constant after New
-	limits        Limits           // constant after New
-	router        *router          // constant after New
-	buffers       sync.Pool        // holds *[chunkBytes]byte
-	requests      semaphore        // requests on keys
-	transfers     semaphore        // transfers of long values
-	lists         semaphore        // lists as text or JSON
-	exports       semaphore        // lists in the tar form
-	polls         semaphore        // long polls
-	streams       semaphore        // streams of /_watch
-	pollTransfers semaphore        // transfers of long values that answer long polls
-	refusals      semaphore        // 429 responses being written
-	keyRequests   atomic.Uint64    // requests on keys so far; exports slow down while it rises
-	conns         *httpconn.Server // constant after New
+	config        Config                    // constant after New
+	limits        Limits                    // constant after New
+	router        *router                   // constant after New
+	buffers       sync.Pool                 // holds *[chunkBytes]byte
+	requests      semaphore                 // requests on keys
+	transfers     semaphore                 // transfers of long values
+	lists         semaphore                 // lists as text or JSON
+	exports       semaphore                 // lists in the tar form
+	polls         semaphore                 // long polls
+	streams       semaphore                 // streams of /_watch
+	slowedWrites  semaphore                 // writes while Config.PurgesBusy
+	slowedAt      atomic.Pointer[time.Time] // when a write last found that so
+	pollTransfers semaphore                 // transfers of long values that answer long polls
+	refusals      semaphore                 // 429 responses being written
+	keyRequests   atomic.Uint64             // requests on keys so far; exports slow down while it rises
+	conns         *httpconn.Server          // constant after New
+	revocations   revocations
 }
 
 // New checks the configuration and builds a server; it starts nothing.
@@ -226,25 +226,21 @@ func New(c Config) (*Server, error) {
 	s.requests, s.transfers = make(semaphore, s.limits.InFlight), make(semaphore, s.limits.Transfers)
 	s.lists, s.exports = make(semaphore, s.limits.Lists), make(semaphore, s.limits.Exports)
 	s.polls, s.streams = make(semaphore, s.limits.Polls), make(semaphore, s.limits.Streams)
-	s.pollTransfers = make(semaphore, pollTransfers)
+	s.pollTransfers, s.slowedWrites = make(semaphore, pollTransfers), make(semaphore, slowedWrites)
 	s.refusals = make(semaphore, s.limits.Refusals)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
 	s.conns = s.newConns()
 	var err error
-	if s.router, err = s.newRouter(routes(&s.config)); err != nil {
+	if s.router, err = s.newRouter(routes()); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
 func (s *Server) newConns() *httpconn.Server {
-	c, l := &s.config, &s.limits
+	c := &s.config
 	return httpconn.New(httpconn.Config{
-		Handler: s, TLS: c.TLS, PlainText: c.PlainText, NeedsToken: c.Tokens != nil,
-		Limits: httpconn.Limits{
-			HeaderTimeout: l.HeaderTimeout, IdleTimeout: l.IdleTimeout, StallTimeout: l.StallTimeout, StopTimeout: l.StopTimeout,
-			HeaderBytes: l.HeaderBytes, Connections: l.Connections, Stalled: l.Stalled,
-		},
+		Handler: s, TLS: c.TLS, PlainText: c.PlainText, NeedsToken: c.Tokens.Required, Limits: s.limits.Limits,
 		RefusePlainText: s.refusePlainText, RefuseSlowHeader: s.refuseSlowHeader, Unreadable: s.reportUnreadable, HandshakeFailed: c.Events.TLSHandshakeFailed,
 		Failed: func(err error) { c.Events.failed(context.Background(), err) },
 	})

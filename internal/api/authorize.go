@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
@@ -39,7 +40,7 @@ func readKeyNamed(x *exchange, k key.Key) error {
 func (x *exchange) reader(prefix string) (*security.Token, error) {
 	t, err := x.token()
 	if (t != nil || err != nil) && x.isPublic(prefix) {
-		x.isStranger = t == nil
+		x.isAnonymous = t == nil
 		return nil, nil
 	}
 	return t, err
@@ -120,29 +121,38 @@ func readMetrics(x *exchange) error {
 	})
 }
 
-// admin allows tokens with the scope admin. If the server has no tokens, it allows only clients on the same machine.
+// admin allows tokens with the scope admin. If clients need no token, it also allows those on the same machine.
 func admin(x *exchange) error {
-	if x.server.config.Tokens == nil && !x.isLocal() {
-		return refuse(errcode.LocalOnly, "without tokens, only a client on the node's own machine may change the cluster, and it must connect without a proxy; nothing was done")
-	}
-	return x.checkToken(func(t *security.Token) error {
-		if !t.Admin {
-			return forbidden(t, "lacks the scope admin")
-		}
+	if !x.server.config.Tokens.Required() && x.isLocal() {
 		return nil
-	})
-}
-
-// adminToken is like admin, but refuses every request if the server has no tokens. A proxy on this machine need not
-// reveal itself, and local programs have the admin port.
-func adminToken(x *exchange) error {
-	if x.server.config.Tokens == nil {
-		return refuse(errcode.LocalOnly, "this node has no tokens, so it takes commands only at its admin port: run the command on a node's machine, without -url; nothing was done")
 	}
-	return admin(x)
+	return x.checkAdmin("without tokens, only a client on the node's own machine may change the cluster, and it must connect without a proxy")
 }
 
-// checkToken returns an error unless the client has a valid token that passes check. If Config.Tokens is nil, every
+// adminToken is like admin, but always needs a token. A proxy on this machine need not reveal itself, and local
+// programs have the admin port.
+func adminToken(x *exchange) error {
+	return x.checkAdmin("this node has no tokens, so it takes commands only at its admin port: run the command on a node's machine, without -url")
+}
+
+// policyToken is adminToken for requests that the admin port does not take.
+func policyToken(x *exchange) error {
+	return x.checkAdmin("this needs an admin token even if clients need none; on a node's machine, run the command with sudo")
+}
+
+// checkAdmin allows tokens with the scope admin, even if clients need no token. In that case, others get this text.
+func (x *exchange) checkAdmin(textIfOpen string) error {
+	t, err := x.sentToken()
+	switch {
+	case t == nil && !x.server.config.Tokens.Required():
+		return refuse(errcode.LocalOnly, "%s; nothing was done", textIfOpen)
+	case t != nil && !t.Admin:
+		return forbidden(t, "lacks the scope admin")
+	}
+	return err
+}
+
+// checkToken returns an error unless the client has a valid token that passes check. If clients need no token, every
 // request is permitted.
 func (x *exchange) checkToken(check func(*security.Token) error) error {
 	t, err := x.token()
@@ -152,21 +162,26 @@ func (x *exchange) checkToken(check func(*security.Token) error) error {
 	return check(t)
 }
 
-// token returns the client's token, or an error if it has no valid one. If Config.Tokens is nil, both results are nil.
+// token returns the client's token, or an error if it has no valid one. If it needs none, both results are nil.
 func (x *exchange) token() (*security.Token, error) {
-	tokens := x.server.config.Tokens
-	if tokens == nil {
+	if !x.server.config.Tokens.Required() {
 		return nil, nil
 	}
+	return x.sentToken()
+}
+
+func (x *exchange) sentToken() (*security.Token, error) {
 	secret, ok := security.SentToken(x.request.Header["Authorization"])
 	if !ok {
 		return nil, x.unauthorized(bearerChallenge, "a token is needed: give it as the password of any user name, or send the header 'Authorization: Bearer TOKEN'")
 	}
-	t := tokens.Find(secret)
+	t := x.server.config.Tokens.Find(secret)
 	if t == nil {
 		return nil, x.refuseWrongToken(secret)
 	}
-	x.conn.Authenticated()
+	if x.ResponseWriter != nil { // a twin has no connection
+		x.conn.Authenticated()
+	}
 	x.tokenName = t.Name
 	return t, nil
 }
@@ -174,14 +189,14 @@ func (x *exchange) token() (*security.Token, error) {
 // recheckToken is checkToken for a request that has waited since its grant. Its token may have been revoked meanwhile.
 func (x *exchange) recheckToken(check func(*security.Token) error) error {
 	tokens := x.server.config.Tokens
-	if tokens == nil {
+	if !tokens.Required() {
 		return nil
 	}
 	secret, _ := security.SentToken(x.request.Header["Authorization"])
 	if t := tokens.Find(secret); t != nil {
 		return check(t)
 	}
-	return x.unauthorized(invalidTokenChallenge, "this token has been revoked")
+	return x.unauthorized(invalidTokenChallenge, "this token has been revoked, or has expired")
 }
 
 // recheckReader is recheckToken, unless the keys with this prefix are public.
@@ -212,6 +227,9 @@ func (x *exchange) unauthorized(challenge, text string) *refusal {
 // refuseWrongToken answers at once. A secret is too long to guess, so a delay would only slow down the builds of those
 // whose token was revoked.
 func (x *exchange) refuseWrongToken(token string) error {
+	if end := x.server.config.Tokens.EndOf(token); !end.IsZero() {
+		return x.unauthorized(invalidTokenChallenge, "this token expired at "+end.Format(time.RFC3339))
+	}
 	if !security.LooksLikeToken(token) {
 		return x.unauthorized(invalidTokenChallenge, "this token is not known here, and is incomplete or no token at all: a token is esto_NAME_ and 64 hexadecimal digits")
 	}

@@ -2,7 +2,6 @@ package api
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
 	"net"
@@ -14,8 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/security"
 )
 
@@ -37,16 +34,6 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 	if c.Tokens, err = security.OpenTokens(path); err != nil {
 		t.Fatal(err)
 	}
-	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "up 1\n") })
-	c.Nodes = func() []apitypes.Node { return nil }
-	c.Members = c.Nodes
-	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
-	c.List, c.Watcher = listPages(), stoppedWatcher{}
-	c.Overview = func(func(string) bool) *apitypes.Overview { return &apitypes.Overview{} }
-	c.RecentRequests = func() apitypes.RecentRequests { return apitypes.RecentRequests{} }
-	c.Commands = http.NotFoundHandler()
-	c.Status = func(func(string) bool) any { return 1 }
-	c.Remove = func(context.Context, string) (string, error) { return "it begins", nil }
 	return c, bearer
 }
 

@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/api/httpconn"
 )
 
 const bodyDrainTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
@@ -19,26 +17,26 @@ const bodyDrainTimeout = 10 * time.Second // time limit for draining a body that
 // the client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops
 // after Content-Length bytes, without reading to io.EOF.
 type body struct {
-	source    io.Reader        // nil if the request has no body
-	conn      *httpconn.Stream // the client's connection; set together with source
-	trailer   *http.Header     // the request's trailer; net/http fills it in at the end of the body
-	waited    time.Duration    // time spent waiting for the client, including while sending the response
-	size      int64            // declared length, or -1 if unknown
-	bytesRead int64            // bytes read so far
-	digests   digests          // the client's checksums, verified at the end of the body
-	atEnd     func() error     // a last check before the final bytes are returned; may be nil
-	err       error            // sticky error that every later Read returns; io.EOF after a complete body
+	source    io.Reader     // nil if the request has no body
+	exchange  *exchange     // set together with source
+	trailer   *http.Header  // the request's trailer; net/http fills it in at the end of the body
+	waited    time.Duration // time spent waiting for the client, including while sending the response
+	size      int64         // declared length, or -1 if unknown
+	bytesRead int64         // bytes read so far
+	digests   digests       // the client's checksums, verified at the end of the body
+	err       error         // sticky error that every later Read returns; io.EOF after a complete body
 }
 
-// open sets up b to read from r.Body. A body of undeclared length is limited to maxBytes.
-func (b *body) open(conn *httpconn.Stream, w http.ResponseWriter, r *http.Request, maxBytes int64) {
+// open sets up b to read the request's body. A body of undeclared length is limited to maxBytes.
+func (b *body) open(x *exchange, maxBytes int64) {
+	w, r := x.ResponseWriter, x.request
 	b.source = r.Body
 	b.size = r.ContentLength
 	b.trailer = &r.Trailer
 	if b.size < 0 {
 		b.source = http.MaxBytesReader(w, r.Body, maxBytes)
 	}
-	b.conn = conn
+	b.exchange = x
 	b.setDrainDeadline()
 }
 
@@ -52,7 +50,7 @@ func (b *body) setDrainDeadline() {
 	if errors.Is(b.err, os.ErrDeadlineExceeded) {
 		timeout = 0 // a read has already timed out, so do not wait again
 	}
-	b.conn.LimitDrain(timeout)
+	b.exchange.conn.LimitDrain(timeout)
 }
 
 func (b *body) Read(p []byte) (int, error) {
@@ -75,13 +73,7 @@ func (b *body) Read(p []byte) (int, error) {
 		b.err = &bodyError{err}
 		return 0, b.err // io.ReadFull would drop an error that comes together with the last bytes
 	}
-	if b.err = b.verify(); b.err == io.EOF && b.conn.HungUp() {
-		b.err = context.Canceled // see exchange.write
-	}
-	if b.err == io.EOF && b.atEnd != nil {
-		b.err = cmp.Or(b.atEnd(), io.EOF)
-	}
-	if b.err != io.EOF {
+	if b.err = b.verify(); b.err != io.EOF {
 		return 0, b.err
 	}
 	return n, err
@@ -101,12 +93,12 @@ func (x *exchange) readShortBody(limit int64) (body []byte, err error) {
 // receive reads from the client, and records how long that took.
 func (b *body) receive(p []byte) (int, error) {
 	began := time.Now()
-	n, err := b.conn.ReadBody(b.source, p)
+	n, err := b.exchange.conn.ReadBody(b.source, p)
 	b.waited += time.Since(began)
 	return n, err
 }
 
-// verify returns io.EOF if the body matches the checksums that the client sent.
+// verify returns io.EOF if the body matches the checksums that the client sent, and the client may still send it.
 func (b *body) verify() error {
 	var trailer http.Header
 	if b.trailer != nil {
@@ -114,6 +106,9 @@ func (b *body) verify() error {
 	}
 	if err := b.digests.verify(trailer); err != nil {
 		return err
+	}
+	if x := b.exchange; x != nil && x.grantedAt != x.server.revocations.changes.Load() {
+		return cmp.Or(x.route.grant(x.twin()), io.EOF)
 	}
 	return io.EOF
 }

@@ -134,10 +134,12 @@ func Test100ContinueIsSentOnlyForAcceptableBodies(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			keys := &memKeys{}
 			c := testConfig(keys, new(eventRecorder))
-			c.MaxValueSize, c.Writable = 100, nil
+			c.MaxValueSize = 100
 			addr := startServer(t, c)
 			doRequest(t, addr, "PUT", "/there", nil, "old")
-			c.Writable = tc.writable
+			if tc.writable != nil {
+				c.Writable = tc.writable
+			}
 			addr = startServer(t, c)
 
 			conn, err := net.Dial("tcp", addr)

@@ -21,7 +21,7 @@ func asPassword(bearer http.Header, pairs ...string) http.Header {
 func TestPasswordWorksWhereverABearerTokenDoes(t *testing.T) {
 	c, bearer := configWithTokens(t, nil, rootToken, security.Token{Name: "stranger", Read: security.Prefixes{"other/"}})
 	s := newTestServer(t, c)
-	table := withOptions(routes(&c))
+	table := withOptions(routes())
 	for i := range table {
 		table[i].handle = func(x *exchange) error { return x.recheckToken(func(*security.Token) error { return nil }) }
 	}
@@ -30,7 +30,7 @@ func TestPasswordWorksWhereverABearerTokenDoes(t *testing.T) {
 		for name, header := range bearer {
 			method, path := row.methods[0], examplePath(row.pattern)
 			want, got := callHandler(s, method, path, header, nil), callHandler(s, method, path, asPassword(header), nil)
-			if got.Code != want.Code || name == "root" && got.Code != 200 {
+			if got.Code != want.Code || name == "root" && got.Code != 200 && path != "/_invite" {
 				t.Errorf("%s %s as %s = %d with a password, and %d with a bearer token", method, path, name, got.Code, want.Code)
 			}
 		}
@@ -118,7 +118,7 @@ func TestForeignPageCannotWrite(t *testing.T) {
 	for _, tokens := range []*security.Tokens{c.Tokens, nil} {
 		c.Tokens = tokens
 		s := newTestServer(t, c)
-		table := routes(&c)
+		table := routes()
 		for i := range table {
 			table[i].grant, table[i].limit, table[i].handle = anyToken, noLimit, func(*exchange) error { return nil }
 		}

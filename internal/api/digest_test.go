@@ -10,8 +10,6 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
-
-	"github.com/estorajed/estorajed/internal/api/httpconn"
 )
 
 func sha256Of(text string) string {
@@ -156,7 +154,7 @@ func TestReprDigestIsGivenOnRequest(t *testing.T) {
 }
 
 func TestReadOfExactLengthReportsDigestMismatch(t *testing.T) {
-	b := body{conn: new(httpconn.Stream), source: strings.NewReader("v"), size: 1}
+	b := body{exchange: &exchange{server: &Server{}}, source: strings.NewReader("v"), size: 1}
 	var err error
 	if b.digests, err = digestsOf(&http.Request{Header: headers("Content-Digest", sha256Of("w"))}); err != nil {
 		t.Fatal(err)
@@ -213,7 +211,7 @@ func TestDigestInHTTP2TrailerIsVerified(t *testing.T) {
 
 func TestBodyIsIncompleteIfItsTrailerIsCutOff(t *testing.T) {
 	source := io.MultiReader(strings.NewReader("hello"), iotest.ErrReader(io.ErrUnexpectedEOF))
-	b := &body{conn: new(httpconn.Stream), source: source, size: 5, digests: digests{trailerAnnounced: true}}
+	b := &body{exchange: &exchange{server: &Server{}}, source: source, size: 5, digests: digests{trailerAnnounced: true}}
 	if _, err := io.ReadFull(b, make([]byte, b.size)); err == nil {
 		t.Error("the whole body was returned without verification")
 	}

@@ -27,10 +27,8 @@ func (x *exchange) ready() error {
 		return nil
 	}
 	resp := map[string]string{"status": "ready"}
-	if describe := x.server.config.Problem; describe != nil {
-		if problem := describe(); problem != "" {
-			resp["trouble"] = problem
-		}
+	if problem := x.server.config.Problem(); problem != "" {
+		resp["trouble"] = problem
 	}
 	x.sendJSON(http.StatusOK, resp)
 	return nil
@@ -38,9 +36,6 @@ func (x *exchange) ready() error {
 
 // refuseUnready answers a probe with 503 if the node is not ready. That does not count as a rejected request.
 func (x *exchange) refuseUnready() (refused bool) {
-	if x.server.config.NotReady == nil {
-		return false
-	}
 	reason := strings.ReplaceAll(x.server.config.NotReady(), "\n", "; ") // errors.Join separates errors by line breaks
 	if reason != "" {
 		x.sendError(errorResponse{code: errcode.NotReady, text: "not ready: " + reason})
@@ -53,7 +48,12 @@ func (x *exchange) metrics() error {
 	return nil
 }
 
+// clusterStatus answers with this node's status, or with what the node in the parameter has last told it.
 func (x *exchange) clusterStatus() error {
+	if name := x.request.URL.Query().Get("node"); name != "" {
+		x.sendJSON(http.StatusOK, x.server.config.StatusOf(name).Within(x.mayRead))
+		return nil
+	}
 	x.sendJSON(http.StatusOK, x.server.config.Status(x.mayRead))
 	return nil
 }
@@ -122,7 +122,7 @@ func (x *exchange) locate() error {
 	if readMetrics(x) != nil {
 		placement.KeyHash = "" // only those who may read /_requests have a use for it
 	}
-	if x.request.URL.Query().Get("copies") == "true" && x.server.config.Copies != nil {
+	if x.request.URL.Query().Get("copies") == "true" {
 		placement.Copies = x.server.config.Copies(x.ctx, k)
 	}
 	x.sendJSON(http.StatusOK, placement)
@@ -155,5 +155,5 @@ func DescribeCopy(c *apitypes.Copy, a register.Answer, err error) {
 		c.Expires = rec.Deadline().String()
 	}
 	c.ETag = entityTag(rec.Version)
-	c.Time = rec.Version.Time.Wall().UTC().Format(time.RFC3339)
+	c.Time = rec.Date().Format(time.RFC3339)
 }

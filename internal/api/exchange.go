@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -40,8 +41,10 @@ type exchange struct {
 	listing      *listRequest              // set by the grants of /_keys and PROPFIND
 	watched      *listing.Query            // set by the grant of /_watch
 	tokenName    string                    // set once the client's token is found
+	grantedAt    uint64                    // revocations.changes, before the grant
 	written      register.Stamp            // the version that the request has stored
-	isStranger   bool                      // the client has no valid token, and reads a public prefix
+	isAnonymous  bool                      // the client has no valid token, and reads a public prefix
+	browses      bool                      // the client is a browser at the path of a public folder; set by the grant
 	began        time.Time
 	body         body  // the request's body
 	status       int   // 0 until the response has started
@@ -62,11 +65,17 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k ke
 		if x.isForm() {
 			limit += maxFormOverhead
 		}
-		x.body.open(&x.conn, x.ResponseWriter, x.request, limit)
+		x.body.open(x, limit)
 	}
 	err := x.checkOrigin()
-	if err == nil {
+	if admit := s.config.Admit; err == nil && admit != nil && !row.describesNode() && (row.pattern != commandPattern || s.config.Policy.Held()) {
+		err = admit(x.ctx)
+	}
+	if x.grantedAt = s.revocations.changes.Load(); err == nil {
 		err = row.grant(x)
+	}
+	if err == nil && (x.listing != nil || x.watched != nil || row.label == RouteWait) {
+		defer x.endOnRevocation()()
 	}
 	if err == nil {
 		err = row.limit(x)
@@ -75,7 +84,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request, row *route, k ke
 		err = row.handle(x)
 	}
 	if err != nil {
-		x.fail(err)
+		x.fail(cmp.Or(x.revocation(), err))
 	}
 }
 
@@ -113,10 +122,10 @@ func (x *exchange) audit(s *Summary) {
 	default:
 		return
 	}
-	if _, covered := x.rules().Audit.For(x.key); !covered || x.key == "" || x.tokenName == "" && x.server.config.Tokens != nil {
+	if _, covered := x.rules().Audit.For(x.key); !covered || x.key == "" || x.tokenName == "" && x.server.config.Tokens.Required() {
 		return
 	}
-	if s.AuditedKey = string(appendEscaped(nil, x.key)); !x.written.IsZero() {
+	if s.AuditedKey = EscapeKey(x.key); !x.written.IsZero() {
 		s.AuditedETag = x.written.String()
 	}
 }
@@ -144,8 +153,8 @@ func (x *exchange) finalStatus() int {
 // started, fail cuts the connection instead.
 func (x *exchange) fail(err error) {
 	resp := responseFor(err)
-	if resp.code == errcode.DiskFull || resp.code == errcode.QuotaExceeded {
-		resp.text = x.withVersionsAdvice(resp.text)
+	if resp.code == errcode.DiskFull {
+		resp = x.refuseForFullDisk()
 	}
 	if x.server.conns.Aborting() && (resp.status() == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
 		resp, err = shutdownResponse, fmt.Errorf("%s: %w", shutdownResponse.text, err)

@@ -16,9 +16,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/cas"
+	"github.com/estorajed/estorajed/internal/chain"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 // memKeys implements Keys with a map, without replication. The func fields are optional hooks that Read and Write call.
@@ -166,8 +173,30 @@ func (rec *eventRecorder) waitFinished(t *testing.T, n int) Summary {
 	return finished[n-1]
 }
 
-func testConfig(keys Keys, rec *eventRecorder) Config {
-	c := Config{Keys: keys, MaxValueSize: 64 << 20}
+func testConfig(keys cas.Keys, rec *eventRecorder) Config {
+	c := Config{Keys: tfstate.Fence{Keys: chain.WhileConnected{Keys: keys}}, MaxValueSize: 64 << 20, Rules: fixedRules(rules.Table{})}
+	c.Now = func() (time.Time, bool) { return time.Now(), true }
+	c.KeptSince = rules.KeepHistory{}.Since
+	c.Writable = func(int64) error { return nil }
+	c.PurgesBusy = func() bool { return false }
+	c.TimeLeft = func(*register.Record) (time.Duration, bool) { return 0, false }
+	c.OnServed = func(key.Key, *register.Record) {}
+	c.CountRequest = func(key.Key, quota.Result, int64, int64) {}
+	c.MembersBelow = func(release.Level) []string { return nil }
+	c.Hop = func(context.Context) (string, int) { return "", 0 }
+	c.NotReady = func() string { return "" }
+	c.Problem = c.NotReady
+	c.Copies = func(context.Context, key.Key) []apitypes.Copy { return nil }
+	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "up 1\n") })
+	c.Nodes = func() []apitypes.Node { return nil }
+	c.Members = c.Nodes
+	c.Locate = func(key.Key) (apitypes.Placement, error) { return apitypes.Placement{}, nil }
+	c.List, c.Watcher = listPages(), stoppedWatcher{}
+	c.Overview = func(func(string) bool) *apitypes.Overview { return &apitypes.Overview{} }
+	c.RecentRequests = func() apitypes.RecentRequests { return apitypes.RecentRequests{} }
+	c.Commands = http.NotFoundHandler()
+	c.Status = func(func(string) bool) any { return 1 }
+	c.Remove = func(context.Context, string) (string, error) { return "it begins", nil }
 	if rec != nil {
 		c.Events = rec.events()
 		c.Traceparent = func(ctx context.Context, b []byte) []byte {
@@ -176,6 +205,10 @@ func testConfig(keys Keys, rec *eventRecorder) Config {
 		}
 	}
 	return c
+}
+
+func fixedRules(t rules.Table) func() *rules.Table {
+	return func() *rules.Table { return &t }
 }
 
 // startServer serves c on a loopback port until the test ends, and returns the address.

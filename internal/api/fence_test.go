@@ -4,9 +4,7 @@ import (
 	"context"
 	"crypto/md5"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"strings"
 	"testing"
@@ -14,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 func stateJSON(serial int) string { return fmt.Sprintf(`{"version":4,"serial":%d}`, serial) }
@@ -125,12 +124,6 @@ func TestFencedSaveKeepsConditionsAndLongValues(t *testing.T) {
 			t.Errorf("a long save = %d %s, and stored %d bytes", r.Code, r.Body, len(got))
 		}
 	}
-	for i := range 3 * writersMax {
-		playFence(t, s, keys, fmt.Sprintf("UNLOCK a; LOCK r%d; save r%[1]d 9 200; UNLOCK r%[1]d", i))
-	}
-	if record := keys.values["s"].record; len(writersOf(&record)) != writersMax {
-		t.Errorf("the state names these writers: %v", writersOf(&record))
-	}
 }
 
 func TestForcedUnlockIsReported(t *testing.T) {
@@ -162,7 +155,7 @@ func TestLockByAnotherMethodIsRefused(t *testing.T) {
 	}
 	for _, method := range []string{"POST", "PUT"} {
 		code, text := send(method, lock)
-		if got, _ := keys.get("l"); code != 409 || !strings.Contains(lockInfoOf([]byte(text)).ID, "remove lock_method") || got != "text" {
+		if got, _ := keys.get("l"); code != 409 || !strings.Contains(tfstate.HolderOf([]byte(text)).ID, "remove lock_method") || got != "text" {
 			t.Errorf("%s of a lock = %d %s, and left %q", method, code, text, got)
 		}
 	}
@@ -175,31 +168,6 @@ func TestLockByAnotherMethodIsRefused(t *testing.T) {
 			t.Errorf("DELETE with a lock's JSON = %d, want %d; the lock is held: %v", code, want, held)
 		}
 	}
-}
-
-// checkSerial requires that a beginning of the text has either no serial, or that of the whole text.
-func checkSerial(t *testing.T, text string, cut uint8) {
-	if part := serialOf([]byte(text[:min(len(text), int(cut))])); part != noSerial && part != serialOf([]byte(text)) {
-		t.Fatalf("%q has the serial %d, but its first %d bytes have %d", text, serialOf([]byte(text)), cut, part)
-	}
-}
-
-func TestSerialIsThatOfTheOuterObject(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	others := []any{"serial", map[string]int{"serial": 1}, []any{"serial", 2}, nil, 1.5}
-	for range 2000 {
-		want := random.Int64N(1 << 40)
-		text, _ := json.MarshalIndent(map[string]any{"a": others[random.IntN(len(others))], "serial": want, "z": others[1]}, "", " ")
-		if got := serialOf(text); got != want {
-			t.Fatalf("serialOf(%s) = %d", text, got)
-		}
-		checkSerial(t, string(text), uint8(random.IntN(len(text))))
-	}
-}
-
-func FuzzSerial(f *testing.F) {
-	f.Add(stateJSON(12), uint8(22))
-	f.Fuzz(checkSerial)
 }
 
 func md5Of(text string) string {

@@ -44,7 +44,7 @@ func (s *Server) traceID(ctx context.Context) string {
 // addHopHeaders adds the headers that name the node that coordinated the operation, and the number of hops to that
 // node. Both are known only once the response starts.
 func (x *exchange) addHopHeaders() {
-	if x.key == "" || x.server.config.Hop == nil {
+	if x.key == "" {
 		return
 	}
 	if coordinator, hops := x.server.config.Hop(x.ctx); coordinator != "" {

@@ -17,7 +17,7 @@ import (
 // Only headers that no page can set exempt a request: Host, Via, which balancers add, and those that begin with Sec-.
 func (x *exchange) checkHost() error {
 	r := x.request
-	if x.server.config.Tokens != nil || r.TLS != nil || !isFromBrowser(r.Header) || len(r.Header["Via"]) > 0 {
+	if x.server.config.Tokens.Required() || r.TLS != nil || !isFromBrowser(r.Header) || len(r.Header["Via"]) > 0 {
 		return nil
 	}
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)

@@ -9,14 +9,29 @@ import (
 	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
-// wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and
-// it affects only reads. Reads ignore all other parameters. Writes reject them, except those in allowed. Otherwise,
-// writes to /a?1 and /a?2 would both go to the key "a", although the client probably means two keys.
-func wantsEventual(u *url.URL, isWrite bool, allowed ...string) (bool, error) {
-	if u.RawQuery == "" {
-		if u.ForceQuery && isWrite {
-			return false, unknownQueryError("")
+// checkQuery rejects a write's parameters, except "consistency" and those in allowed. Otherwise, writes to /a?1 and /a?2
+// would both go to the key "a", although the client probably means two keys.
+func checkQuery(u *url.URL, allowed ...string) error {
+	if u.RawQuery == "" && !u.ForceQuery {
+		return nil
+	}
+	if _, err := consistencyOf(u); err != nil {
+		return err
+	}
+	for name := range u.Query() {
+		if name != "consistency" && !slices.Contains(allowed, name) {
+			return unknownQueryError(u.RawQuery)
 		}
+	}
+	if u.RawQuery == "" {
+		return unknownQueryError("")
+	}
+	return nil
+}
+
+// consistencyOf reports whether a read asks for eventual consistency. It ignores all other parameters.
+func consistencyOf(u *url.URL) (eventual bool, err error) {
+	if u.RawQuery == "" {
 		return false, nil
 	}
 	query, err := url.ParseQuery(u.RawQuery)
@@ -24,21 +39,10 @@ func wantsEventual(u *url.URL, isWrite bool, allowed ...string) (bool, error) {
 		return false, refuse(errcode.BadRequest,
 			"the query is malformed: %v; if the key contains a question mark, encode it as %%3F; nothing was done", err)
 	}
-	if isWrite {
-		for name := range query {
-			if name != "consistency" && !slices.Contains(allowed, name) {
-				return false, unknownQueryError(u.RawQuery)
-			}
-		}
-	}
-	values, ok := query["consistency"]
-	if !ok {
+	switch consistency := strings.Join(query["consistency"], ","); {
+	case !query.Has("consistency"), consistency == "linearizable":
 		return false, nil
-	}
-	switch consistency := strings.Join(values, ","); consistency {
-	case "linearizable":
-		return false, nil
-	case "eventual":
+	case consistency == "eventual":
 		return true, nil
 	default:
 		return false, refuse(errcode.BadRequest,

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
@@ -12,7 +13,7 @@ import (
 )
 
 // The Allow headers of keys and of most endpoints.
-const keyMethods, endpointMethods = "GET, HEAD, PUT, POST, PATCH, DELETE, LOCK, UNLOCK, OPTIONS", "GET, HEAD, OPTIONS"
+const keyMethods, endpointMethods = "GET, HEAD, PUT, POST, PATCH, DELETE, LOCK, UNLOCK, PROPFIND, OPTIONS", "GET, HEAD, OPTIONS"
 
 func TestEachPathIsASeparateKey(t *testing.T) {
 	keysByPath := map[string]key.Key{
@@ -161,10 +162,9 @@ func TestInvalidKeysAreRefused(t *testing.T) {
 		{"PUT", "/_a/b", 400, "reserved"},
 		{"PUT", "/_%2Fb", 400, "reserved"},
 		{"GET", "/_new", 404, "no endpoint"},
-		{"GET", "/metrics", 404, "no endpoint"},
 		{"GET", "/_health/", 404, "no endpoint"},
 		{"DELETE", "/_new", 404, "no endpoint"},
-		{"DELETE", "/_nodes/delete/n1", 404, "no endpoint"},
+		{"DELETE", "/_no/delete/n1", 404, "no endpoint"},
 	} {
 		r := doRequest(t, addr, tc.method, tc.path, nil, "")
 		if r.StatusCode != tc.status {
@@ -282,6 +282,23 @@ func TestWritesAndDeletesWaitForPurgesButDeletesNeedNoRoom(t *testing.T) {
 		s := newTestServer(t, c)
 		if got := [2]int{callHandler(s, "PUT", "/k", nil, nil).Code, callHandler(s, "DELETE", "/k", nil, nil).Code}; got != want {
 			t.Errorf("%v: PUT and DELETE get %v, want %v", cause, got, want)
+		}
+	}
+}
+
+func TestWritesBesideBusyPurgesAreRefusedSoonAndLeaveReadsAlone(t *testing.T) {
+	c := testConfig(&memKeys{}, nil)
+	c.PurgesBusy, c.Limits.AdmitTimeout = func() bool { return true }, time.Hour
+	s := newTestServer(t, c)
+	if got := callHandler(s, "PUT", "/k", nil, nil).Code; got != 201 {
+		t.Errorf("a single PUT gets %d", got)
+	}
+	for range slowedWrites {
+		s.slowedWrites <- struct{}{}
+	}
+	for method, want := range map[string]int{"PUT": 429, "DELETE": 429, "GET": 200} {
+		if got := callHandler(s, method, "/k", nil, nil).Code; got != want {
+			t.Errorf("%s gets %d, want %d", method, got, want)
 		}
 	}
 }

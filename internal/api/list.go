@@ -53,7 +53,11 @@ func (x *exchange) sendList(encoding listEncoding) error {
 		l.query.Limit, l.buffered = 1, false // enough to find the status
 	}
 	body := encoding.appendStart(nil)
-	err := x.server.config.List(x.ctx, l.query, func(page listing.Page) error {
+	list := x.server.config.List
+	if versions, ok := encoding.(*versionList); ok && versions.limit > 0 && x.request.Method != http.MethodHead {
+		list = versions.untilFull(list)
+	}
+	err := list(x.ctx, l.query, func(page listing.Page) error {
 		if err := x.notePage(page); err != nil {
 			return err
 		}
@@ -75,7 +79,10 @@ func (x *exchange) sendList(encoding listEncoding) error {
 	if err != nil {
 		return err
 	}
-	body = encoding.appendEnd(body)
+	body, ok := encoding.appendEnd(body, l.lateWarning)
+	if !ok { // the client asks again, and gets the warning as a header
+		return &refusal{code: errcode.KeysLost, text: lostKeysWarning}
+	}
 	if l.buffered {
 		x.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	}
@@ -83,7 +90,8 @@ func (x *exchange) sendList(encoding listEncoding) error {
 }
 
 // notePage counts a page's items. A page that may lack lost keys ends the list with an error, unless the client has
-// asked for a warning. That is a header if there is still time, and otherwise a trailer.
+// asked for a warning. That is a header if there is still time, and otherwise a trailer. Some proxies drop trailers,
+// so the end of the body repeats it.
 func (x *exchange) notePage(page listing.Page) error {
 	if page.MayLackKeys && !x.listing.incomplete {
 		return &refusal{code: errcode.KeysLost, text: lostKeysWarning + "; add incomplete=true to list the keys that are known"}
@@ -96,6 +104,7 @@ func (x *exchange) notePage(page listing.Page) error {
 		h.Set(apitypes.ListWarningHeader, lostKeysWarning)
 	default:
 		h.Set(http.TrailerPrefix+apitypes.ListWarningHeader, lostKeysWarning)
+		x.listing.lateWarning = lostKeysWarning
 	}
 	return nil
 }

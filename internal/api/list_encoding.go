@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"strconv"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -15,7 +16,8 @@ type listEncoding interface {
 	appendStart(b []byte) []byte
 	appendItem(b []byte, item *listing.Item) []byte
 	appendKeepAlive(b []byte) []byte
-	appendEnd(b []byte) []byte
+	// appendEnd adds the warning, unless that is empty. It reports false if the list has no place for the warning.
+	appendEnd(b []byte, warning string) ([]byte, bool)
 }
 
 // textList has one escaped key a line.
@@ -23,7 +25,9 @@ type textList struct{}
 
 func (textList) contentType() string         { return "text/plain; charset=utf-8" }
 func (textList) appendStart(b []byte) []byte { return b }
-func (textList) appendEnd(b []byte) []byte   { return b }
+
+// appendEnd leaves the warning to the trailer.
+func (textList) appendEnd(b []byte, _ string) ([]byte, bool) { return b, true }
 
 // appendKeepAlive adds nothing: a script would take any byte for a part of a key.
 func (textList) appendKeepAlive(b []byte) []byte { return b }
@@ -33,13 +37,15 @@ func (textList) appendItem(b []byte, item *listing.Item) []byte {
 }
 
 // jsonList is one JSON object. Each entry has a line of its own, so that tools for lines can read it too.
+//
+// Released clients refuse a second field beside "keys", but skip unknown fields of an entry. So the latest entry stays
+// open, and can take a late warning.
 type jsonList struct {
 	hasEntry bool
 }
 
 func (*jsonList) contentType() string         { return "application/json" }
 func (*jsonList) appendStart(b []byte) []byte { return append(b, `{"keys":[`...) }
-func (*jsonList) appendEnd(b []byte) []byte   { return append(b, "\n]}\n"...) }
 
 func (*jsonList) appendKeepAlive(b []byte) []byte { return append(b, ' ') }
 
@@ -49,21 +55,34 @@ func (l *jsonList) appendItem(b []byte, item *listing.Item) []byte {
 
 func (l *jsonList) appendEntry(b []byte, entry any) []byte {
 	if l.hasEntry {
-		b = append(b, ',')
+		b = append(b, "},"...)
 	}
 	l.hasEntry = true
 	encoded, _ := json.Marshal(entry) // strings, numbers and booleans can always be encoded
-	return append(append(b, '\n'), encoded...)
+	return append(append(b, '\n'), encoded[:len(encoded)-1]...)
+}
+
+func (l *jsonList) appendEnd(b []byte, warning string) ([]byte, bool) {
+	if !l.hasEntry {
+		return append(b, "\n]}\n"...), warning == ""
+	}
+	if warning != "" {
+		b = strconv.AppendQuote(append(b, `,"warning":`...), warning)
+	}
+	return append(b, "}\n]}\n"...), true
 }
 
 func listEntryOf(item *listing.Item) apitypes.ListEntry {
-	entry := apitypes.ListEntry{Key: string(item.Key), Path: string(appendEscaped(nil, item.Key)), Folder: item.Folder, Damaged: item.Damaged, Unsettled: item.Unsettled}
+	entry := apitypes.ListEntry{Key: string(item.Key), Path: EscapeKey(item.Key), Folder: item.Folder, Damaged: item.Damaged, Unsettled: item.Unsettled}
 	if !item.Folder && !item.Damaged {
 		entry.Size, entry.Type, entry.ETag = &item.Length, item.Type, entityTag(item.Version)
-		entry.Time, entry.Expires = item.Version.Time.Wall().UTC().Format(time.RFC3339), item.Deadline.String()
+		entry.Time, entry.Expires = item.Date().Format(time.RFC3339), item.Deadline.String()
 	}
 	return entry
 }
+
+// EscapeKey returns a key as lists and the audit log show it.
+func EscapeKey(k key.Key) string { return string(appendEscaped(nil, k)) }
 
 // appendEscaped appends k so that it works both as a path and as the value of a parameter.
 func appendEscaped(b []byte, k key.Key) []byte {

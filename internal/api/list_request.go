@@ -31,10 +31,11 @@ type listRequest struct {
 	// buffered is set for HTTP/1.0. There a streamed body ends when the connection closes, so a cut looks like the end.
 	buffered bool
 	// incomplete is set if the client takes a list that may lack lost keys, with a warning in place of an error.
-	incomplete bool
-	mayBeFile  bool      // the path of a PROPFIND does not end in a slash, and the token may read its key
-	listed     int64     // keys and folders in the response so far
-	sentAt     time.Time // of the last bytes of the body
+	incomplete  bool
+	lateWarning string    // the warning, if it came too late for a header
+	mayBeFile   bool      // the path of a PROPFIND does not end in a slash, and the token may read its key
+	listed      int64     // keys and folders in the response so far
+	sentAt      time.Time // of the last bytes of the body
 }
 
 func (l *listRequest) isSilent() bool {

@@ -22,7 +22,7 @@ func (x *exchange) sendArchive() error {
 	if err != nil {
 		return err
 	}
-	w, err := tarfile.NewWriter(archiveBody{x}, beginOf(q, export.Cluster()))
+	w, err := tarfile.NewWriter(archiveBody{x}, beginOf(q, export.Cluster(), x.now()))
 	if err != nil {
 		return err
 	}
@@ -47,8 +47,8 @@ func (x *exchange) sendArchive() error {
 	return w.Close(mayLackKeys)
 }
 
-func beginOf(q listing.Query, cluster string) tarfile.Begin {
-	b := tarfile.Begin{Cluster: cluster, Prefix: tarfile.Text(q.Prefix), After: tarfile.Text(q.After), Time: time.Now()}
+func beginOf(q listing.Query, cluster string, now time.Time) tarfile.Begin {
+	b := tarfile.Begin{Cluster: cluster, Prefix: tarfile.Text(q.Prefix), After: tarfile.Text(q.After), Time: now}
 	for _, prefix := range narrowedTo(q) {
 		b.Within = append(b.Within, tarfile.Text(prefix))
 	}
@@ -62,7 +62,7 @@ func entryOf(v *listing.Value) tarfile.Entry {
 	}
 	r := &v.Record
 	e.Size, e.Sum, e.Type = r.Value.Length, r.Value.Sum, r.MediaType()
-	e.ETag, e.Time = entityTag(r.Version), r.Version.Time.Wall()
+	e.ETag, e.Time = entityTag(r.Version), r.Date()
 	if deadline := r.Deadline(); deadline != 0 {
 		e.Expires, e.OwnTTL = deadline.Time(), !r.RuleLifetime().ByRule
 	}

@@ -95,7 +95,7 @@ func TestArchiveAndJSONAreNotSilentWhileTheyPassDeletedKeys(t *testing.T) {
 
 func TestArchiveSaysWhenTheTokenNarrowsIt(t *testing.T) {
 	for prefix, want := range map[string][]tarfile.Text{"": {"a/1", "b/"}, "a": {"a/1"}, "b/x": nil} {
-		if got := beginOf(listing.Query{Prefix: prefix, Within: []string{"a/1", "b/"}}, "").Within; !slices.Equal(got, want) {
+		if got := beginOf(listing.Query{Prefix: prefix, Within: []string{"a/1", "b/"}}, "", time.Now()).Within; !slices.Equal(got, want) {
 			t.Errorf("%q: within %q, want %q", prefix, got, want)
 		}
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/versions"
 )
 
 type listFunc = func(context.Context, listing.Query, func(listing.Page) error) error
@@ -245,6 +246,27 @@ func TestListWarnsOfLostKeys(t *testing.T) {
 	}
 }
 
+// nginx drops trailers. Released clients take only one field, and only entries with a path.
+func TestLateWarningIsInTheLastEntry(t *testing.T) {
+	lacking := listing.Page{MayLackKeys: true}
+	s := newTestServer(t, listConfig(nil, listPages(pageOf("a", "b"), lacking)))
+	body := callHandler(s, "GET", "/_keys?incomplete=true", headers("Accept", "application/json"), nil).Body.Bytes()
+	var list map[string][]apitypes.ListEntry
+	if err := json.Unmarshal(body, &list); err != nil || len(list) != 1 || len(list["keys"]) != 2 || list["keys"][0].Warns() || !list["keys"][1].Warns() {
+		t.Errorf("got %s, %v", body, err)
+	}
+}
+
+func TestLateWarningWithoutAnEntryCutsTheList(t *testing.T) {
+	s := newTestServer(t, listConfig(nil, listPages(listing.Page{}, listing.Page{MayLackKeys: true})))
+	defer func() {
+		if got := recover(); got != http.ErrAbortHandler {
+			t.Errorf("the handler ended with %v, want a cut", got)
+		}
+	}()
+	callHandler(s, "GET", "/_keys?incomplete=true", headers("Accept", "application/json"), nil)
+}
+
 func TestListsHaveALimitOfTheirOwn(t *testing.T) {
 	c := listConfig(nil, listPages())
 	c.Limits.Lists = 1
@@ -304,4 +326,28 @@ func TestStopCutsOffAListThatOutlastsTheGracePeriod(t *testing.T) {
 			t.Errorf("the list ended after %v with %v; want an error after %v", time.Since(began), err, stopTimeout)
 		}
 	})
+}
+
+func TestListOfVersionsFillsItsLimitPastMarkers(t *testing.T) {
+	var hidden []listing.Item
+	for i := range 500 {
+		item := listing.Item{Summary: inventory.Summary{Key: versions.CopyOf("k", register.Stamp{Time: register.Time(i + 1)}), Kind: register.Data}}
+		if i%100 != 0 {
+			item.Type = inventory.MarkerType
+		}
+		hidden = append(hidden, item)
+	}
+	c := testConfig(&memKeys{}, nil)
+	c.List = func(_ context.Context, q listing.Query, yield func(listing.Page) error) error {
+		rest := slices.DeleteFunc(slices.Clone(hidden), func(item listing.Item) bool { return string(item.Key) <= q.After })
+		if q.Limit > 0 {
+			rest = rest[:min(len(rest), q.Limit)]
+		}
+		return yield(listing.Page{Items: rest})
+	}
+	for query, want := range map[string]int{"": 5, "?limit=3": 3, "?limit=9": 5} {
+		if r := callHandler(newTestServer(t, c), "GET", "/_versions"+query, nil, nil); strings.Count(r.Body.String(), `"etag"`) != want {
+			t.Errorf("%q lists %s, want %d versions", query, r.Body, want)
+		}
+	}
 }

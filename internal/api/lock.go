@@ -1,51 +1,25 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"slices"
 	"strings"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/cas"
-	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
-// LOCK and UNLOCK are those of Terraform's http backend, not those of WebDAV. A lock is a key whose value is the
-// holder's JSON. LOCK is a create-only write, and UNLOCK a delete of the version that it has read. So both are
-// linearizable, and a client may repeat either after an unknown outcome, if it names its ID.
+// LOCK and UNLOCK are those of Terraform's http backend, not those of WebDAV. Package tfstate has the protocol.
 const (
 	methodLock   = "LOCK"
 	methodUnlock = "UNLOCK"
 
-	lockType = apitypes.LockType
-	// lockParameter names the lock's holder in a write of the state; see fence.go.
-	lockParameter = "ID"
-
-	maxLockBytes = 16 << 10
-	lockAttempts = 8 // each further attempt means that another client has changed the key meanwhile
+	lockParameter = "ID" // names the lock's holder in a write of the state
 )
-
-// A heldLock is the state of a lock's key. Without an ID, the lock is free.
-type heldLock struct {
-	lockInfo
-	holder  []byte         // the JSON that LOCK has stored
-	version register.Stamp // of a free lock: that of its tombstone, or zero
-}
-
-// A lockInfo is what the holder's JSON says. Only the ID is required.
-type lockInfo struct{ ID, Who, Operation string }
-
-// hasReadState reports whether the holder is a plan, apply or refresh. Those read the state once they have the lock.
-func (l lockInfo) hasReadState() bool { return strings.HasPrefix(l.Operation, "OperationType") }
 
 // lock answers LOCK. The lock never expires, whatever its prefix: Terraform would not notice, and would go on writing.
 func (x *exchange) lock() error {
@@ -53,21 +27,10 @@ func (x *exchange) lock() error {
 	if err != nil {
 		return err
 	}
-	id := lockInfoOf(holder).ID
-	if id == "" {
+	if tfstate.HolderOf(holder).ID == "" {
 		return badLockRequest(`LOCK needs JSON that names the holder, such as {"ID":"job-17"}`)
 	}
-	return x.changeLock(func(held heldLock) error {
-		if held.ID != "" {
-			return held.requireID(id)
-		}
-		create := register.Change{
-			Kind: register.Data, Metadata: []register.Field{{Name: register.ContentType, Value: lockType}},
-			Condition: register.Condition{IfNoneMatch: register.Tags{Sent: true, Any: true}},
-		}
-		_, err := x.write(create, bytes.NewReader(holder), int64(len(holder)))
-		return err
-	})
+	return x.answerLock(tfstate.Lock(x.ctx, x.keys(), x.key, holder))
 }
 
 // unlock answers UNLOCK. Without an ID it frees the lock of any holder, because Terraform's force-unlock sends none.
@@ -84,77 +47,30 @@ func (x *exchange) unlockAs(body []byte) error {
 	if err != nil {
 		return err
 	}
-	named := id != ""
-	return x.changeLock(func(held heldLock) error {
-		if held.ID == "" {
-			return nil
-		}
-		if err := held.requireID(cmp.Or(id, held.ID)); err != nil {
-			return err
-		}
-		id = held.ID // a further attempt must not free the next holder's lock
-		_, err := x.write(register.Change{Kind: register.Tombstone, Condition: register.IfVersion(held.version)}, nil, 0)
-		if err == nil && (!named || lockInfoOf(body).Who != held.Who) { // Terraform itself repeats all that its LOCK said
-			if report := x.server.config.Events.ForcedUnlock; report != nil {
-				report(x.ctx, held.ID, held.Who, x.tokenName)
-			}
-		}
-		return err
-	})
+	freed, err := tfstate.Unlock(x.ctx, x.keys(), x.key, id)
+	forced := id == "" || tfstate.HolderOf(body).Who != freed.Who // Terraform itself repeats all that its LOCK said
+	if report := x.server.config.Events.ForcedUnlock; freed.ID != "" && forced && report != nil {
+		report(x.ctx, freed.ID, freed.Who, x.tokenName)
+	}
+	return x.answerLock(err)
 }
 
-// changeLock reads the lock and calls change, until change has not lost a race. It then sends the response.
-func (x *exchange) changeLock(change func(heldLock) error) error {
-	for range lockAttempts {
-		held, err := x.readLock(x.key)
-		if errors.Is(err, errNotALock) {
-			return x.refuseLock(err.Error())
-		}
-		if err == nil {
-			err = change(held)
-		}
-		if cas.IsOvertaken(err) {
-			continue
-		}
-		if err == nil {
-			x.WriteHeader(http.StatusOK)
-		}
-		return err
+func (x *exchange) answerLock(err error) error {
+	if errors.Is(err, tfstate.ErrNotALock) {
+		return x.refuseLock(err.Error())
+	} else if err == nil {
+		x.WriteHeader(http.StatusOK)
 	}
-	return register.ErrOverload
+	return err
 }
 
-var errNotALock = errors.New("this key holds a value that is not a lock: give lock_address and unlock_address a key of their own, such as STATE.lock")
-
-// readLock returns the lock's state, or errNotALock if the key holds any other value.
-func (x *exchange) readLock(k key.Key) (heldLock, error) {
-	record, value, err := x.server.config.Keys.Read(x.ctx, k, false)
-	if value != nil {
-		defer value.Close()
+// refuseSave also tells the log, because Terraform shows only the status. Only who may read the lock learns its holder.
+func (x *exchange) refuseSave(lost *tfstate.LostError) error {
+	x.server.config.Events.failed(x.ctx, lost)
+	if h := lost.Holder; h.ID != "" && readKeyNamed(x, tfstate.LockKey(x.key)) == nil {
+		return refuse(errcode.LockLost, "%v: ID %.100q of %.100q; nothing was changed", lost, h.ID, h.Who)
 	}
-	if err != nil || !record.Present() {
-		return heldLock{version: record.Version}, err
-	}
-	if record.MediaType() != lockType || record.Value.Length > maxLockBytes {
-		return heldLock{}, errNotALock
-	}
-	holder, err := io.ReadAll(value)
-	if err != nil {
-		return heldLock{}, fmt.Errorf("read the lock: %w", err)
-	}
-	info := lockInfoOf(holder)
-	if info.ID == "" {
-		return heldLock{}, errNotALock
-	}
-	return heldLock{info, holder, record.Version}, nil
-}
-
-// requireID returns a refusal with the holder's JSON, unless the holder has this ID.
-func (l heldLock) requireID(id string) error {
-	if l.ID == id {
-		return nil
-	}
-	return &refusal{code: errcode.Locked, text: "the lock has another holder", body: l.holder}
+	return refuse(errcode.LockLost, "%v; nothing was changed", lost)
 }
 
 // mayBeFromTerraform reports whether a request has the headers that Terraform sends with a state or a lock.
@@ -164,7 +80,7 @@ func (x *exchange) mayBeFromTerraform() bool {
 
 // mayBeLockRequest reports whether a write or delete may come from lock_method or unlock_method.
 func (x *exchange) mayBeLockRequest() bool {
-	return 0 < x.request.ContentLength && x.request.ContentLength <= maxLockBytes && x.mayBeFromTerraform()
+	return 0 < x.request.ContentLength && x.request.ContentLength <= tfstate.HolderBytesMax && x.mayBeFromTerraform()
 }
 
 // isLockRequest reports whether a body is the JSON with which Terraform locks and unlocks.
@@ -186,7 +102,7 @@ func (x *exchange) refuseLock(text string) error {
 
 // readLockRequest checks what LOCK and UNLOCK have in common, and returns the body.
 func (x *exchange) readLockRequest(parameters ...string) (body []byte, err error) {
-	if _, err := wantsEventual(x.request.URL, true, parameters...); err != nil {
+	if err := checkQuery(x.request.URL, parameters...); err != nil {
 		return nil, err
 	}
 	if err := x.checkLength(); err != nil {
@@ -200,13 +116,7 @@ func (x *exchange) readLockRequest(parameters ...string) (body []byte, err error
 	if x.body.digests, err = digestsOf(x.request); err != nil {
 		return nil, err
 	}
-	return x.readShortBody(min(maxLockBytes, x.server.config.MaxValueSize))
-}
-
-// lockInfoOf reads a holder's JSON. A field that is missing, or is no string, stays empty.
-func lockInfoOf(holder []byte) (info lockInfo) {
-	_ = json.Unmarshal(holder, &info)
-	return info
+	return x.readShortBody(min(tfstate.HolderBytesMax, x.server.config.MaxValueSize))
 }
 
 // unlockID returns the ID that an UNLOCK names: in the holder's JSON, alone in the body, or in the query. The result is
@@ -216,7 +126,7 @@ func unlockID(body []byte, inQuery []string) (string, error) {
 	switch text := strings.TrimSpace(string(body)); {
 	case len(body) == 0:
 	case strings.HasPrefix(text, "{") || strings.HasPrefix(text, "<"):
-		ids = append(ids, lockInfoOf(body).ID)
+		ids = append(ids, tfstate.HolderOf(body).ID)
 	default:
 		ids = append(ids, strings.Trim(text, `"`))
 	}

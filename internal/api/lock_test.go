@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 const (
@@ -31,7 +33,7 @@ func TestLockHasOneHolder(t *testing.T) {
 		{"LOCK /l", `<?xml version="1.0"?><lockinfo xmlns="DAV:"/>`, nil, 400, ""},
 		{"LOCK /l", alice, []string{"Content-MD5", "1B2M2Y8AsgTpgAmY7PhCfg=="}, 400, ""},
 		{"LOCK /l", alice, []string{"If-Match", "*"}, 400, ""},
-		{"LOCK /l", alice + strings.Repeat(" ", maxLockBytes), nil, 413, ""},
+		{"LOCK /l", alice + strings.Repeat(" ", tfstate.HolderBytesMax), nil, 413, ""},
 		{"LOCK /l?ttl=1h", alice, nil, 400, ""},
 		{"LOCK /l", alice, nil, 200, alice},
 		{"LOCK /l", alice, nil, 200, alice},
@@ -66,7 +68,7 @@ func TestLockHasOneHolder(t *testing.T) {
 func TestLocksLeaveOtherValuesAlone(t *testing.T) {
 	keys := &memKeys{}
 	s := newTestServer(t, testConfig(keys, nil))
-	for _, tc := range []struct{ value, mediaType string }{{`{"version":4}`, "application/json"}, {alice, "application/json"}, {"", ""}, {"text", lockType}} {
+	for _, tc := range []struct{ value, mediaType string }{{`{"version":4}`, "application/json"}, {alice, "application/json"}, {"", ""}, {"text", apitypes.LockType}} {
 		callHandler(s, "PUT", "/k", headers("Content-Type", tc.mediaType), strings.NewReader(tc.value))
 		for _, request := range [][2]string{{"LOCK", alice}, {"UNLOCK", alice}, {"UNLOCK", ""}} {
 			r := callHandler(s, request[0], "/k", nil, strings.NewReader(request[1]))
@@ -83,7 +85,7 @@ func TestLockOutlivesTheExpiryOfItsPrefix(t *testing.T) {
 	keys := &memKeys{}
 	s := newTestServer(t, ttlConfig(t, keys))
 	for _, request := range [][2]string{{"LOCK", alice}, {"PATCH", ""}, {"PUT", alice}} {
-		callHandler(s, request[0], "/cache/l", headers("Content-Type", lockType), strings.NewReader(request[1]))
+		callHandler(s, request[0], "/cache/l", headers("Content-Type", apitypes.LockType), strings.NewReader(request[1]))
 		if record := keys.values["cache/l"].record; !record.Present() || record.Deadline() != 0 {
 			t.Errorf("after %s, the lock is %+v", request[0], record)
 		}

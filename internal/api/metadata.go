@@ -48,7 +48,11 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 		mediaType = guessContentType(x.key)
 		h["X-Content-Type-Options"] = nosniff
 	}
-	values := []string{entityTag(record.Version), mediaType, strconv.FormatInt(length, 10), modTimeOf(record).format(time.Now())}
+	modified, now := modTimeOf(record), time.Now()
+	if modified.second.After(now) { // this node's clock may be behind
+		now = x.now()
+	}
+	values := []string{entityTag(record.Version), mediaType, strconv.FormatInt(length, 10), modified.format(now)}
 	h[etagHeader], h["Content-Type"], h["Content-Length"], h["Last-Modified"] = values[0:1:1], values[1:2:2], values[2:3:3], values[3:4:4]
 	h["Accept-Ranges"], h["Cache-Control"] = acceptRangesBytes, noCache
 	for _, f := range record.Metadata {
@@ -56,6 +60,12 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 			h["Content-Encoding"] = []string{f.Value}
 		}
 	}
+}
+
+// now returns the time by the nodes' clocks.
+func (x *exchange) now() time.Time {
+	now, _ := x.server.config.Now()
+	return now
 }
 
 // removeValueHeaders removes the headers that describe a value. It is called before an error response is sent.

@@ -9,24 +9,22 @@ import (
 
 // A modTime is the time at which a value was written, truncated to whole seconds for Last-Modified.
 //
-// The time comes from the value's version, so all nodes agree on it. A later version of a key never has an earlier
-// time, even if clocks are wrong. So a date normally identifies one version. But two versions written within the same
-// second share a date, and a client that sends this date may have either version. modTime.unique is false in that case.
+// The time is the record's date, so all nodes agree on it. A date normally identifies one version. But two versions
+// written within the same second share a date, and a client that sends this date may have either version. The same holds
+// if the clocks were set back between them. modTime.unique is false in those cases.
 type modTime struct {
-	second time.Time
-	unique bool // no earlier version of the key was written in the same second
+	second  time.Time
+	unique  bool      // all earlier versions of the key have an earlier second
+	earlier time.Time // unless unique: the latest second that one of them has
 }
 
 func modTimeOf(r *register.Record) modTime {
-	m := modTime{r.Version.Time.Wall().Truncate(time.Second), true}
-	if len(r.History) > 0 && !r.History[0].Operation.IsZero() {
-		m.unique = r.History[0].Version.Time.Wall().Before(m.second)
-	}
-	return m
+	earlier := r.EarlierDate()
+	return modTime{r.Date().Truncate(time.Second), earlier == 0, earlier.Time().Truncate(time.Second)}
 }
 
-// format formats the time for Last-Modified. A time ahead of this node's clock is replaced by the current time, as RFC
-// 9110 demands (section 8.8.2.1).
+// format formats the time for Last-Modified. A time in the future is replaced by the current time, as RFC 9110
+// demands (section 8.8.2.1).
 func (m modTime) format(now time.Time) string {
 	if m.second.After(now) {
 		m.second = now
@@ -36,7 +34,10 @@ func (m modTime) format(now time.Time) string {
 
 // unchangedSince reports whether the value is known to be unchanged since the given date.
 func (m modTime) unchangedSince(date time.Time) bool {
-	return m.second.Before(date) || m.unique && m.second.Equal(date)
+	if m.unique {
+		return !m.second.After(date)
+	}
+	return m.earlier.Before(date)
 }
 
 // dateOf reads a header with a date in one of the three forms of RFC 9110, section 5.6.7. Anything else is ignored, as

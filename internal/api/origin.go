@@ -15,6 +15,7 @@ import (
 var exposedHeaders = []string{strings.Join([]string{
 	etagHeader, "Accept-Ranges", "Allow", "Content-Encoding", "Content-Range", "Repr-Digest", "Retry-After", "WWW-Authenticate",
 	apitypes.TTLHeader, apitypes.ListNarrowedHeader, apitypes.ListWarningHeader,
+	apitypes.TimeHeader, apitypes.KeptSinceHeader, apitypes.FinalHeader, apitypes.UnchangedHeader,
 	"Estorajed-Coordinator", "Estorajed-Hops", "Server-Timing", "Traceresponse",
 }, ", ")}
 

@@ -20,7 +20,7 @@ func IsPageRoute(label string) bool {
 	return slices.Contains([]string{"/_ui/{file}", "/_token", "/_overview", "/_requests"}, label)
 }
 
-// opensPage reports whether a request for / comes from a browser's address bar.
+// opensPage reports whether a request comes from a browser's address bar.
 func opensPage(r *http.Request) bool {
 	return (r.Method == http.MethodGet || r.Method == http.MethodHead) &&
 		slices.ContainsFunc(r.Header["Accept"], func(accept string) bool { return strings.Contains(accept, "text/html") })
@@ -36,7 +36,7 @@ func (x *exchange) redirectToPage() error {
 func (x *exchange) pageFile() error {
 	name := strings.TrimPrefix(x.params.ByName("file"), "/")
 	if !ui.Serve(x, x.request, name) {
-		return refuse(errcode.NoEndpoint, "the page has no file %.64q; open %s", name, ui.Path)
+		return refuse(errcode.NoEndpoint, "the web UI has no file %.64q; open %s", name, ui.Path)
 	}
 	return nil
 }
@@ -49,7 +49,7 @@ func (x *exchange) grants() error {
 		return err
 	}
 	x.sendReport(apitypes.Grants{
-		Required: c.Tokens != nil, Name: token.Name, Read: escapePrefixes(token.Read), Write: escapePrefixes(token.Write),
+		Required: c.Tokens.Required(), Name: token.Name, Read: escapePrefixes(token.Read), Write: escapePrefixes(token.Write),
 		Metrics: readMetrics(x) == nil, Admin: token.Admin, MaxValueSize: c.MaxValueSize,
 	})
 	return nil

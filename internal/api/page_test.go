@@ -21,7 +21,7 @@ func TestBrowserIsLedToThePage(t *testing.T) {
 		t.Errorf("the page without a token = %d %v", r.Code, r.Header())
 	}
 	for _, path := range []string{"/_ui/none.js", "/_ui/../k", "/_ui/..%2Fk"} {
-		if r := callHandler(s, "GET", path, nil, nil); r.Code != 404 || !strings.Contains(r.Body.String(), "the page has no file") {
+		if r := callHandler(s, "GET", path, nil, nil); r.Code != 404 || !strings.Contains(r.Body.String(), "the web UI has no file") {
 			t.Errorf("GET %s = %d %s, want 404", path, r.Code, r.Body)
 		}
 	}

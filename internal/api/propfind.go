@@ -57,12 +57,9 @@ func (x *exchange) propfind() error {
 	if err != nil {
 		return badListRequest("the body is not a propfind element of WebDAV: %.200s", err.Error())
 	}
-	m.root = forwardedPrefix(x.request.Header)
+	m.root, m.now = forwardedPrefix(x.request.Header), x.now()
 	if x.listing.mayBeFile {
-		record, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
-		if value != nil {
-			value.Close()
-		}
+		record, err := x.readRecord()
 		if err != nil {
 			return err
 		}

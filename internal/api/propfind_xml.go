@@ -44,7 +44,7 @@ type multistatus struct {
 
 // newMultistatus reads the body of a PROPFIND. An empty body asks for all properties.
 func newMultistatus(body []byte) (*multistatus, error) {
-	m := &multistatus{properties: allProperties, now: time.Now()}
+	m := &multistatus{properties: allProperties}
 	if len(bytes.TrimSpace(body)) == 0 {
 		return m, nil
 	}
@@ -147,7 +147,7 @@ func (m *multistatus) property(item *listing.Item, name xml.Name) (value string,
 		return m.now.UTC().Format(http.TimeFormat), true
 	case item.Folder || item.Damaged:
 	case name.Local == "getlastmodified":
-		return modTime{second: item.Version.Time.Wall()}.format(m.now), true
+		return modTime{second: item.Date()}.format(m.now), true
 	case name.Local == "getcontentlength":
 		return strconv.FormatInt(item.Length, 10), true
 	case name.Local == "getcontenttype":
@@ -175,7 +175,7 @@ func appendPropstat(b, properties []byte, status int) []byte {
 // appendHref appends the path of a key or folder. It is ASCII, so any bytes are valid XML. Where a segment is empty, .
 // or .., or a file ends in a slash, all slashes and dots are escaped, so that resolving the path leaves it as it is.
 func (m *multistatus) appendHref(b []byte, k key.Key, isFolder bool) []byte {
-	path := string(appendEscaped(nil, k))
+	path := EscapeKey(k)
 	segments := "/" + path
 	if !isFolder {
 		segments += "/"

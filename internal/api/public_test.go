@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -14,8 +13,8 @@ func TestEverybodyReadsAPublicPrefixAndNothingElse(t *testing.T) {
 	c, bearer := configWithTokens(t, new(eventRecorder),
 		security.Token{Name: "owner", Write: security.Prefixes{""}}, security.Token{Name: "other", Read: security.Prefixes{"x/"}})
 	bearer["nobody"], bearer["revoked"] = nil, headers("Authorization", "Bearer wrong")
-	c.Ledger = quota.New(quota.Config{})
-	c.Ledger.SetRules(&rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}})
+	table := &rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}}
+	c.Rules = func() *rules.Table { return table }
 	s := newTestServer(t, c)
 	for _, k := range []string{"/pub/a", "/pub", "/private"} {
 		callHandler(s, "PUT", k, bearer["owner"], strings.NewReader("v"))
@@ -43,7 +42,7 @@ func TestEverybodyReadsAPublicPrefixAndNothingElse(t *testing.T) {
 			t.Errorf("%s without a token = %d", request, got)
 		}
 	}
-	c.Ledger.SetRules(&rules.Table{})
+	table = &rules.Table{}
 	if got := send("nobody", "GET /pub/a"); got != 401 {
 		t.Errorf("after the rule was removed, a read = %d", got)
 	}
@@ -82,8 +81,7 @@ func TestBrowserIsRefusedUnderAForeignName(t *testing.T) {
 
 func TestStrangersLeaveRoomForClientsWithTokens(t *testing.T) {
 	c, bearer := configWithTokens(t, new(eventRecorder), security.Token{Name: "team", Read: security.Prefixes{"pub/"}})
-	c.Ledger, c.Limits.Lists = quota.New(quota.Config{}), 2
-	c.Ledger.SetRules(&rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}})
+	c.Rules, c.Limits.Lists = fixedRules(rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}}), 2
 	s := newTestServer(t, c)
 	s.lists <- struct{}{} // a slow list
 	if stranger, team := callHandler(s, "GET", "/_keys?prefix=pub/", nil, nil), callHandler(s, "GET", "/_keys?prefix=pub/", bearer["team"], nil); stranger.Code != 429 || team.Code != 200 {

@@ -15,43 +15,59 @@ import (
 )
 
 // get answers GET and HEAD.
-func (x *exchange) get() error { return x.read(x.server.config.OnServed) }
+func (x *exchange) get() error {
+	if x.browses {
+		return x.browse()
+	}
+	return x.read(x.server.config.OnServed)
+}
 
 // read answers with the key's state. If the key has a value, read calls served, unless that is nil.
 func (x *exchange) read(served func(key.Key, *register.Record)) error {
-	if err := x.checkPlainRead(); err != nil {
+	if found, err := x.readIfPresent(served); found || err != nil {
 		return err
 	}
-	eventual, err := wantsEventual(x.request.URL, false)
+	return x.answerAbsent()
+}
+
+// readIfPresent is read, but sends nothing if the key has no value.
+func (x *exchange) readIfPresent(served func(key.Key, *register.Record)) (found bool, _ error) {
+	if err := x.checkPlainRead(); err != nil {
+		return false, err
+	}
+	eventual, err := consistencyOf(x.request.URL)
 	if err != nil {
-		return err
+		return false, err
 	}
 	condition, err := conditionOf(x.request.Header)
 	if err != nil {
-		return err
+		return false, err
 	}
 	record, value, err := x.server.config.Keys.Read(x.ctx, x.key, eventual)
 	if value != nil {
 		defer value.Close()
 	}
-	if err != nil {
-		return err
+	if err != nil || !record.Present() {
+		return false, err
 	}
-	if served != nil && record.Present() {
+	if served != nil {
 		served(x.key, &record)
 	}
-	return x.answerRead(&condition, &record, value)
+	return true, x.answerRead(&condition, &record, value)
+}
+
+// answerAbsent sends a 404 without a body, so a script that captures curl's output gets an empty string.
+func (x *exchange) answerAbsent() error {
+	x.Header()["Content-Length"] = zeroLength
+	x.Header()["Cache-Control"] = noCache
+	x.WriteHeader(http.StatusNotFound)
+	return nil
 }
 
 // answerRead sends the response for the result of a read.
 func (x *exchange) answerRead(condition *condition, record *register.Record, value io.ReadSeeker) error {
-	// Conditions do not apply to a missing value (RFC 9110, section 13.2.1). The 404 has no body, so a script that
-	// captures curl's output gets an empty string for a missing key.
-	if !record.Present() {
-		x.Header()["Content-Length"] = zeroLength
-		x.Header()["Cache-Control"] = noCache
-		x.WriteHeader(http.StatusNotFound)
-		return nil
+	if !record.Present() { // conditions do not apply to a missing value (RFC 9110, section 13.2.1)
+		return x.answerAbsent()
 	}
 	if err := x.confineValue(record); err != nil { // also for a 304, which updates the headers of a cached value
 		return err

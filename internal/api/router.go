@@ -71,10 +71,10 @@ func (row *route) check() error {
 	return nil
 }
 
-// withOptions returns the enabled rows. If a pattern has a row for GET but none for OPTIONS, it adds one with the same
+// withOptions returns the rows. If a pattern has a row for GET but none for OPTIONS, it adds one with the same
 // grant and label.
 func withOptions(table []route) []route {
-	rows := slices.DeleteFunc(slices.Clone(table), func(row route) bool { return row.disabled })
+	rows := slices.Clone(table)
 	for _, row := range rows {
 		answersOptions := func(other route) bool {
 			return other.pattern == row.pattern && slices.Contains(other.methods, http.MethodOptions)

@@ -22,7 +22,7 @@ func examplePath(pattern string) string {
 // A row must keep out clients without a token, and tokens that are meant for other keys. The exceptions are listed
 // here, so that opening a route takes a decision in two places.
 func TestEveryRouteIsGuarded(t *testing.T) {
-	needNoToken := []string{"/_health", "/_ready", "/_ui", "/_ui/*file", "OPTIONS /"}
+	needNoToken := []string{"/_health", "/_ready", "/_ui", "/_ui/*file", "OPTIONS /", "/_join"}
 	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "OPTIONS " + keyPattern, "PROPFIND /"}
 	events := new(eventRecorder)
 	c, bearer := configWithTokens(t, events,
@@ -30,11 +30,7 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 		security.Token{Name: "root", Read: security.Prefixes{""}, Write: security.Prefixes{""}, Metrics: true, Admin: true},
 	)
 	s := newTestServer(t, c)
-	table := routes(&c)
-	if i := slices.IndexFunc(table, func(row route) bool { return row.disabled }); i >= 0 {
-		t.Fatalf("%s is disabled; enable it in configWithTokens", table[i].pattern)
-	}
-	table = withOptions(table)
+	table := withOptions(routes())
 	handled := -1 // index of the row whose handler ran
 	for i := range table {
 		table[i].handle = func(*exchange) error { handled = i; return nil }
@@ -51,6 +47,9 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 			}
 			if listed(needNoToken) || listed(needNoScope) {
 				want["stranger"] = 200
+			}
+			if row.pattern == "/_invite" { // only for the node's own token
+				want["root"] = 403
 			}
 			path := examplePath(row.pattern)
 			if row.pattern != waitPattern {
@@ -81,7 +80,7 @@ func setRoutes(t *testing.T, s *Server, table []route) {
 func TestRequestWithoutARowIsRefused(t *testing.T) {
 	c, bearer := configWithTokens(t, nil, security.Token{Name: "root", Read: security.Prefixes{""}, Write: security.Prefixes{""}, Admin: true})
 	s := newTestServer(t, c)
-	table := withOptions(routes(&c))
+	table := withOptions(routes())
 	paths := []string{"/_none", "/_health/"}
 	for i, row := range table {
 		if row.pattern != waitPattern { // for other methods, it is a key
@@ -115,7 +114,7 @@ func TestFaultyRowIsRefused(t *testing.T) {
 		spoil func(*route)
 	}{
 		{"has no grant", func(row *route) { row.grant = nil }},
-		{"has no grant", func(row *route) { row.grant, row.disabled = nil, true }},
+		{"has no grant", func(row *route) { row.grant = nil }},
 		{"has no limit", func(row *route) { row.limit = nil }},
 		{"needs methods", func(row *route) { row.methods = nil }},
 		{"a label", func(row *route) { row.label = "" }},
@@ -125,7 +124,7 @@ func TestFaultyRowIsRefused(t *testing.T) {
 	} {
 		row := route{pattern: "/_new", methods: []string{"GET"}, grant: anyToken, limit: noLimit, label: "/_new", handle: (*exchange).health}
 		tc.spoil(&row)
-		if _, err := s.newRouter(append(routes(&s.config), row)); err == nil || !strings.Contains(err.Error(), tc.want) {
+		if _, err := s.newRouter(append(routes(), row)); err == nil || !strings.Contains(err.Error(), tc.want) {
 			t.Errorf("got %v, want an error that says %q", err, tc.want)
 		}
 	}
@@ -139,7 +138,7 @@ func TestNewRouteIsOneRow(t *testing.T) {
 		x.sendJSON(http.StatusOK, string(x.key)+x.params.ByName("file"))
 		return nil
 	}
-	setRoutes(t, s, append(routes(&c),
+	setRoutes(t, s, append(routes(),
 		route{pattern: keyPattern, methods: []string{"BREW"}, grant: writeKey, limit: inFlight, label: RouteKey, handle: echo},
 		route{pattern: "/_new/*file", methods: []string{"GET", "TASTE"}, grant: anyToken, limit: noLimit, label: "/_new/{file}", handle: echo},
 	))
@@ -171,7 +170,7 @@ func TestOverloadRefusesOnlyOperationsOnKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestServer(t, c)
 		s.requests <- struct{}{}
-		for _, row := range withOptions(routes(&c)) {
+		for _, row := range withOptions(routes()) {
 			for _, method := range row.methods {
 				want := (row.pattern == keyPattern || row.pattern == "/") && method != http.MethodOptions ||
 					row.label == routeVersion && method != http.MethodOptions && method != http.MethodDelete // only an admin gets that far

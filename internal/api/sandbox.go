@@ -14,7 +14,8 @@ import (
 
 // Header values that all responses share. Nothing may change them.
 var (
-	sandboxPolicy = []string{"sandbox"} // no scripts, no forms, and an origin of its own
+	sandboxPolicy = []string{"sandbox"}                 // no scripts, no forms, and an origin of its own
+	publicPolicy  = []string{"sandbox allow-downloads"} // or the links of a public folder's index.html would do nothing
 	sameOrigin    = []string{"same-origin"}
 )
 
@@ -23,7 +24,7 @@ var scriptDestinations = []string{"script", "worker", "sharedworker", "servicewo
 
 const subtypeCharacters = "abcdefghijklmnopqrstuvwxyz0123456789.+-_"
 
-func (s *Server) needsLogin() bool { return s.config.Tokens != nil || s.config.ClientCertificates }
+func (s *Server) needsLogin() bool { return s.config.Tokens.Required() || s.config.ClientCertificates }
 
 // checkOwnForm refuses a form of this origin that is sent with the viewer's login. Only a stored document can hold such a
 // form, and a PDF has no sandbox that would stop it.
@@ -53,6 +54,9 @@ func (x *exchange) confineValue(record *register.Record) error {
 		mediaType = guessContentType(x.key)
 	}
 	x.confine(mediaType)
+	if h := x.Header(); h["Content-Security-Policy"] != nil && baseMediaType(mediaType) == "text/html" && x.isPublic(string(x.key)) {
+		h["Content-Security-Policy"] = publicPolicy
+	}
 	return nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/tfstate"
 	"github.com/estorajed/estorajed/internal/versions"
 	"github.com/estorajed/estorajed/internal/watch"
 )
@@ -72,6 +73,7 @@ func (e *bodyError) Error() string { return "read the body: " + e.cause.Error() 
 func (e *bodyError) Unwrap() error { return e.cause }
 
 const (
+	diskFullText      = "the disk is full on this node or on too many of the key's replicas; nothing was written"
 	internalErrorText = "internal error: the node's log has the cause under this trace id; if this was a write, " + register.RetryAdvice
 
 	retrySoon  = time.Second     // Retry-After for an overload or a restart
@@ -95,6 +97,9 @@ func responseFor(err error) errorResponse {
 	if exceeded, ok := errors.AsType[*quota.ExceededError](err); ok {
 		return errorResponse{code: errcode.QuotaExceeded, text: exceeded.Error() + "; nothing was stored"}
 	}
+	if held, ok := errors.AsType[*tfstate.HeldError](err); ok {
+		return errorResponse{code: errcode.Locked, text: held.Error(), body: held.JSON}
+	}
 	if g, ok := errors.AsType[*clientGoneError](err); ok {
 		if stall, ok := errors.AsType[*httpconn.StallError](g); ok {
 			return responseForStall(stall)
@@ -109,13 +114,12 @@ func responseFor(err error) errorResponse {
 		return errorResponse{code: errcode.PreconditionFailed, text: "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key's current state; nothing was changed"}
 	case errors.Is(err, cas.ErrOvertaken): // Terraform tries again after this status
 		return tryAgain(errcode.Overloaded, retrySoon, cas.ErrOvertaken.Error()+"; nothing was changed")
+	case errors.Is(err, tfstate.ErrLocked), errors.Is(err, versions.ErrHeldLease):
+		return errorResponse{code: errcode.Locked, text: err.Error() + "; nothing was changed"}
 	case errors.Is(err, versions.ErrNotKept):
 		return tryAgain(errcode.Unavailable, retrySoon, versions.ErrNotKept.Error()+"; nothing was changed").reported()
 	case errors.Is(err, register.ErrFull):
-		return errorResponse{
-			code: errcode.DiskFull,
-			text: "the disk is full on this node or on too many of the key's replicas; nothing was written; reads and deletes still work, and writes resume when there is room",
-		}
+		return errorResponse{code: errcode.DiskFull, text: diskFullText + "; reads and deletes still work, and writes resume when disk space is free"}
 	case errors.Is(err, register.ErrStateUnknown) && !noQuorum:
 		return errorResponse{
 			code: errcode.DiskFailed,

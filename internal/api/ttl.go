@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -13,7 +12,9 @@ import (
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 const ttlParameter = "ttl"
@@ -41,7 +42,7 @@ func (x *exchange) lifetime() (l register.Lifetime, found bool, err error) {
 		feature = "-expire, which covers this key,"
 	}
 	if l.TTL != 0 {
-		err = x.requireUpgrade(feature)
+		err = x.requireLevel(release.Expiry, feature)
 	}
 	return l, found, err
 }
@@ -54,7 +55,7 @@ func (x *exchange) patch() error {
 	if slices.Equal(x.request.URL.Query()[ttlParameter], []string{"rule"}) {
 		return x.applyRule()
 	}
-	if _, err := wantsEventual(x.request.URL, true, ttlParameter); err != nil {
+	if err := checkQuery(x.request.URL, ttlParameter); err != nil {
 		return err
 	}
 	lifetime, found, err := x.lifetime()
@@ -62,7 +63,7 @@ func (x *exchange) patch() error {
 		return err
 	}
 	if !found {
-		return refuse(errcode.BadRequest, "PATCH renews a key, and needs a time: add ?ttl=30s or ?ttl=never; nothing was changed")
+		return refuse(errcode.BadRequest, "PATCH renews a key, and needs a TTL: add ?ttl=30s or ?ttl=never; nothing was changed")
 	}
 	if err := x.renew(lifetime, func(*register.Record) error { return nil }); err != nil {
 		return err
@@ -80,21 +81,17 @@ func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record
 	if err != nil {
 		return err
 	}
-	outcome, err := expiry.Renew(x.ctx, signingKeys{x.server.config.Keys, x}, x.key, lifetime, func(current *register.Record) error {
+	outcome, err := expiry.Renew(x.ctx, x.keys(), x.key, lifetime, func(current *register.Record) error {
 		if _, err := condition.checkWrite(current); err != nil {
 			return err
 		}
 		if err := check(current); err != nil {
 			return err
 		}
-		if lifetime.ByRule && current.MediaType() == lockType { // see exchange.lock
+		if lifetime.ByRule && tfstate.IsLock(current.MediaType()) {
 			return refuse(errcode.Conflict, "the rules of -expire do not apply to a lock; nothing was changed")
 		}
-		err := x.acquireTransfer(current.Value.Length)
-		if err == nil && x.conn.HungUp() {
-			return context.Canceled // see exchange.write
-		}
-		return err
+		return x.acquireTransfer(current.Value.Length)
 	})
 	if errors.Is(err, expiry.ErrAbsent) {
 		return refuse(errcode.NotFound, "the key has no value: it has expired, was deleted or never existed; nothing was changed")
@@ -109,10 +106,8 @@ func (x *exchange) renew(lifetime register.Lifetime, check func(*register.Record
 
 // setTTL tells the client how long a value that was read has left, if it expires.
 func (x *exchange) setTTL(record *register.Record) {
-	if timeLeft := x.server.config.TimeLeft; timeLeft != nil {
-		left, _ := timeLeft(record)
-		x.setTTLHeader(left)
-	}
+	left, _ := x.server.config.TimeLeft(record)
+	x.setTTLHeader(left)
 }
 
 func (x *exchange) setTTLHeader(left time.Duration) {

@@ -10,6 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
+	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 // errNoWrite ends a renewal that is not needed, or is only a dry run.
@@ -17,7 +19,7 @@ var errNoWrite = errors.New("the key is not to be written")
 
 // applyRule answers PATCH with ttl=rule, which gives a value the lifetime that a write would get today.
 func (x *exchange) applyRule() error {
-	if _, err := wantsEventual(x.request.URL, true, ttlParameter, "dry-run", "own", "rules"); err != nil {
+	if err := checkQuery(x.request.URL, ttlParameter, "dry-run", "own", "rules"); err != nil {
 		return err
 	}
 	query, table := x.request.URL.Query(), x.rules()
@@ -32,7 +34,7 @@ func (x *exchange) applyRule() error {
 		return refuse(errcode.Conflict, "this node's rules for prefixes have changed, or differ from another node's: see 'estorajed status'; the key was not changed")
 	}
 	if rule.Value.TTL != 0 {
-		if err := x.requireUpgrade("-expire, which covers this key,"); err != nil {
+		if err := x.requireLevel(release.Expiry, "-expire, which covers this key,"); err != nil {
 			return err
 		}
 	}
@@ -59,7 +61,7 @@ func (x *exchange) applyRule() error {
 func effectOf(rule register.Lifetime, current *register.Record) apitypes.RuleEffect {
 	rule.TTL = rule.TTL.Truncate(time.Millisecond) // as a record stores it
 	switch {
-	case current.MediaType() == lockType:
+	case tfstate.IsLock(current.MediaType()):
 		return apitypes.KeptLock
 	case current.Deadline() == 0 && rule.TTL != 0:
 		return apitypes.DeadlineAdded

@@ -7,8 +7,8 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/rules"
 )
 
@@ -22,8 +22,7 @@ func ttlConfig(t *testing.T, keys *memKeys) Config {
 		t.Fatal(err)
 	}
 	c := testConfig(keys, new(eventRecorder))
-	c.Ledger = quota.New(quota.Config{})
-	c.Ledger.SetRules(&rules.Table{Expire: expire})
+	c.Rules = fixedRules(rules.Table{Expire: expire})
 	c.TimeLeft = func(r *register.Record) (time.Duration, bool) {
 		if r.Deadline() == 0 {
 			return 0, false
@@ -95,7 +94,7 @@ func TestBadTTLChangesNothing(t *testing.T) {
 		{"PUT /k?ttl=5s&ttl=6s", "new", "not valid"},
 		{"PUT /k?tll=5s", "new", "no query parameter"},
 		{"DELETE /k?ttl=5s", "", "no query parameter"},
-		{"PATCH /k", "", "needs a time"},
+		{"PATCH /k", "", "needs a TTL"},
 		{"PATCH /k?ttl=5s", "new", "takes no body"},
 	} {
 		method, path, _ := strings.Cut(tc.request, " ")
@@ -110,7 +109,7 @@ func TestBadTTLChangesNothing(t *testing.T) {
 
 func TestTTLIsRefusedUntilAllNodesAreUpgraded(t *testing.T) {
 	c := ttlConfig(t, &memKeys{})
-	c.Outdated = func() []string { return []string{"node_2", "node_3"} }
+	c.MembersBelow = func(release.Level) []string { return []string{"node_2", "node_3"} }
 	addr := startServer(t, c)
 	for request, want := range map[string]int{"PUT /k?ttl=5s": 501, "PATCH /k?ttl=5s": 501, "PUT /cache/k": 501, "PUT /k": 201, "PUT /cache/j?ttl=never": 201} {
 		method, path, _ := strings.Cut(request, " ")

@@ -116,7 +116,7 @@ func (x *exchange) checkNotAFolder() error {
 		return err // a token that sees no members must not learn of them
 	}
 	if members.Prefix != string(x.key) {
-		record, err := x.readRecord(x.key)
+		record, err := x.readRecord()
 		if _, damaged := errors.AsType[*register.DamageError](err); damaged || err == nil && record.Present() {
 			return nil // it is a file; a delete is what makes a damaged one usable again
 		}

@@ -2,15 +2,17 @@ package api
 
 import (
 	"cmp"
+	"errors"
 	"io"
 	"net/http"
 	"strings"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/cas"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/versions"
 )
@@ -47,23 +49,28 @@ func (x *exchange) checkKeepable() error {
 	case len(x.key) > key.MaxVersioned:
 		return refuse(errcode.BadKey, "key is %d bytes; under -keep, at most %d are allowed; nothing was stored", len(x.key), key.MaxVersioned)
 	}
-	return requireAll(x.server.config.ShowingVersions, "-keep, which covers this key,")
+	return x.requireLevel(release.Versions, "-keep, which covers this key,")
 }
 
-// withVersionsAdvice completes a refusal for lack of room.
-func (x *exchange) withVersionsAdvice(text string) string {
-	switch {
-	case len(x.rules().Keep) == 0:
-		return text
-	case x.rules().KeepFor(x.key) != 0:
-		text = strings.Replace(text, "reads and deletes still work", "reads still work", 1) + "; under -keep a delete makes no room"
+// refuseForFullDisk is the response to register.ErrFull. Under -keep, a delete needs room too.
+func (x *exchange) refuseForFullDisk() errorResponse {
+	const destroy = "an admin removes earlier versions for good with 'estorajed destroy -prefix PREFIX'"
+	resp := responseFor(register.ErrFull)
+	if x.rules().KeepFor(x.key) != 0 {
+		resp.text = diskFullText + "; reads still work, but under -keep a delete frees no disk space; " + destroy + ", and a present value with 'estorajed destroy KEY ETAG'"
+	} else if len(x.rules().Keep) > 0 {
+		resp.text += "; " + destroy
 	}
-	return text + "; an admin removes earlier versions for good with 'estorajed destroy -prefix PREFIX', and a present value with 'estorajed destroy KEY ETAG'"
+	return resp
 }
 
 // wantedVersion returns the version that the query names. The query may have the further parameters, too.
 func (x *exchange) wantedVersion(further ...string) (register.Stamp, error) {
-	if _, err := wantsEventual(x.request.URL, x.request.Method != http.MethodGet && x.request.Method != http.MethodHead, append(further, etagParameter)...); err != nil {
+	_, err := consistencyOf(x.request.URL)
+	if x.request.Method != http.MethodGet && x.request.Method != http.MethodHead {
+		err = checkQuery(x.request.URL, append(further, etagParameter)...)
+	}
+	if err != nil {
 		return register.Stamp{}, err
 	}
 	text := strings.Join(x.request.URL.Query()[etagParameter], ",")
@@ -82,15 +89,18 @@ func (x *exchange) readVersion(version register.Stamp) (register.Record, io.Read
 	} else if value != nil {
 		value.Close()
 	}
-	if len(x.key) <= key.MaxVersioned {
-		record, value, err := x.server.config.Keys.Read(x.ctx, versions.CopyOf(x.key, version), false)
-		if err != nil || record.Present() {
-			return versions.Original(record, version), value, err
+	if copyKey := versions.CopyOf(x.key, version); len(x.key) <= key.MaxVersioned {
+		record, value, err := x.server.config.Keys.Read(x.ctx, copyKey, false)
+		if record = versions.Original(copyKey, record, version); err != nil || record.Present() {
+			return record, value, err
+		} else if value != nil {
+			value.Close()
 		}
 	}
-	return register.Record{}, nil, cmp.Or(keyErr,
-		refuse(errcode.NotFound, "the key has no such version: its time is up, an admin has destroyed it, or no rule of -keep has kept it; nothing was done"))
+	return register.Record{}, nil, cmp.Or(keyErr, errNoSuchVersion)
 }
+
+var errNoSuchVersion = refuse(errcode.NotFound, "the key has no such version: it has expired, an admin has destroyed it, or no rule of -keep has kept it; nothing was done")
 
 // versionsOfKey answers GET and HEAD of /_versions/KEY, with one version or with the list of them all.
 func (x *exchange) versionsOfKey() error {
@@ -115,106 +125,69 @@ func (x *exchange) versionsOfKey() error {
 	return x.answerRead(&condition, &record, value)
 }
 
-// restore answers POST of /_versions/KEY. It is a write of the earlier value, or a delete for etag=nothing. So it keeps
-// what it replaces.
-func (x *exchange) restore() error {
-	condition, conditionErr := writeConditionOf(x.request.Header)
-	lifetime, _, lifetimeErr := x.lifetime()
-	if err := cmp.Or(conditionErr, x.checkKeepable(), lifetimeErr); err != nil {
-		return err
-	}
-	earlier, source := register.Record{Kind: register.Tombstone}, io.ReadSeekCloser(nil)
-	if x.request.URL.RawQuery != etagParameter+"="+apitypes.FollowsNothing {
-		version, err := x.wantedVersion(ttlParameter)
-		if err == nil {
-			earlier, source, err = x.readVersion(version)
-		}
-		if source != nil {
-			defer source.Close()
-		}
-		if err = cmp.Or(err, x.acquireTransfer(earlier.Value.Length)); err != nil {
-			return err
-		}
-	}
-	earlier.Metadata = register.WithoutDeadline(versions.WithoutHistory(earlier.Metadata))
-	value, err := cas.NewValue(source)
-	if err != nil {
-		return err
-	}
-	outcome, err := value.Write(x.ctx, func() (register.Change, error) {
-		return x.prepareRestore(&condition, &earlier, value.Head, lifetime)
-	}, func(change register.Change, value io.Reader) (register.Outcome, error) {
-		return x.write(change, value, earlier.Value.Length) // it passes any quota, or a large mistake could not be undone
-	})
-	switch {
-	case err != nil:
-	case earlier.Present():
-		x.answerWrite(outcome, lifetime)
-	default:
-		x.WriteHeader(http.StatusNoContent)
-	}
-	return err
-}
-
-// prepareRestore reads the key, and returns the change that replaces its present state by the earlier one.
-func (x *exchange) prepareRestore(c *condition, earlier *register.Record, head []byte, l register.Lifetime) (change register.Change, err error) {
-	current, err := x.readRecord(x.key)
-	isDamaged := register.IsOnlyDamage(err) // it then counts as absent, as in its list of versions
-	if err == nil || isDamaged {
-		_, err = c.checkWrite(&current)
-	}
-	switch {
-	case err != nil:
-		return change, err
-	case current.MediaType() == lockType:
-		return change, refuse(errcode.Locked, "this key is a lock, which a restore leaves alone; nothing was changed")
-	case current.Present() && x.rules().KeepFor(x.key) == 0:
-		return change, refuse(errcode.Conflict, "no rule of -keep covers this key here, so its present value would be lost: add the rule again; nothing was changed")
-	}
-	if change.Kind = earlier.Kind; !isDamaged {
-		change.Condition = register.Unchanged(&current)
-	}
-	metadata, err := x.fenceRestored(&current, earlier, head)
-	if earlier.Present() {
-		change.Metadata, change.Lifetime = metadata, l
-	}
-	return change, err
-}
-
-// destroy answers DELETE of /_versions/KEY. It needs no room. The key's present value goes only with current=true.
+// destroy answers DELETE of /_versions/KEY. It works without room. The key's present value goes only with current=true.
+// With current=keep, it gets a new ETag if a copy of it is to go.
 func (x *exchange) destroy() error {
-	version, err := x.wantedVersion("current")
+	version, err := x.wantedVersion("current", "marker")
 	if err != nil {
 		return err
 	}
-	keys := x.server.config.Keys
-	if x.request.URL.Query().Get("current") == "true" { // first, so that no later write copies it again
-		_, err := keys.Write(x.ctx, x.key, register.Change{Kind: register.Tombstone, Condition: register.IfVersion(version), Destroys: true}, nil, 0)
-		if err != nil && !cas.IsOvertaken(err) {
-			return err
+	query := x.request.URL.Query()
+	d := versions.Destruction{Version: version, Current: query.Get("current") == "true", OnlyMarkers: query.Has("marker")}
+	if d.OnlyMarkers && query.Get("marker") != "only" {
+		return refuse(errcode.BadRequest, "marker is %.64q; it must be only; nothing was done", query.Get("marker"))
+	}
+	isFinal, err := x.destroyVersion(d)
+	if err == versions.ErrSpareCopy && query.Get("current") == "keep" {
+		if err = x.renewUnchanged(version); err == nil {
+			isFinal, err = x.destroyVersion(d)
 		}
 	}
-	// A write under way relies on the copy of the present value. On a full disk this read may fail.
-	if current, _ := x.readRecord(x.key); current.Present() && current.Version == version {
-		return errStillCurrent
-	}
-	if len(x.key) <= key.MaxVersioned {
-		if _, err := keys.Write(x.ctx, versions.CopyOf(x.key, version), register.Change{Kind: register.Tombstone}, nil, 0); err != nil {
-			return err
-		}
+	switch {
+	case errors.Is(err, versions.ErrNoSuchVersion):
+		return errNoSuchVersion
+	case errors.Is(err, versions.ErrCurrent):
+		return refuse(errcode.Conflict, "%v: add current=true to destroy it", err)
+	case errors.Is(err, versions.ErrRenewed):
+		return refuse(errcode.Conflict, "%v", err)
+	case err != nil:
+		return err
+	case isFinal:
+		x.Header().Set(apitypes.FinalHeader, "true")
 	}
 	x.written = version
 	x.WriteHeader(http.StatusNoContent)
 	return nil
 }
 
-var errStillCurrent = refuse(errcode.Conflict, "this is the key's present value, which stays: add current=true to destroy it")
+// destroyVersion leaves no marker beside older nodes, which would take it for an empty version.
+func (x *exchange) destroyVersion(d versions.Destruction) (isFinal bool, err error) {
+	allKnowMarkers := len(x.server.config.MembersBelow(release.Markers)) == 0
+	d.Key, d.Writer, d.Marker = x.key, x.tokenName, allKnowMarkers
+	lacksMarker, err := x.server.config.Destroy(x.ctx, d)
+	return allKnowMarkers && !lacksMarker, err
+}
 
-// readRecord is a linearizable read without the value.
-func (x *exchange) readRecord(k key.Key) (register.Record, error) {
-	record, value, err := x.server.config.Keys.Read(x.ctx, k, false)
-	if value != nil {
-		value.Close()
+// renewUnchanged gives a value a new version, and keeps its deadline. It does nothing if the key has moved on.
+func (x *exchange) renewUnchanged(version register.Stamp) error {
+	current, err := x.readRecord()
+	if err != nil || current.Version != version {
+		return err
 	}
-	return record, err
+	if versions.IsHeldLease(&current) { // its holder would lose it
+		return refuse(errcode.Conflict, "this is a copy of a lease that is held: try again after its next renewal")
+	}
+	lifetime := current.RuleLifetime()
+	lifetime.Left, _ = x.server.config.TimeLeft(&current)
+	lifetime.TTL = cmp.Or(lifetime.TTL, lifetime.Left)
+	_, err = expiry.Renew(x.ctx, x.keys(), x.key, lifetime, func(r *register.Record) error {
+		if r.Version != version {
+			return expiry.ErrAbsent
+		}
+		return nil
+	})
+	if errors.Is(err, expiry.ErrAbsent) {
+		return nil
+	}
+	return err
 }

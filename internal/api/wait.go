@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/watch"
 )
@@ -66,7 +67,7 @@ func parseWait(text string) time.Duration {
 
 // wait answers a GET or HEAD that has the parameter wait.
 func (x *exchange) wait() error {
-	eventual, err := wantsEventual(x.request.URL, false)
+	eventual, err := consistencyOf(x.request.URL)
 	if err != nil {
 		return err
 	}
@@ -90,7 +91,7 @@ func (x *exchange) wait() error {
 			value, record.Value.Inline = nil, nil
 		}
 		if err == nil && !done {
-			err = x.requireUpgrade("?wait")
+			err = x.requireLevel(release.Expiry, "?wait")
 		}
 		return record, done, err
 	}})

@@ -18,6 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/watch"
@@ -44,7 +45,7 @@ type waitRig struct {
 	stop context.CancelFunc // stops the hub
 }
 
-func withHub(t *testing.T, c Config, f func(t *testing.T, r waitRig)) {
+func withHub(t *testing.T, adjust func(*Config), f func(t *testing.T, r waitRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := waitRig{t: t, keys: &memKeys{}, feed: watch.NewFeed()}
 		hub := watch.New(watch.Config{
@@ -64,7 +65,10 @@ func withHub(t *testing.T, c Config, f func(t *testing.T, r waitRig)) {
 		var ctx context.Context
 		ctx, r.stop = context.WithCancel(t.Context())
 		go func() { _ = hub.Run(ctx) }()
-		c.Keys, c.Watcher, c.MaxValueSize = r.keys, hub, 1<<20
+		c := testConfig(r.keys, nil)
+		if c.Watcher = hub; adjust != nil {
+			adjust(&c)
+		}
 		r.Server = newTestServer(t, c)
 		f(t, r)
 	})
@@ -123,7 +127,7 @@ func TestWaitAnswersWhenTheKeyDiffers(t *testing.T) {
 		{"eventual", "old", known, "wait=30s&consistency=eventual", "", 400, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			withHub(t, Config{}, func(t *testing.T, r waitRig) {
+			withHub(t, nil, func(t *testing.T, r waitRig) {
 				etag, header := r.write("k", tc.before), http.Header{}
 				if tc.tag != "" {
 					header.Set("If-None-Match", strings.Replace(tc.tag, known, etag, 1))
@@ -143,7 +147,7 @@ func TestWaitAnswersWhenTheKeyDiffers(t *testing.T) {
 
 func TestWaitRenewsNothing(t *testing.T) {
 	served := 0
-	withHub(t, Config{OnServed: func(key.Key, *register.Record) { served++ }}, func(t *testing.T, r waitRig) {
+	withHub(t, func(c *Config) { c.OnServed = func(key.Key, *register.Record) { served++ } }, func(t *testing.T, r waitRig) {
 		for _, length := range []int{1, register.InlineMax + 1} {
 			r.write("k", strings.Repeat("x", length))
 			if w, _ := r.get("/k?wait=5", nil)(); w.Body.Len() != length || served != 0 {
@@ -185,7 +189,7 @@ func FuzzParseWait(f *testing.F) {
 }
 
 func TestWaitersHaveLimitsOfTheirOwn(t *testing.T) {
-	withHub(t, Config{Limits: Limits{InFlight: 1, Lists: 1, Polls: 2, Streams: 1}}, func(t *testing.T, r waitRig) {
+	withHub(t, func(c *Config) { c.Limits = Limits{InFlight: 1, Lists: 1, Polls: 2, Streams: 1} }, func(t *testing.T, r waitRig) {
 		poll, _, stream := r.get("/k?wait=60", nil), r.get("/k?wait=60", nil), r.get("/_watch", nil)
 		for path, want := range map[string]int{"/k?wait=60": 429, "/_watch": 429, "/k": 404} {
 			if w, _ := r.get(path, nil)(); w.Code != want {
@@ -203,7 +207,7 @@ func TestWaitersHaveLimitsOfTheirOwn(t *testing.T) {
 }
 
 func TestMixedClusterRefusesOnlyWhatWouldWait(t *testing.T) {
-	withHub(t, Config{Outdated: func() []string { return []string{"node_2"} }}, func(t *testing.T, r waitRig) {
+	withHub(t, func(c *Config) { c.MembersBelow = func(release.Level) []string { return []string{"node_2"} } }, func(t *testing.T, r waitRig) {
 		r.write("k", "v")
 		for path, want := range map[string]int{"/none?wait=5": 501, "/_watch": 501, "/none?wait=x": 404, "/k?wait=5": 200} {
 			if w, took := r.get(path, nil)(); w.Code != want || took != 0 || want == 501 && !strings.Contains(w.Body.String(), "upgrade node_2") {
@@ -214,7 +218,7 @@ func TestMixedClusterRefusesOnlyWhatWouldWait(t *testing.T) {
 }
 
 func TestStreamIsServerSentEvents(t *testing.T) {
-	withHub(t, Config{}, func(t *testing.T, r waitRig) {
+	withHub(t, nil, func(t *testing.T, r waitRig) {
 		answer := r.get("/_watch?prefix=a", nil)
 		etag := r.write("a\n\nevent: x", "value")
 		r.write("b", "value")
@@ -250,7 +254,7 @@ func TestRevokedTokenLearnsNothingMore(t *testing.T) {
 		t.Fatal(err)
 	}
 	bearer := headers("Authorization", "Bearer "+secret)
-	withHub(t, Config{Tokens: tokens}, func(t *testing.T, r waitRig) {
+	withHub(t, func(c *Config) { c.Tokens = tokens }, func(t *testing.T, r waitRig) {
 		go tokens.Watch(t.Context(), func(int, error) {})
 		poll, stream, idle := r.get("/app/late?wait=60", bearer), r.get("/_watch", bearer), r.get("/_watch?prefix=app/idle", bearer)
 		r.write("app/early", "v")

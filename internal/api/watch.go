@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/watch"
 )
@@ -40,7 +41,7 @@ func parseWatchQuery(raw string) (listing.Query, error) {
 // watch answers GET and HEAD of /_watch with server-sent events. The status waits for the first of them, so an early
 // failure is an ordinary error response. A later one is the stream's last event.
 func (x *exchange) watch() error {
-	if err := x.requireUpgrade(RouteWatch); err != nil {
+	if err := x.requireLevel(release.Expiry, RouteWatch); err != nil {
 		return err
 	}
 	// The stream's reads run in parallel and for days, so they stay out of the request's trace.
@@ -56,6 +57,8 @@ func (x *exchange) watch() error {
 		return nil
 	case x.status == 0 || isGone:
 		return err
+	case x.revocation() != nil:
+		err = x.revocation()
 	case x.ctx.Err() != nil:
 		return nil // the usual end of a stream
 	}
@@ -75,7 +78,7 @@ func (x *exchange) watch() error {
 
 // sendEvents sends events at once, or a comment if there are none. The token or the members may have changed.
 func (x *exchange) sendEvents(events []watch.Event) error {
-	if err := cmp.Or(x.recheckReader(x.watched.Prefix, x.grantsWatched), x.requireUpgrade(RouteWatch)); err != nil {
+	if err := cmp.Or(x.recheckReader(x.watched.Prefix, x.grantsWatched), x.requireLevel(release.Expiry, RouteWatch)); err != nil {
 		return err
 	}
 	if x.status == 0 {
@@ -98,7 +101,7 @@ func (x *exchange) sendEvents(events []watch.Event) error {
 		case watch.Put:
 			data = listEntryOf(&e.Item)
 		case watch.Delete:
-			data = apitypes.ListEntry{Key: string(e.Key), Path: string(appendEscaped(nil, e.Key))}
+			data = apitypes.ListEntry{Key: string(e.Key), Path: EscapeKey(e.Key)}
 		}
 		b = appendEvent(b, eventNames[events[i].Kind], data)
 	}

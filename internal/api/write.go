@@ -7,11 +7,14 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
 // put answers PUT and POST, both of which write the key's value.
@@ -19,18 +22,29 @@ func (x *exchange) put() error {
 	if err := cmp.Or(x.checkPlainWrite(), x.checkKeepable()); err != nil {
 		return err
 	}
-	if _, err := wantsEventual(x.request.URL, true, ttlParameter, lockParameter); err != nil {
+	if err := checkQuery(x.request.URL, ttlParameter, lockParameter); err != nil {
 		return err
 	}
 	lifetime, _, err := x.lifetime()
 	if err != nil {
 		return err
 	}
-	if lifetime.ByRule && x.request.Header.Get("Content-Type") == lockType { // see exchange.lock
+	if lifetime.ByRule && tfstate.IsLock(x.request.Header.Get("Content-Type")) {
 		lifetime = register.Lifetime{}
 	}
-	change := register.Change{Kind: register.Data, Lifetime: lifetime}
-	if err := x.precheck(&change); err != nil {
+	change := register.Change{Kind: register.Data, Lifetime: lifetime, Imported: len(x.request.Header[apitypes.ImportHeader]) > 0}
+	err = x.precheck(&change)
+	if change.Imported && (err == nil || errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrPrecondition)) {
+		if err := x.acquireTransfer(x.request.ContentLength); err != nil {
+			return err
+		}
+		current, readErr := x.findImported(&change)
+		if err = cmp.Or(err, readErr); current.Present() {
+			x.answerUnchanged(&current)
+			return nil
+		}
+	}
+	if err != nil {
 		return err
 	}
 	if err := x.acquireTransfer(x.request.ContentLength); err != nil {
@@ -68,7 +82,7 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 		}
 		value, size = f, -1
 	case x.mayBeLockRequest():
-		body, err := x.readShortBody(maxLockBytes)
+		body, err := x.readShortBody(tfstate.HolderBytesMax)
 		if err == nil && isLockRequest(body) { // as a plain write, it would give the lock to every run
 			err = x.refuseLock(x.request.Method + " does not lock or unlock here: remove lock_method and unlock_method, so that Terraform sends LOCK and UNLOCK")
 		}
@@ -77,41 +91,40 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 		}
 		value = bytes.NewReader(body)
 	}
-	if x.rules().KeepFor(x.key) != 0 && slices.Contains(change.Metadata, register.Field{Name: register.ContentType, Value: lockType}) {
+	if x.rules().KeepFor(x.key) != 0 && tfstate.IsLock((&register.Record{Metadata: change.Metadata}).MediaType()) {
 		return register.Outcome{}, refuse(errcode.BadValue, "a value of this type is a lock, which -keep does not keep: send LOCK, or another type; nothing was stored")
 	}
-	var id string
 	if x.request.URL.RawQuery != "" {
-		id = x.request.URL.Query().Get(lockParameter)
+		change.LockID = x.request.URL.Query().Get(lockParameter)
 	}
-	if id != "" || x.mayBeFromTerraform() {
-		return x.writeFenced(id, change, value, size)
-	}
-	return x.writeWithinQuota(change, value, size)
+	change.Fenced = change.LockID != "" || x.mayBeFromTerraform()
+	return x.keys().Write(x.ctx, x.key, change, value, size)
 }
 
-// write changes the request's key, unless the client has hung up. That client may have repeated the request elsewhere,
-// and this copy would undo what has followed. A body that is still to be read makes the same check at its end.
-func (x *exchange) write(change register.Change, value io.Reader, size int64) (register.Outcome, error) {
-	if (value != &x.body || size == 0) && x.conn.HungUp() {
-		return register.Outcome{}, context.Canceled
-	}
-	return signingKeys{x.server.config.Keys, x}.Write(x.ctx, x.key, change, value, size)
-}
+// keys returns the Keys through which this request writes.
+func (x *exchange) keys() attributedKeys { return attributedKeys{x.server.config.Keys, x} }
 
-// signingKeys names the client's token in each write, and notes the version for the audit log.
-type signingKeys struct {
-	Keys
+// attributedKeys names the client in each write, and notes the version for the audit log.
+type attributedKeys struct {
+	cas.Keys
 	x *exchange
 }
 
-func (s signingKeys) Write(ctx context.Context, k key.Key, change register.Change, value io.Reader, size int64) (register.Outcome, error) {
-	change.Writer = s.x.tokenName
-	outcome, err := s.Keys.Write(ctx, k, change, value, size)
+func (a attributedKeys) Write(ctx context.Context, k key.Key, change register.Change, value io.Reader, size int64) (register.Outcome, error) {
+	change.Client, change.Writer = a.x, a.x.tokenName
+	outcome, err := a.Keys.Write(ctx, k, change, value, size)
 	if err == nil {
-		s.x.written = outcome.Version
+		a.x.written = outcome.Version
 	}
 	return outcome, err
+}
+
+// HungUp implements register.Client.
+func (x *exchange) HungUp() bool { return x.conn.HungUp() }
+
+// readRecord is a linearizable read of the request's key, without the value.
+func (x *exchange) readRecord() (register.Record, error) {
+	return cas.ReadRecord(x.ctx, x.server.config.Keys, x.key)
 }
 
 // precheck runs all checks that do not need the body. It also fills in the change's metadata and condition.
@@ -149,10 +162,8 @@ func (x *exchange) precheck(change *register.Change) error {
 			return err
 		}
 	}
-	if x.server.config.Writable != nil {
-		if err := x.server.config.Writable(x.request.ContentLength); err != nil {
-			return err
-		}
+	if err := x.server.config.Writable(x.request.ContentLength); err != nil {
+		return err
 	}
 	change.Condition, err = x.precheckCondition(&condition)
 	return err
@@ -182,7 +193,7 @@ func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	if !c.appliesToWrites() || short && c.unmodifiedSince.IsZero() {
 		return c.Condition, nil
 	}
-	record, err := x.readRecord(x.key)
+	record, err := x.readRecord()
 	if err != nil {
 		return register.Condition{}, err
 	}
@@ -199,6 +210,12 @@ func (x *exchange) rootCause(err error) error {
 	if bodyErr := x.body.readErr(); bodyErr != nil {
 		return bodyErr
 	}
+	if lost, ok := errors.AsType[*tfstate.LostError](err); ok {
+		return x.refuseSave(lost)
+	}
+	if _, exceeded := errors.AsType[*quota.ExceededError](err); exceeded && x.request.ContentLength >= 0 {
+		x.discardRefusedBody()
+	}
 	return err
 }
 
@@ -207,7 +224,7 @@ func (x *exchange) delete() error {
 	if err := cmp.Or(x.checkPlainWrite(), x.checkKeepable()); err != nil {
 		return err
 	}
-	if _, err := wantsEventual(x.request.URL, true); err != nil {
+	if err := checkQuery(x.request.URL); err != nil {
 		return err
 	}
 	condition, err := writeConditionOf(x.request.Header)
@@ -215,7 +232,7 @@ func (x *exchange) delete() error {
 		return err
 	}
 	if x.mayBeLockRequest() {
-		body, err := x.readShortBody(maxLockBytes)
+		body, err := x.readShortBody(tfstate.HolderBytesMax)
 		if err != nil {
 			return err
 		}
@@ -223,7 +240,7 @@ func (x *exchange) delete() error {
 			return x.unlockAs(body)
 		}
 	}
-	if writable := x.server.config.Writable; writable != nil && errors.Is(writable(0), register.ErrPurgesBehind) {
+	if errors.Is(x.server.config.Writable(0), register.ErrPurgesBehind) {
 		return register.ErrPurgesBehind // or one client's deletes would keep all writers out
 	}
 	if !condition.appliesToWrites() { // a condition is about one key
@@ -235,7 +252,7 @@ func (x *exchange) delete() error {
 	if change.Condition, err = x.precheckCondition(&condition); err != nil {
 		return err
 	}
-	if _, err := x.write(change, nil, 0); err != nil {
+	if _, err := x.keys().Write(x.ctx, x.key, change, nil, 0); err != nil {
 		return err
 	}
 	x.WriteHeader(http.StatusNoContent)

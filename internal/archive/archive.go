@@ -1,5 +1,5 @@
 // Package archive moves many keys at once: out of a cluster into a tar file or a folder, and back. It also compares a
-// cluster with a backup, and deletes, restores or applies rules by prefix.
+// cluster with a backup, and deletes, restores or applies rules by prefix. key.go moves a single value.
 // It uses only the public HTTP API, through package client.
 //
 // An error ends a job. Trouble with a single key does not: the job reports it through Job.Problem, and goes on.
@@ -33,24 +33,29 @@ type Job struct {
 	Into      string            // is put in front of the names in a backup, before Prefix selects
 	// Problem is called for each key or file that the job could not handle, and with an empty name for the job as a
 	// whole. Calls do not overlap.
-	Problem  func(name, why string)
-	Note     func(text string)     // is told what the user may not have meant; may be nil
-	Changed  func(key, how string) // is told of keys that are replaced or restored, or would be; may be nil
-	Links    Links
-	Revive   bool // keys of a backup whose deadline has passed count as ordinary files
-	Progress Progress
+	Problem     func(name, why string)
+	Note        func(text string)      // is told what the user may not have meant; may be nil
+	Changed     func(key, how string)  // is told of keys that are replaced or restored, or would be; may be nil
+	Remark      func(key, text string) // is told of keys that are left out, or changed otherwise than one may expect; may be nil
+	Links       Links
+	CodePage    tarfile.CodePage
+	Revive      bool // keys of a backup whose deadline has passed count as ordinary files
+	DeleteNewer bool // a restore deletes the keys that were created later
+	Progress    Progress
 	// Within is set if the backup's export had a token that could read only some of the keys. It has their prefixes.
 	Within []tarfile.Text
 
-	mu       sync.Mutex      // serializes Problem, Note and Changed
+	mu       sync.Mutex      // serializes Problem, Note, Changed and Remark
 	noted    map[string]bool // see noteMatch
 	siblings []string
+	doubted  atomic.Bool // the user was told what older nodes cannot promise
 }
 
 // Progress counts what a job has done. It may be read while the job runs.
 type Progress struct {
 	Keys, Bytes atomic.Int64 // exported, stored, found equal, or deleted
-	Skipped     atomic.Int64 // keys that an import found to exist, or a delete found to be gone
+	Skipped     atomic.Int64 // keys that an import has kept with another value, or a delete found to be gone
+	Unchanged   atomic.Int64 // keys that an import or a restore found to be as they should be
 	Expired     atomic.Int64 // keys of a backup that were left out because their deadline has passed
 	Locks       atomic.Int64 // locks of Terraform in a backup, which are left out
 	Problems    atomic.Int64
@@ -70,6 +75,19 @@ func (j *Job) problem(name, why string) {
 	defer j.mu.Unlock()
 	j.Progress.Problems.Add(1)
 	j.Problem(name, why)
+}
+
+func (j *Job) remark(k, text string) {
+	if j.Remark != nil {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.Remark(k, text)
+	}
+}
+
+func (j *Job) leaveOutExpired(k string) {
+	j.Progress.Expired.Add(1)
+	j.remark(k, "left out: its deadline has passed")
 }
 
 func (j *Job) count(size int64) {

@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/archive/tarfile"
 	"github.com/estorajed/estorajed/internal/client"
@@ -29,6 +26,7 @@ const (
 
 var (
 	errExpired         = errors.New("its deadline has passed")
+	errUnchanged       = errors.New("it already is as in the backup")
 	errDeadlineIgnored = errors.New("it was stored without its deadline: upgrade all nodes, and import again with -overwrite")
 	errNoExpiry        = errors.New("it has a deadline, but the node's release has no keys that expire: upgrade all nodes")
 )
@@ -38,54 +36,49 @@ var (
 func compareClocks(ctx context.Context, pool *client.Pool) error {
 	return pool.Retry(ctx, func(c client.Client, _ func()) error {
 		asked := time.Now()
-		resp, err := c.Do(ctx, client.Request{Method: http.MethodHead, Path: "/_health"})
-		if err != nil {
-			return err
-		}
-		resp.Body.Close()
-		there, err := http.ParseTime(resp.Header.Get("Date"))
-		if err == nil && (there.Before(asked.Add(-clockTolerance)) || time.Until(there) > clockTolerance) {
+		there, err := c.Date(ctx)
+		if !there.IsZero() && (there.Before(asked.Add(-clockTolerance)) || time.Until(there) > clockTolerance) {
 			return fmt.Errorf("the backup has keys that expire, but this machine's clock is %v off that of %s: correct the one that is wrong",
 				time.Until(there).Abs().Round(time.Second), c.URL())
 		}
-		return nil
+		return err
 	})
 }
 
 // put sends one attempt to store a key, with the time that it has left. An exported key without a deadline is sent
 // with "never", so that no rule of the cluster gives it one. Ordinary files get the cluster's rules.
-func (im *importer) put(ctx context.Context, c client.Client, e *tarfile.Entry, header http.Header, value *spool) error {
-	r := client.Request{Method: http.MethodPut, Path: client.KeyPath(e.Key), Header: header, Body: value.reader(), Size: value.size}
+func (im *importer) put(ctx context.Context, c client.Client, e *tarfile.Entry, w client.Write, value *spool) error {
+	if w.TTL = ""; value.size > 0 { // a body of size 0 would count as one of unknown size
+		w.Body = value.reader()
+	}
 	expires := !e.Expires.IsZero()
 	switch {
 	case hasExpired(e):
 		return errExpired
 	case expires:
 		left := min(max(time.Until(e.Expires)+time.Millisecond, ttlMin), ttlMax)
-		r.Query = url.Values{"ttl": {fmt.Sprintf("%.3fs", left.Seconds())}}
-		if !e.OwnTTL {
-			r.Header.Set(apitypes.ByRuleHeader, "true")
-		}
+		w.TTL, w.ByRule = fmt.Sprintf("%.3fs", left.Seconds()), !e.OwnTTL
 	case e.Exported && !im.refusesTTL.Load():
-		r.Query = url.Values{"ttl": {"never"}}
+		w.TTL = "never"
 	}
-	resp, err := c.Call(ctx, r)
+	result, err := c.Put(ctx, e.Key, w)
 	switch {
-	case err == nil && expires && resp.Header.Get(apitypes.TTLHeader) == "":
-		resp.Body.Close()
+	case err == nil && result.Unchanged:
+		return errUnchanged
+	case err == nil && expires && result.TTL == 0:
 		return errDeadlineIgnored
 	case err == nil:
-		if im.overwrite && resp.StatusCode == http.StatusOK {
+		if im.overwrite && !result.Created {
 			im.changed(e.Key, "replaced")
 		}
-		return resp.Body.Close()
-	case r.Query == nil || client.CodeOf(err) != errcode.Unsupported: // the answer of a release that does not know ?ttl
+		return nil
+	case w.TTL == "" || client.CodeOf(err) != errcode.Unsupported: // the answer of a release that does not know ?ttl
 		return err
 	case expires:
 		return errNoExpiry
 	}
 	im.refusesTTL.Store(true)
-	return im.put(ctx, c, e, header, value)
+	return im.put(ctx, c, e, w, value)
 }
 
 func hasExpired(e *tarfile.Entry) bool { return !e.Expires.IsZero() && !time.Now().Before(e.Expires) }

@@ -49,17 +49,20 @@ func (j *Job) Delete(ctx context.Context, confirm func(keys, bytes int64) error)
 
 func (j *Job) delete(ctx context.Context, d *counted) error {
 	defer j.Progress.Done.Add(1)
-	r := client.Request{Method: http.MethodDelete, Path: client.KeyPath(d.Key), Header: http.Header{}}
+	var only client.Condition
 	if d.ETag != "" {
-		r.Header.Set("If-Match", d.ETag)
+		only.IfMatch = d.ETag
 	}
-	attempts, err := j.send(ctx, r)
+	attempts, err := j.send(ctx, func(c client.Client) error { return c.Delete(ctx, d.Key, only) })
 	if err == nil {
 		j.count(d.Size)
 		return nil
 	}
 	if client.StatusOf(err) == http.StatusPreconditionFailed {
-		_, err = j.send(ctx, client.Request{Method: http.MethodHead, Path: r.Path})
+		_, err = j.send(ctx, func(c client.Client) error {
+			_, err := c.Head(ctx, d.Key, client.Read{})
+			return err
+		})
 	}
 	switch gone := client.StatusOf(err) == http.StatusNotFound; {
 	case gone && attempts > 1: // the answer to an earlier attempt was lost
@@ -76,15 +79,11 @@ func (j *Job) delete(ctx context.Context, d *counted) error {
 	return nil
 }
 
-// send repeats a request without a body until it is answered.
-func (j *Job) send(ctx context.Context, r client.Request) (attempts int, err error) {
+// send repeats a request until it is answered.
+func (j *Job) send(ctx context.Context, request func(client.Client) error) (attempts int, err error) {
 	err = j.Pool.Retry(ctx, func(c client.Client, _ func()) error {
 		attempts++
-		resp, err := c.Call(ctx, r)
-		if err != nil {
-			return asUnfit(err)
-		}
-		return resp.Body.Close()
+		return asUnfit(request(c))
 	})
 	return attempts, err
 }

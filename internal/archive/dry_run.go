@@ -18,7 +18,7 @@ func (j *Job) DryRun(ctx context.Context, b Backup, overwrite bool) error {
 	reads := newCrew(ctx)
 	return reads.wait(j.summarize(reads.ctx, b, func(e tarfile.Entry) error {
 		if hasExpired(&e) {
-			j.Progress.Expired.Add(1)
+			j.leaveOutExpired(e.Key)
 			return nil
 		}
 		return reads.start(e.Key, func(ctx context.Context) error {
@@ -45,13 +45,13 @@ func (j *Job) DryRun(ctx context.Context, b Backup, overwrite bool) error {
 // hasValue reports whether the key has the entry's value.
 func (j *Job) hasValue(ctx context.Context, e *tarfile.Entry) (same bool, err error) {
 	err = j.Pool.Retry(ctx, func(c client.Client, _ func()) error {
-		resp, err := c.Call(ctx, client.Request{Path: client.KeyPath(e.Key)})
+		_, body, err := c.Get(ctx, e.Key, client.Read{})
 		if err != nil {
 			return asUnfit(err)
 		}
-		defer resp.Body.Close()
+		defer body.Close()
 		sum := xxhash.New()
-		size, err := io.Copy(sum, io.LimitReader(resp.Body, e.Size+1))
+		size, err := io.Copy(sum, io.LimitReader(body, e.Size+1))
 		same = size == e.Size && sum.Sum64() == e.Sum
 		return err
 	})

@@ -2,13 +2,9 @@ package archive
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
-	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 
@@ -33,6 +29,7 @@ func (j *Job) Expire(ctx context.Context, own bool, confirm func(ExpirePlan) err
 		if !strings.HasPrefix(entry.Key, j.Prefix) { // a proxy may have dropped the query
 			return fmt.Errorf("the server listed %.200q, which lacks the prefix", entry.Key)
 		}
+		j.noteMatch(entry.Key)
 		return asks.start(entry.Key, func(ctx context.Context) error { return e.count(ctx, counted{Key: entry.Key, Size: sizeOf(entry)}) })
 	})
 	if err := asks.wait(err); err != nil {
@@ -80,7 +77,12 @@ func (e *expiration) count(ctx context.Context, d counted) error {
 		return errors.New("the rules for prefixes have just changed, or differ between the nodes")
 	}
 	e.rules = result.Rules
-	e.plan[result]++
+	switch e.plan[result]++; result.Effect {
+	case apitypes.KeptOwnTTL:
+		e.remark(d.Key, "left alone: it has a ttl of its own")
+	case apitypes.KeptLock:
+		e.remark(d.Key, "left alone: it is a lock of Terraform")
+	}
 	if !result.Effect.Writes() {
 		return nil
 	}
@@ -113,27 +115,19 @@ func (e *expiration) apply(ctx context.Context, d *counted) error {
 
 // patch applies the rule to the version in d. A dry run instead sets that version to the one that the node has judged.
 func (e *expiration) patch(ctx context.Context, d *counted, dryRun bool) (result apitypes.RuleResult, err error) {
-	query := url.Values{"ttl": {"rule"}, "own": {strconv.FormatBool(e.own)}, "dry-run": {strconv.FormatBool(dryRun)}}
-	r := client.Request{Method: http.MethodPatch, Path: client.KeyPath(d.Key), Query: query}
+	change := client.RuleChange{Own: e.own, DryRun: dryRun}
 	if !dryRun {
-		query.Set("rules", e.rules)
-		r.Header = http.Header{"If-Match": {d.ETag}}
+		change.Rules, change.IfMatch = e.rules, d.ETag
 	}
-	err = e.Pool.Retry(ctx, func(c client.Client, _ func()) error {
-		resp, err := c.Call(ctx, r)
-		if err != nil {
-			return asUnfit(err)
+	_, err = e.send(ctx, func(c client.Client) (err error) {
+		var etag string
+		if result, etag, err = c.ApplyRule(ctx, d.Key, change); err == nil {
+			d.ETag = etag
 		}
-		defer resp.Body.Close()
-		text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
-		if err != nil {
-			return err
-		}
-		if json.Unmarshal(text, &result) != nil || result.Rules == "" {
-			return ErrNoRules
-		}
-		d.ETag = strings.TrimPrefix(resp.Header.Get("ETag"), "W/") // a proxy that compresses makes it weak
-		return nil
+		return err
 	})
+	if _, unknown := errors.AsType[*client.ProtocolError](err); unknown {
+		err = ErrNoRules
+	}
 	return result, err
 }

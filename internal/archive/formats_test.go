@@ -101,6 +101,7 @@ func FuzzFurtherFormats(f *testing.F) {
 	for _, archive := range packed(f) {
 		f.Add(archive)
 	}
+	f.Add(append(tarOfNames(f, "a"), pixzIndex...))
 	f.Fuzz(func(t *testing.T, archive []byte) {
 		if err := check(t, archive); err != nil && err.Error() == "" {
 			t.Error("the error says nothing")

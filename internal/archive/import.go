@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -19,7 +18,8 @@ import (
 // longValues is how many values of more than memoryBytesMax an import holds at a time.
 const longValues = 4
 
-// Import stores a backup's keys. It keeps keys that exist, unless overwrite is set. So a second run resumes the first.
+// Import stores a backup's keys. It keeps keys that exist, unless overwrite is set. The nodes leave a key alone that
+// already is as in the backup. So a second run resumes the first.
 func (j *Job) Import(ctx context.Context, b Backup, overwrite bool) error {
 	im := &importer{Job: j, overwrite: overwrite, long: make(chan struct{}, longValues)}
 	uploads := newCrew(ctx)
@@ -71,29 +71,36 @@ func (im *importer) admit(size int64) (release func()) {
 // store writes one key. An attempt with an unknown outcome is safe to repeat: it either has a condition, or was told to
 // replace whatever is there.
 func (im *importer) store(ctx context.Context, e tarfile.Entry, value *spool) error {
-	header, err := im.headerFor(&e, value)
+	digest, err := sha256Of(value.reader())
 	if err != nil {
-		return err
+		return tempError(err)
+	}
+	w := client.Write{Size: value.size, SHA256: digest, Type: e.Type, Encoding: e.Encoding, Import: true}
+	if !im.overwrite {
+		w.Condition = client.IfAbsent
 	}
 	attempts := 0
 	err = im.Pool.Retry(ctx, func(c client.Client, progressed func()) error {
 		attempts++
-		err := im.put(ctx, c, &e, header, value)
-		if client.StatusOf(err) == http.StatusPreconditionFailed {
+		err := im.put(ctx, c, &e, w, value)
+		if client.StatusOf(err) == http.StatusPreconditionFailed || err == errUnchanged {
 			progressed()
 		}
 		return asUnfit(err)
 	})
 	exists := client.StatusOf(err) == http.StatusPreconditionFailed
 	switch {
-	case err == nil, exists && attempts > 1 && im.holds(ctx, e.Key, value): // an earlier attempt has stored it
+	case err == nil, attempts > 1 && (err == errUnchanged || exists && im.holds(ctx, e.Key, value)): // an earlier attempt has stored it
 		im.count(value.size)
+	case err == errUnchanged:
+		im.Progress.Unchanged.Add(1)
 	case err == errExpired:
-		im.Progress.Expired.Add(1)
+		im.leaveOutExpired(e.Key)
 	case err == errDeadlineIgnored:
 		im.problem(e.Key, err.Error())
 	case exists:
 		im.Progress.Skipped.Add(1)
+		im.remark(e.Key, "kept as it is in the cluster")
 	case isUnfit(err):
 		im.problem(e.Key, notImported+err.Error())
 	default:
@@ -102,30 +109,11 @@ func (im *importer) store(ctx context.Context, e tarfile.Entry, value *spool) er
 	return nil
 }
 
-func (im *importer) headerFor(e *tarfile.Entry, value *spool) (http.Header, error) {
+func sha256Of(value io.Reader) ([]byte, error) {
 	digest := sha256.New()
-	if _, err := io.Copy(digest, value.reader()); err != nil {
-		return nil, tempError(err)
-	}
-	h := http.Header{"Content-Digest": {"sha-256=:" + base64.StdEncoding.EncodeToString(digest.Sum(nil)) + ":"}}
-	if e.Type != "" {
-		h.Set("Content-Type", e.Type)
-	}
-	if e.Encoding != "" {
-		h.Set("Content-Encoding", e.Encoding)
-	}
-	if !im.overwrite {
-		h.Set("If-None-Match", "*")
-	}
-	if value.size > expectBytes {
-		h.Set("Expect", "100-continue")
-	}
-	return h, nil
+	_, err := io.Copy(digest, value)
+	return digest.Sum(nil), err
 }
-
-// expectBytes is the size above which the node is asked before the value is sent. A node that refuses so long a value
-// closes the connection, and its reason would be lost.
-const expectBytes = 128 << 10
 
 // asUnfit turns a refusal that concerns only this key into an unfitError.
 func asUnfit(err error) error {
@@ -134,7 +122,7 @@ func asUnfit(err error) error {
 	case !ok:
 	case refusal.Status == http.StatusRequestEntityTooLarge: // a proxy may say so, too
 		return unfitError(cmp.Or(refusal.Message, "it is too large for the server on "+refusal.Address))
-	case refusal.Code == errcode.BadValue, refusal.Code == errcode.BadKey:
+	case refusal.Code == errcode.BadValue, refusal.Code == errcode.BadKey, refusal.Code == errcode.Locked:
 		return unfitError(refusal.Message)
 	case refusal.Code == errcode.Damaged:
 		return unfitError("the key is damaged in the cluster; -overwrite replaces it")
@@ -167,12 +155,12 @@ func (im *importer) holds(ctx context.Context, k string, value *spool) bool {
 // fetch reads a key. The error is errChanged if its value is not the expected one.
 func (im *importer) fetch(ctx context.Context, k string, size int64, sum uint64) (value *spool, err error) {
 	err = im.Pool.Retry(ctx, func(c client.Client, _ func()) error {
-		resp, err := c.Call(ctx, client.Request{Path: client.KeyPath(k)})
+		_, body, err := c.Get(ctx, k, client.Read{})
 		if err != nil {
 			return asUnfit(err)
 		}
-		defer resp.Body.Close()
-		if value, err = newSpool(resp.Body, size); err == nil && value.sum != sum {
+		defer body.Close()
+		if value, err = newSpool(body, size); err == nil && value.sum != sum {
 			value.close()
 			return errChanged
 		}

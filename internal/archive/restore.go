@@ -3,74 +3,24 @@ package archive
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
-// A Step puts an earlier version back, or deletes a key. It applies only if the key is still as it was planned for.
-type Step struct {
-	Key     string
-	Current string           // the key's ETag; empty if it has no value
-	Wanted  apitypes.Version // without an ETag, the key is to be deleted
-}
-
-// ErrUnknownPast says that a key's history does not reach a time, or has a gap there.
-var ErrUnknownPast = errors.New("its history does not say what it held at that time")
-
-// StepTo returns the step that gives a key its state at a time. The history must not be empty. needed is false if the
-// key has that state.
-//
-// A copy is made shortly before its value is replaced. So the value lasted until then, and beyond if the next value
-// follows it. If it was deleted, and the next value followed nothing, the key was absent in between.
-// Before the first value it may have had others, whose copies are gone or were never made.
-func StepTo(history []apitypes.Version, at time.Time) (s Step, needed bool, err error) {
-	last := history[len(history)-1]
-	if s.Key = last.Key; last.Current {
-		s.Current = last.ETag
-	}
-	i := slices.IndexFunc(history, func(v apitypes.Version) bool { return isAfter(v.Written, at) })
-	var next apitypes.Version
-	if i < 0 {
-		i = len(history)
-	} else {
-		next = history[i]
-	}
-	createdLater := next.Follows == apitypes.FollowsNothing
-	if i == 0 {
-		if createdLater && !last.Current {
-			return s, false, nil
-		}
-		return s, false, ErrUnknownPast
-	}
-	switch then := history[i-1]; {
-	case then.Current:
-		return s, false, nil
-	case next.Follows == then.ETag || isAfter(then.Replaced, at):
-		s.Wanted = then
-		return s, true, nil
-	case then.Deleted && (createdLater || next.ETag == ""):
-		return s, last.Current, nil
-	}
-	return s, false, ErrUnknownPast
-}
-
-func isAfter(text string, at time.Time) bool {
-	t, err := time.Parse(time.RFC3339, text)
-	return err == nil && t.After(at)
-}
+// DateTolerance is how exact the dates of versions are.
+const DateTolerance = 100 * time.Millisecond
 
 // Restore returns the keys to a time. It tells Changed its plan, and carries that out if confirm returns nil. undoAt
-// is the time of the latest change by the nodes' clocks, so a restore to it undoes this one.
-func (j *Job) Restore(ctx context.Context, at time.Time, confirm func(keys int64, undoAt string) error) error {
+// is the time of the plan by the nodes' clocks, so a restore to it undoes this one. Each key that it leaves in another
+// state is a problem, and so is a history that may lack keys.
+func (j *Job) Restore(ctx context.Context, at time.Time, confirm func(keys int64, undoAt time.Time) error) error {
 	names := newSorter(func(name *string) string { return *name })
 	defer names.close()
 	if err := j.listChangedSince(ctx, at, names.add); err != nil {
@@ -79,7 +29,6 @@ func (j *Job) Restore(ctx context.Context, at time.Time, confirm func(keys int64
 	plan := newSorter(func(s *Step) string { return s.Key })
 	defer plan.close()
 	var mu sync.Mutex
-	latest := "" // the times have one layout, so they sort as text
 	reads, previous := newCrew(ctx), ""
 	err := reads.wait(names.sorted().each(func(name *string) error {
 		k := *name
@@ -90,35 +39,35 @@ func (j *Job) Restore(ctx context.Context, at time.Time, confirm func(keys int64
 		j.noteMatch(k)
 		return reads.start(k, func(ctx context.Context) error {
 			history, err := j.Pool.History(ctx, k)
-			if err != nil || len(history) == 0 {
+			if err != nil {
 				return err
 			}
-			mu.Lock()
-			defer mu.Unlock()
-			last := history[len(history)-1]
-			latest = max(latest, last.Written, last.Replaced)
-			step, needed, err := StepTo(history, at)
-			switch isLock := last.Type == apitypes.LockType || last.Lease; {
-			case step.Wanted.Lease, isLock && step.Wanted.ETag == "":
-				return nil
-			case isLock && last.Current:
-				j.problem(k, "left alone: it is a lock now")
-				return nil
-			case err != nil:
+			step, err := j.PlanAt(k, history, at)
+			if err != nil {
 				j.problem(k, "left alone: "+err.Error())
 			}
-			if !needed {
+			if step.Key == "" {
 				return nil
 			}
 			j.Progress.Total.Add(1)
 			j.changed(k, step.String())
+			mu.Lock()
+			defer mu.Unlock()
 			return plan.add(step)
 		})
 	}))
 	if err != nil || j.Progress.Total.Load() == 0 {
 		return err
 	}
-	if err := confirm(j.Progress.Total.Load(), latest); err != nil {
+	undoAt, err := j.Pool.Now(ctx, j.Prefix)
+	if err != nil {
+		return err
+	}
+	planned := time.Now()
+	if err := confirm(j.Progress.Total.Load(), undoAt); err != nil {
+		return err
+	}
+	if err := sleep.For(ctx, time.Until(planned.Add(DateTolerance))); err != nil { // so that each write is dated after undoAt
 		return err
 	}
 	writes := newCrew(ctx)
@@ -127,11 +76,42 @@ func (j *Job) Restore(ctx context.Context, at time.Time, confirm func(keys int64
 	}))
 }
 
-// listChangedSince yields each key that was written or replaced after a time, perhaps more than once.
+// PlanAt is StepTo. It also says how uncertain the dates of an earlier release are.
+func (j *Job) PlanAt(k string, history client.History, at time.Time) (Step, error) {
+	relies, matters := doubtOf(history.Versions, at)
+	if relies && !j.doubted.Swap(true) {
+		j.note(fmt.Sprintf("some dates come from a release before 0.5; they may be up to %v late, and more if a node's clock was ahead", apitypes.ApproximateBy))
+	}
+	if matters {
+		j.problem(k, fmt.Sprintf("uncertain: its next change is dated less than %v after that time, and may have come before it", apitypes.ApproximateBy))
+	}
+	step, err := StepTo(history, at, j.DeleteNewer)
+	if err == ErrUnknownPast && !history.Covers(at) {
+		err = fmt.Errorf("%w, because %s", err, describeReach(history.Reach))
+	}
+	return step, err
+}
+
+func describeReach(r client.Reach) string {
+	switch {
+	case r.LacksRule:
+		return "a rule of -keep is missing"
+	case r.Since.IsZero():
+		return "a member runs a release before 0.5, which does not tell how far back versions are kept"
+	}
+	return "as far as the nodes know, -keep reaches back only to " + r.Since.Format(time.RFC3339Nano)
+}
+
+// listChangedSince yields each key that was written, replaced or due after a time, perhaps more than once.
 func (j *Job) listChangedSince(ctx context.Context, at time.Time, yield func(string) error) error {
+	now, err := j.Pool.Now(ctx, j.Prefix)
+	if err != nil {
+		return err
+	}
 	// The keys come first. One that is deleted meanwhile is then among the versions.
 	keys, err := j.Pool.List(ctx, client.ListQuery{Prefix: j.Prefix}, func(e apitypes.ListEntry) error {
-		if !strings.HasPrefix(e.Key, j.Prefix) || !e.Damaged && !isAfter(e.Time, at.Add(-time.Second)) { // a list's times are whole seconds
+		isDue := isAfter(e.Expires, at) && !isAfter(e.Expires, now)                                                // it has no version until the sweep comes
+		if !strings.HasPrefix(e.Key, j.Prefix) || !e.Damaged && !isDue && !isAfter(e.Time, at.Add(-time.Second)) { // a list's times are whole seconds
 			return nil
 		}
 		return yield(e.Key)
@@ -146,6 +126,9 @@ func (j *Job) listChangedSince(ctx context.Context, at time.Time, yield func(str
 		return yield(v.Key)
 	})
 	j.reportNotes(client.ListNotes{MayLackKeys: keys.MayLackKeys || versions.MayLackKeys, Narrowed: keys.Narrowed}, "restored")
+	if err == nil && !versions.Covers(at) {
+		j.problem("", "keys that were deleted since that time may have left no trace, because "+describeReach(versions.Reach))
+	}
 	return err
 }
 
@@ -159,30 +142,26 @@ func (j *Job) reportNotes(notes client.ListNotes, done string) {
 	}
 }
 
-func (s Step) String() string {
-	switch {
-	case s.Wanted.ETag == "":
-		return "delete"
-	case s.Current == "":
-		return "undelete"
-	}
-	return "roll back"
-}
-
 // Apply carries out a step. If the key has changed or is locked, that is a problem, and the key stays.
 func (j *Job) Apply(ctx context.Context, s Step) error {
 	defer j.Progress.Done.Add(1)
-	r := client.Request{
-		Method: http.MethodPost, Path: client.VersionPath(s.Key), Header: http.Header{"If-Match": {s.Current}},
-		Query: url.Values{"etag": {cmp.Or(s.Wanted.ETag, apitypes.FollowsNothing)}},
-	}
+	only := client.Condition{IfMatch: s.Current}
 	if s.Current == "" {
-		r.Header = http.Header{"If-None-Match": {"*"}}
+		only = client.IfAbsent
 	}
-	attempts, err := j.send(ctx, r)
+	var result client.Result
+	attempts, err := j.send(ctx, func(c client.Client) (err error) {
+		result, err = c.Restore(ctx, s.Key, cmp.Or(s.Wanted.ETag, apitypes.FollowsNothing), only)
+		return err
+	})
 	switch status := client.StatusOf(err); {
+	case err == nil && result.Unchanged:
+		j.Progress.Unchanged.Add(1)
 	case err == nil:
 		j.count(s.Wanted.Size)
+		if s.Wanted.OwnTTL || s.Wanted.Expires != "" && result.TTL == 0 {
+			j.remark(s.Key, "restored without its deadline, which was "+s.Wanted.Expires)
+		}
 	case status == http.StatusPreconditionFailed && attempts > 1:
 		j.problem(s.Key, "it was written in the meantime, perhaps by this restore, whose answer was lost")
 	case status == http.StatusPreconditionFailed:
@@ -193,42 +172,4 @@ func (j *Job) Apply(ctx context.Context, s Step) error {
 		return fmt.Errorf("restore %.200q: %w", s.Key, err)
 	}
 	return nil
-}
-
-// Destroy counts the earlier versions, and removes them for good if confirm returns nil. Present values stay.
-func (j *Job) Destroy(ctx context.Context, confirm func(versions, bytes int64) error) error {
-	plan := newSorter(func(d *counted) string { return d.Key })
-	defer plan.close()
-	var bytes int64
-	notes, err := j.Pool.Versions(ctx, j.Prefix, func(v apitypes.Version) error {
-		j.noteMatch(v.Key)
-		j.Progress.Total.Add(1)
-		bytes += v.Size
-		return plan.add(counted{Key: v.Key, ETag: v.ETag, Size: v.Size})
-	})
-	if j.reportNotes(notes, "destroyed"); err != nil || j.Progress.Total.Load() == 0 {
-		return err
-	}
-	if err := confirm(j.Progress.Total.Load(), bytes); err != nil {
-		return err
-	}
-	deletes := newCrew(ctx)
-	return deletes.wait(plan.sorted().each(func(d *counted) error {
-		return deletes.start(d.Key+d.ETag, func(ctx context.Context) error {
-			defer j.Progress.Done.Add(1)
-			err := j.DestroyVersion(ctx, d.Key, d.ETag, false)
-			if err == nil {
-				j.count(d.Size)
-			} else if client.StatusOf(err) == http.StatusConflict { // this is the copy of a present value
-				return nil
-			}
-			return err
-		})
-	}))
-}
-
-// DestroyVersion removes one version for good. With current, it does so even if that is the key's present value.
-func (j *Job) DestroyVersion(ctx context.Context, k, etag string, current bool) error {
-	_, err := j.send(ctx, client.Request{Method: http.MethodDelete, Path: client.VersionPath(k), Query: url.Values{"etag": {etag}, "current": {fmt.Sprint(current)}}})
-	return err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -38,6 +39,8 @@ type scan struct {
 	// backups, which have neither links nor repeated names.
 	history           *sorter[event]
 	members, selected int64
+	beforeInto        string          // a key that would have been selected by its name in the backup
+	guesses           map[string]bool // those that the user was told
 }
 
 // An event is a file in an ordinary archive, or a hard link to it.
@@ -47,12 +50,14 @@ type event struct {
 	Link     bool
 	Symbolic bool // such a link may stand before its file in the archive
 	// IsLink marks a further event under the link's own name, so that a file of that name is noticed.
-	IsLink bool
+	IsLink   bool
+	Spelling string // see tarfile.Member
 }
 
 func (s *scan) run(ctx context.Context, b Backup) error {
 	s.job.Within = b.covers().within
-	if _, isTar := b.(*Tar); isTar && !b.covers().exported {
+	if t, isTar := b.(*Tar); isTar && !b.covers().exported {
+		t.reader.CodePage, s.guesses = s.job.CodePage, map[string]bool{}
 		s.history = newSorter(func(e *event) string {
 			if e.Symbolic {
 				return e.Name + "\x00"
@@ -73,6 +78,8 @@ func (s *scan) run(ctx context.Context, b Backup) error {
 	switch {
 	case err != nil:
 		return err
+	case s.selected == 0 && s.beforeInto != "":
+		return fmt.Errorf("nothing is selected, because -key and -prefix select among the names that -into has made: write them like %q", s.beforeInto)
 	case s.selected == 0 && s.members > 0 && !s.job.Selection.IsZero():
 		return fmt.Errorf("-key, -prefix and -except select none of the backup's %d names", s.members)
 	case s.selected == 0 && s.members > 0:
@@ -80,7 +87,11 @@ func (s *scan) run(ctx context.Context, b Backup) error {
 	case b.covers().mayLackKeys:
 		s.job.problem("", "the export has warned that "+ListWarning)
 	}
-	s.job.noteUnmatched()
+	for _, wanted := range s.job.unmatched() {
+		if exported := b.covers().selection; !slices.Contains(slices.Concat(exported.Prefixes, exported.Keys), wanted) { // otherwise there was none
+			s.job.problem("", fmt.Sprintf("no key matches %q", wanted))
+		}
+	}
 	return nil
 }
 
@@ -101,21 +112,29 @@ func (s *scan) visit(m tarfile.Member, source io.Reader) (err error) {
 		m.Unfit = "it is a symbolic link that leads to nothing within the archive"
 	}
 	s.members++
-	happened := event{Name: m.Key}
+	happened := event{Name: m.Key, Spelling: m.Spelling}
 	e := m.Entry
 	if s.job.Revive && hasExpired(&e) {
 		e.Expires, e.Exported = time.Time{}, false
 	}
 	e.Key = s.job.Into + m.Key
+	if s.beforeInto == "" && s.job.Into != "" && !s.job.selects(e.Key) && s.job.selects(m.Key) {
+		s.beforeInto = e.Key
+	}
 	// An unreadable folder, or a link to one, may hide the selected keys.
 	hides := m.Unfit != "" && strings.HasPrefix(s.job.Prefix, strings.TrimSuffix(e.Key, "/")+"/")
 	if hides || s.job.selects(e.Key) {
 		s.selected++
 		if e.Type == apitypes.LockType { // its run has long ended, and would never free it
 			s.job.Progress.Locks.Add(1)
+			s.job.remark(e.Key, "left out: it is a lock of Terraform")
 			return nil
 		}
 		s.job.noteMatch(e.Key)
+		if m.Guess != "" && !s.guesses[m.Guess] {
+			s.guesses[m.Guess] = true
+			s.job.note(fmt.Sprintf("%.200q and names like it %s", e.Key, m.Guess))
+		}
 		if err = checkMember(&m, e.Key); err == nil && m.Link == "" {
 			e.Sum, err = s.value(e, source)
 		}
@@ -127,7 +146,7 @@ func (s *scan) visit(m tarfile.Member, source io.Reader) (err error) {
 		case m.Link != "":
 			happened = event{Name: m.Link, Entry: e, Link: true, Symbolic: isSymlink}
 			if m.Link != m.Key {
-				if err := s.history.add(event{Name: m.Key, Entry: e, IsLink: true}); err != nil {
+				if err := s.history.add(event{Name: m.Key, Entry: e, IsLink: true, Spelling: m.Spelling}); err != nil {
 					return err
 				}
 			}
@@ -170,11 +189,17 @@ func (s *scan) replay(link func(k string, target tarfile.Entry) error, repeated 
 	if s.history == nil {
 		return nil
 	}
-	var file event
+	var file, named event
 	linkName := ""
 	return s.history.sorted().each(func(e *event) error {
 		known := file.Name == e.Name && file.Entry.Key != ""
+		collides := false
+		if !e.Link && e.Entry.Key != "" {
+			collides, named = named.Name == e.Name && named.Spelling != e.Spelling, *e
+		}
 		switch {
+		case collides:
+			s.job.problem(e.Entry.Key, "different files of the archive get this key, and only one can have it; name their encoding with -code-page, or rename them")
 		case e.IsLink:
 			linkName = e.Name
 		case e.Link && known && e.Entry.Key == file.Entry.Key: // tar stores a file that is named twice as a link to itself
@@ -196,4 +221,4 @@ func (s *scan) replay(link func(k string, target tarfile.Entry) error, repeated 
 	})
 }
 
-const linkAdvice = "; unpack the archive, and name the folder"
+const linkAdvice = tarfile.UnpackAdvice

@@ -92,12 +92,15 @@ func (j *Job) noteMatch(k string) {
 // Matched reports whether one of the job's prefixes has selected a key.
 func (j *Job) Matched(prefix string) bool { return j.noted[prefix] }
 
-// noteUnmatched warns of each -key, and each of several -prefix, that has selected nothing.
+// unmatched returns each -key, and each of several -prefix, that has selected nothing.
+func (j *Job) unmatched() []tarfile.Text {
+	return slices.DeleteFunc(slices.Concat(j.Selection.Prefixes, j.Selection.Keys), func(wanted tarfile.Text) bool { return j.noted[string(wanted)] })
+}
+
+// noteUnmatched warns of those. An export has all that was asked for all the same.
 func (j *Job) noteUnmatched() {
-	for _, wanted := range slices.Concat(j.Selection.Prefixes, j.Selection.Keys) {
-		if !j.noted[string(wanted)] {
-			j.note(fmt.Sprintf("warning: no key matches %q", wanted))
-		}
+	for _, wanted := range j.unmatched() {
+		j.note(fmt.Sprintf("warning: no key matches %q", wanted))
 	}
 }
 

@@ -46,7 +46,17 @@ func TestExportImportAndVerifySelectTheSameKeys(t *testing.T) {
 			if j = c.job(t); i == 1 {
 				j.Select(prefixes, keys, except)
 			}
-			if err := j.Import(t.Context(), openTar(t, archive), false); len(want) > 0 {
+			err := j.Import(t.Context(), openTar(t, archive), false)
+			matches := func(isIn func(k string) bool) bool { return slices.ContainsFunc(slices.Collect(maps.Keys(want)), isIn) }
+			lacksOne := slices.ContainsFunc(keys, func(key string) bool { return !matches(func(k string) bool { return k == key }) }) ||
+				slices.ContainsFunc(prefixes, func(prefix string) bool { return !matches(func(k string) bool { return strings.HasPrefix(k, prefix) }) })
+			switch {
+			case len(want) == 0:
+			case i == 1 && lacksOne:
+				if err != nil || j.Progress.Problems.Load() == 0 {
+					t.Errorf("an import of %q and %q, of which one matches nothing, ends with %v and no problem", keys, prefixes, err)
+				}
+			default:
 				j.expect(t, err)
 			}
 			c.expect(t, want)

@@ -2,6 +2,8 @@ package archive
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -14,6 +16,8 @@ const (
 	// fallbackBytesMax applies where no temporary file can be made, as in the container image.
 	fallbackBytesMax = 64 << 20
 )
+
+var errTooLong = errors.New("the value is longer than 1 GiB, which no node takes; nothing was stored")
 
 // A spool holds a whole value. So a value is checked before any of it is passed on, and can be sent again.
 type spool struct {
@@ -44,6 +48,36 @@ func newSpool(source io.Reader, size int64) (*spool, error) {
 	return s, nil
 }
 
+// spoolStream reads a source of unknown size to its end, or until ctx ends. It does not compute the spool's sum.
+func spoolStream(ctx context.Context, source io.Reader) (*spool, error) {
+	stream, feed := io.Pipe() // a read of a terminal or a pipe cannot be cancelled
+	defer stream.Close()
+	defer context.AfterFunc(ctx, func() { feed.CloseWithError(context.Cause(ctx)) })()
+	go func() {
+		_, err := io.Copy(feed, io.LimitReader(source, valueBytesMax+1))
+		feed.CloseWithError(err)
+	}()
+	head, err := io.ReadAll(io.LimitReader(stream, memoryBytesMax+1))
+	s := &spool{memory: head, size: int64(len(head))}
+	if err != nil || s.size <= memoryBytesMax {
+		return s, err
+	}
+	whole := io.MultiReader(bytes.NewReader(head), stream)
+	file, tempErr := newTempFile()
+	if tempErr != nil {
+		s.memory, err = io.ReadAll(io.LimitReader(whole, fallbackBytesMax+1))
+		if s.size = int64(len(s.memory)); s.size > fallbackBytesMax {
+			err = tempErr
+		}
+		return s, err
+	}
+	s = &spool{file: file}
+	if s.size, err = io.Copy(tempWriter{file}, whole); err != nil {
+		s.close()
+	}
+	return s, err
+}
+
 func (s *spool) fillMemory(source io.Reader) error {
 	buffer := make([]byte, s.size+1) // the spare byte shows a source that is too long
 	n := 0
@@ -72,11 +106,11 @@ func (s *spool) fillFile(source io.Reader) error {
 }
 
 // reader returns a new reader of the value.
-func (s *spool) reader() io.Reader {
+func (s *spool) reader() *io.SectionReader {
 	if s.file != nil {
 		return io.NewSectionReader(s.file, 0, s.size)
 	}
-	return bytes.NewReader(s.memory)
+	return io.NewSectionReader(bytes.NewReader(s.memory), 0, s.size)
 }
 
 func (s *spool) close() {

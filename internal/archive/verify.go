@@ -115,7 +115,7 @@ func (c *comparison) passMissing(passed func(k string) bool) error {
 	for c.head != nil && passed(c.head.Key) {
 		switch {
 		case hasExpired(c.head):
-			c.Progress.Expired.Add(1)
+			c.leaveOutExpired(c.head.Key)
 		case isWithin(c.readable, c.head.Key):
 			c.problem(c.head.Key, "only in the backup")
 		default:

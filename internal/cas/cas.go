@@ -1,9 +1,12 @@
 // Package cas runs a compare-and-swap loop: a write whose condition comes from a read, until no other write has come
 // between the two. Such a write takes effect as if it and the read were one step.
+//
+// It also declares Keys, the reads and writes on which all features stand.
 package cas
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -59,20 +62,28 @@ func (v Value) Reader() io.Reader {
 
 // Write calls prepare, which reads the key and returns the change, and then write. An error from prepare ends the loop.
 // It is called once more before Write gives up, so a client's own condition fails as it would without the loop.
-func (v Value) Write(ctx context.Context, prepare func() (register.Change, error), write func(register.Change, io.Reader) (register.Outcome, error)) (register.Outcome, error) {
-	for attempts := 0; ; attempts++ {
+func (v Value) Write(ctx context.Context, prepare func() (register.Change, error), write func(register.Change, io.Reader) (register.Outcome, error)) (outcome register.Outcome, err error) {
+	attempts := 0
+	err = Retry(ctx, func() (overtaken bool, err error) {
 		change, err := prepare()
-		if err != nil {
-			return register.Outcome{}, err
+		if attempts++; err != nil || attempts == attemptsMax || attempts > 1 && v.IsLong() {
+			return false, cmp.Or(err, ErrOvertaken)
 		}
-		if attempts == attemptsMax || attempts > 0 && v.IsLong() {
-			return register.Outcome{}, ErrOvertaken
+		outcome, err = write(change, v.Reader())
+		return IsOvertaken(err), err
+	})
+	return outcome, err
+}
+
+// Retry repeats an attempt while other writes overtake it. It returns the last attempt's error, or ErrOvertaken.
+func Retry(ctx context.Context, attempt func() (overtaken bool, err error)) error {
+	for i := range attemptsMax {
+		if overtaken, err := attempt(); !overtaken {
+			return err
 		}
-		if outcome, err := write(change, v.Reader()); !IsOvertaken(err) {
-			return outcome, err
-		}
-		if sleep.For(ctx, time.Duration(rand.Float64()*float64(attempts)*float64(pauseStep))) != nil {
-			return register.Outcome{}, ErrOvertaken
+		if sleep.For(ctx, time.Duration(rand.Float64()*float64(i)*float64(pauseStep))) != nil {
+			break
 		}
 	}
+	return ErrOvertaken
 }

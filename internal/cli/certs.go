@@ -24,15 +24,18 @@ func certs(_ context.Context, in *invocation) error {
 	if forClients && len(in.words) == 0 {
 		return usagef("-client needs the names of the clients: estorajed certs -client NAME")
 	}
-	holders, err := certificateHolders(c, in.words, forClients)
-	if err != nil {
-		return usageError{err}
-	}
 	folder := defaultCertsFolder
 	// Only -certs on the command line changes the output folder. The same setting in the environment or the
 	// configuration file is ignored here, because it names the folder from which a node loads its own certificates.
 	if s := c.Setting("certs"); s.OnCommandLine() && c.Certificates != "" {
 		folder = c.Certificates
+	}
+	if in.args.On("ca") {
+		return newClusterCA(in, folder)
+	}
+	holders, err := certificateHolders(c, in.words, forClients)
+	if err != nil {
+		return usageError{err}
 	}
 	newCA, err := security.Issue(folder, holders)
 	if err != nil {
@@ -54,6 +57,23 @@ func certs(_ context.Context, in *invocation) error {
 	}
 	fmt.Fprintf(stdout, "\nCopy each node's folder to its machine, and start the node with -certs set to that folder.\nClients need ca.crt: curl --cacert %s https://...\n", filepath.Join(folder, "ca.crt"))
 	return nil
+}
+
+// newClusterCA makes a CA to replace that of nodes which sign their own certificates.
+func newClusterCA(in *invocation, folder string) error {
+	if len(in.words) > 0 {
+		return usagef("-ca makes only a CA, so leave out the names")
+	}
+	certificate, key, err := security.NewClusterCA()
+	if err != nil {
+		return err
+	}
+	if err := security.InstallCA(folder, certificate, key); err != nil {
+		return usageError{err}
+	}
+	pin, err := security.PinOf(certificate)
+	fmt.Fprintf(in.stdout, "%s: a new CA, valid for 30 years. Once the nodes use it, commands need:\n  export %s=%s\n", folder, config.CACertVariable, pin)
+	return err
 }
 
 // certificateHolders lists the nodes or clients that get a certificate. args are NAME=HOST,HOST... for nodes, and NAME

@@ -77,6 +77,9 @@ func (r changeRequest) send(ctx context.Context, t *target) (string, error) {
 	}
 	receiver.Timeout = changeTimeout
 	message, err := receiver.Command(ctx, r.path, r.query)
+	if err != nil && r.query.Get("cluster") == t.url.Host && strings.Contains(err.Error(), "belongs to another cluster") {
+		err = fmt.Errorf("%w; a node before release 0.5 also says so unless %s has a valid token", err, config.TokenVariable)
+	}
 	if err != nil {
 		return "", r.explainFailure(err, t.byURL)
 	}
@@ -95,8 +98,10 @@ func intendedCluster(ctx context.Context, t *target) (string, error) {
 		err = fmt.Errorf("the server on %s names no cluster", t.node.URL())
 	}
 	switch {
-	case err == nil || client.StatusOf(err) == http.StatusUnauthorized:
-		return s.Cluster, err
+	case err == nil:
+		return s.Cluster, nil
+	case client.StatusOf(err) == http.StatusUnauthorized: // the admin port needs no token, and knows its API's address too
+		return t.url.Host, nil
 	case !selectsNode(t.config):
 		return "", nil
 	}

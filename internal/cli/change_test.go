@@ -160,7 +160,7 @@ type pausableCluster struct {
 	paused atomic.Bool
 }
 
-func (*pausableCluster) Cluster() string { return "theirs" }
+func (*pausableCluster) IsNamed(name string) bool { return name == "theirs" }
 
 func (c *pausableCluster) Pause(context.Context) (string, error) {
 	c.paused.Store(true)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/security"
 )
 
 // checkConfig prints the settings that a node would use, or the first mistake in them.
@@ -26,8 +27,11 @@ func checkConfig(_ context.Context, in *invocation) error {
 		fmt.Fprintf(in.stdout, "# These are the settings of the service, with %s.\n", c.File)
 	}
 	config.Write(in.stdout, c)
+	for _, n := range c.Meanings() {
+		fmt.Fprintf(in.stdout, "# %s means: %s\n", n.Setting, n.Why)
+	}
 	for _, n := range c.Notes(in.getenv) {
-		fmt.Fprintf(in.stdout, "# %s: %s\n", n.Setting, n.Why)
+		fmt.Fprintf(in.stdout, "# %s: %s\n", n.Setting, printable(n.Why))
 	}
 	return nil
 }
@@ -51,6 +55,8 @@ func checkFiles(c config.Config, stdout io.Writer) error {
 	hostname, _ := os.Hostname()
 	if named, err := c.WithName(storedName, hostname); err != nil {
 		directoryErr = cmp.Or(directoryErr, err)
+	} else if signsItself(c) { // the start makes a certificate that fits
+		certsErr = security.Signer{Folder: c.Certificates}.Check()
 	} else if certsErr == nil {
 		certsErr = checkCertificates(named, certificates)
 	}

@@ -5,14 +5,19 @@
 package cli
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/telemetry"
 	"github.com/estorajed/estorajed/internal/tether"
 )
@@ -23,6 +28,9 @@ const (
 	exitFailure = 1 // an error occurred at run time
 	exitUsage   = 2 // the command or configuration is invalid; nothing was started
 	exitRemoved = 3 // the node is no longer a member of its cluster, so restarting it will not help
+	exitAbsent  = 4 // there is no such key
+	exitRefused = 5 // a condition does not hold; nothing was changed
+	exitUnknown = 6 // a write may have been applied, or may still be
 )
 
 // The type of a command's error selects the exit code. Errors of all other types lead to exitFailure.
@@ -31,7 +39,7 @@ type (
 	removedError struct{ error }
 )
 
-// An exitCode is the result of a command that ran another program. It is no failure to report.
+// An exitCode is the result of a command that ran another program, or has reported its own failure.
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprint("exit code ", int(c)) }
@@ -92,10 +100,12 @@ func (in *invocation) parse(args []string) (err error) {
 	}
 	switch {
 	case in.args.Help:
-		in.words = []string{in.command.name}
+		in.words = []string{cmp.Or(in.command.name, helpAll)}
 		in.command, err = lookupCommand("help")
 	case in.args.Version:
 		in.command, err = lookupCommand("version")
+	case in.command.name == "rm" && slices.ContainsFunc(in.args.Unknown, isRecursiveFlag):
+		err = errors.New("rm deletes single keys; for all keys of a folder, write: estorajed delete -prefix FOLDER/")
 	case err == nil && in.command.name != "help": // help ignores further words, as in 'help plan stop'
 		err = in.command.checkWords(in.words)
 	}
@@ -103,6 +113,10 @@ func (in *invocation) parse(args []string) (err error) {
 		in.config, err = in.readConfig()
 	}
 	return err
+}
+
+func isRecursiveFlag(typed string) bool {
+	return slices.Contains([]string{"r", "R", "rf", "fr", "recursive", "prefix"}, strings.TrimLeft(typed, "-"))
 }
 
 // findCommand returns the command that the first word names. Flags may stand before it, so the flags of all commands
@@ -117,7 +131,7 @@ func findCommand(args []string) (command, error) {
 		return command{run: serve}, nil
 	}
 	c, err := lookupCommand(a.Words[0])
-	if err != nil && flagErr != nil {
+	if err != nil && flagErr != nil && guesses[a.Words[0]] == "" {
 		return c, flagErr // the word may be the value of a mistyped flag
 	}
 	return c, err
@@ -129,6 +143,18 @@ func (in *invocation) readConfig() (config.Config, error) {
 	if in.givenURL() == "" {
 		from.Installed = in.command.installed
 	}
+	c, err := in.parseConfig(from)
+	if err != nil || c.File != "" || in.givenURL() != "" {
+		return c, err
+	}
+	from.File = filepath.Join(c.DataPath, datadir.SettingsFile)
+	if text, _ := in.readFile(from.File); !bytes.HasPrefix(text, []byte(settingsHeader)) {
+		return c, nil
+	}
+	return in.parseConfig(from)
+}
+
+func (in *invocation) parseConfig(from config.Sources) (config.Config, error) {
 	c, err := config.Parse(from)
 	if err != nil {
 		return c, err

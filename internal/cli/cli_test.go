@@ -53,7 +53,7 @@ func TestCommandLineSelectsCommandAndWords(t *testing.T) {
 		"plan stop -help":                 "help plan",
 		"-h drain":                        "help drain",
 		"help plan stop":                  "help plan stop",
-		"-port 9 -help -nonsense":         "help",
+		"-port 9 -help -nonsense":         "help all",
 		"help ESTORAJED_WRONG=1":          "help",
 		"status -version":                 "version",
 	} {
@@ -66,31 +66,45 @@ func TestCommandLineSelectsCommandAndWords(t *testing.T) {
 
 func TestMistakesNameTheirRemedy(t *testing.T) {
 	for line, want := range map[string]string{
-		"stauts":                       "stauts is not a command; did you mean status?",
-		"help darin":                   "did you mean drain?",
-		"serve":                        "to run a node, give only flags",
-		"-prot 9 status":               "did you mean -port?",
-		"status -josn":                 "did you mean -json?",
-		"health -json":                 "-json is not a flag",
-		"-url http://h":                "-url is not a flag",
-		"status now":                   "unexpected now: write estorajed status [-watch] [-json]",
-		"explain":                      "explain needs more arguments: estorajed explain KEY; for example: ",
-		"forget -yes":                  "forget needs more arguments",
-		"plan weight n":                "estorajed plan weight NODE NUMBER",
-		"plan drain n 2":               "too many arguments",
-		"plan drain n -wait":           "-wait works only with 'plan stop'",
-		"token -read=":                 "token needs more arguments",
-		"token shop":                   "the token shop has no permissions",
-		"token shop -read":             "-read= is all keys",
-		"token -write -read= shop":     "-write= is all keys",
-		"token shop -read=/orders":     `write the prefix as "orders"`,
-		"token a/b -admin":             `the name "a/b"`,
-		"status -url h1:8000":          "write it like http://h1:8000",
-		"status -url http://h/?a":      "is not the URL of a node",
-		"status -url http://a:pw@h":    "estorajed: the URL must not have a user or password",
-		"status -url http://h -port 9": "leave out -host, -port",
-		"pause -url=":                  "-url is empty",
-		"status -cacert /dev/null":     "-cacert /dev/null: it has no certificate",
+		"stauts":                         "stauts is not a command; did you mean status?",
+		"cat k":                          "write estorajed get KEY",
+		"list -l":                        "write estorajed ls",
+		"delete k":                       "write estorajed rm KEY",
+		"rm -rf a/":                      "estorajed delete -prefix",
+		"rm a _nodes/delete/n":           "key is reserved",
+		"get -escaped %5Fready":          "key is reserved",
+		"get -escaped 100%":              "write %25",
+		"get k /":                        "is a folder",
+		"put k -if-match=":               "is not an ETag",
+		"put k -if-match 1-1 -if-absent": "leave out -if-absent",
+		"put k -ttl soon":                "-ttl soon",
+		"put k -type json":               "is not a media type",
+		"rm a b -if-match 1-1":           "give only one",
+		"cp a a":                         "the same key",
+		"help darin":                     "did you mean drain?",
+		"serve":                          "to run a node, give only flags",
+		"-prot 9 status":                 "did you mean -port?",
+		"status -josn":                   "did you mean -json?",
+		"health -json":                   "-json is not a flag",
+		"-url http://h":                  "-url is not a flag",
+		"status now":                     "unexpected now: write estorajed status [-watch] [-json]",
+		"explain":                        "explain needs more arguments: estorajed explain KEY; for example: ",
+		"forget -yes":                    "forget needs more arguments",
+		"plan weight n":                  "estorajed plan weight NODE NUMBER",
+		"plan drain n 2":                 "too many arguments",
+		"plan drain n -wait":             "-wait works only with 'plan stop'",
+		"token -read=":                   "token needs more arguments",
+		"token shop":                     "the token shop has no permissions",
+		"token shop -read":               "-read= is all keys",
+		"token -write -read= shop":       "-write= is all keys",
+		"token shop -read=/orders":       `write the prefix as "orders"`,
+		"token a/b -admin":               `the name "a/b"`,
+		"status -url h1:8000":            "write it like http://h1:8000",
+		"status -url http://h/?a":        "is not the URL of a node",
+		"status -url http://a:pw@h":      "estorajed: the URL must not have a user or password",
+		"status -url http://h -port 9":   "leave out -host, -port",
+		"pause -url=":                    "-url is empty",
+		"status -cacert /dev/null":       "-cacert /dev/null: it has no certificate",
 	} {
 		var stdout, stderr strings.Builder
 		code := Run(t.Context(), Build{}, strings.Fields(line), []string{"ESTORAJED_CONFIG=/dev/null"}, nil, &stdout, &stderr)
@@ -116,6 +130,41 @@ func TestEveryCommandHasItsOwnHelpAndAValidExample(t *testing.T) {
 		if in, err := parsed(c.example, map[string]string{"node.yaml": "", config.InstalledFile: ""}); err != nil || in.command.name != c.name {
 			t.Errorf("the example %q runs %q, %v", c.example, in.command.name, err)
 		}
+	}
+}
+
+func TestHelpFitsAScreenAndNamesEveryCommand(t *testing.T) {
+	printed := func(args ...string) string {
+		var out strings.Builder
+		Run(t.Context(), Build{}, args, nil, nil, &out, io.Discard)
+		return out.String()
+	}
+	short, flags, all := printed("help"), printed("help", "flags"), printed("-help")
+	if lines := strings.Split(short, "\n"); len(lines) > 24 || slices.ContainsFunc(lines, func(l string) bool { return len(l) > 80 }) {
+		t.Errorf("the help does not fit 80 by 24 characters:\n%s", short)
+	}
+	for _, c := range commands() {
+		if !slices.Contains(strings.Fields(short), c.name) || !strings.Contains(all, "\n  "+c.name+" ") {
+			t.Errorf("help or -help lacks %s", c.name)
+		}
+	}
+	for _, f := range config.AllFlags() {
+		if row := "\n  -" + f.Name + " "; !strings.Contains(flags, row) || !strings.Contains(all, row) {
+			t.Errorf("'help flags' or -help lacks -%s", f.Name)
+		}
+	}
+}
+
+func TestCamelCaseFlagsHaveTheSpellingOfTheOthersToo(t *testing.T) {
+	const cluster = "a=http://h:8000"
+	for _, line := range []string{"--data-path /d -initial-cluster=" + cluster, "-config f"} {
+		in, err := parsed(line, map[string]string{"f": "data-path: /d\ninitial-cluster: " + cluster})
+		if err != nil || in.config.DataPath != "/d" || len(in.config.InitialCluster) != 1 {
+			t.Errorf("%s: %q, %v, %v", line, in.config.DataPath, in.config.InitialCluster, err)
+		}
+	}
+	if _, err := parsed("-config f", map[string]string{"f": "data-path: /d\ndataPath: /e"}); err == nil {
+		t.Error("a file may set one flag in both spellings")
 	}
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -48,9 +49,23 @@ func commandNames() (names []string) {
 	return names
 }
 
+// guesses says what to write in place of the commands of other programs.
+var guesses = map[string]string{
+	"cat": "get KEY", "read": "get KEY", "show": "get KEY", "download": "get KEY FILE", "fetch": "get KEY FILE",
+	"set": "put KEY, with the value as input", "write": "put KEY [FILE]", "store": "put KEY [FILE]", "add": "put KEY [FILE]", "upload": "put KEY FILE",
+	"list": "ls [PREFIX]", "dir": "ls [PREFIX]", "keys": "ls -r [PREFIX]", "find": "ls -r [PREFIX]",
+	"del": "rm KEY", "unset": "rm KEY", "rmdir": "delete -prefix FOLDER/", "head": "stat KEY", "info": "stat KEY", "exists": "stat KEY",
+	"copy": "cp FROM TO", "mv": "cp FROM TO, and then rm FROM", "move": "cp FROM TO, and then rm FROM", "rename": "cp FROM TO, and then rm FROM",
+	"mkdir": "put FOLDER/NAME; a folder exists while it has a key", "unlock": "rm KEY, once the lock's holder is gone",
+	"backup": "export", "dump": "export", "sync": "import FOLDER, or export -to FOLDER", "undo": "restore KEY", "history": "versions KEY",
+}
+
 func lookupCommand(name string) (command, error) {
 	if i := slices.Index(commandNames(), name); i >= 0 {
 		return commands()[i], nil
+	}
+	if meant := guesses[name]; meant != "" {
+		return command{}, fmt.Errorf("%s is not a command: write estorajed %s", name, meant)
 	}
 	if nearest := config.Nearest(name, commandNames()); nearest != "" {
 		return command{}, fmt.Errorf("%s is not a command; did you mean %s?", config.Quote(name), nearest)
@@ -85,6 +100,9 @@ func (c command) checkWords(words []string) error {
 		if !strings.HasPrefix(name, "[") && (i >= len(words) || words[i] == "") {
 			return fmt.Errorf("%s needs more arguments: estorajed %[1]s %s; for example: estorajed %s", c.name, c.args, c.example)
 		}
+	}
+	if c.name == "delete" && len(words) > 0 {
+		return errors.New("for one key, write estorajed rm KEY; for all keys of a folder, write estorajed delete -prefix FOLDER/")
 	}
 	if len(words) > len(names) && !strings.Contains(c.args, "...") {
 		return fmt.Errorf("unexpected %s: write estorajed %s", config.Quote(words[len(names)]), c.synopsis())

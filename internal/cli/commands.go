@@ -18,11 +18,13 @@ func commandGroups() []commandGroup {
 	}
 	all := config.Flag{Name: "all", Description: "instead of -prefix: every key of the cluster"}
 	noQuestion := config.Flag{Name: "yes", Description: "do not ask; a script needs this"}
+	codePage := config.Flag{Name: "code-page", Placeholder: "NAME", Description: "the encoding of an archive's names that are not UTF-8, such as cp932, gbk, cp866 or windows-1252"}
 	links := config.Flag{Name: "links", Placeholder: "HOW", Description: "follow or skip symbolic links; by default, each is a problem"}
 	expired := config.Flag{Name: "expired", Description: "also take the keys whose deadline has passed; today's -expire rules apply to them"}
 	into := config.Flag{Name: "into", Placeholder: "PREFIX", Description: "put this in front of each name in the backup, such as photos/"}
 	edited := config.Flag{Name: "edited", Description: "accept files that were changed or removed since 'export -to' wrote the folder"}
 	return []commandGroup{
+		{"Every day", everydayCommands()},
 		{"Look at the cluster", withTarget(nodeFlags(), []command{
 			{
 				name: "health", run: checkHealth, example: "health -host h2",
@@ -40,15 +42,6 @@ func commandGroups() []commandGroup {
 			},
 		})},
 		{"Work on many keys", withTarget(nodeFlags(), []command{
-			{
-				name: "ls", args: "[PREFIX]", run: ls, example: "ls -l photos/",
-				summary: "list keys, like the files of a folder",
-				details: "A key with unprintable characters is shown in quotes, with backslash escapes.",
-				flags: []config.Flag{
-					{Name: "l", Description: "also show size, time, deadline and type"},
-					{Name: "r", Description: "show all keys, instead of folding them at the next slash"},
-				},
-			},
 			{
 				name: "du", args: "[PREFIX]", run: du, example: "du ccache/",
 				summary: "show the keys and bytes of each folder, and their total",
@@ -77,13 +70,13 @@ func commandGroups() []commandGroup {
 				flags: slices.Concat([]config.Flag{
 					{Name: "overwrite", Description: "replace the keys that exist, and print each"},
 					{Name: "dry-run", Description: "store nothing; print each key whose value differs, and what would become of it"},
-				}, selection, []config.Flag{into, edited, links, expired}),
+				}, selection, []config.Flag{into, edited, links, codePage, expired}),
 			},
 			{
 				name: "verify", args: "[BACKUP]", run: verify, example: "verify backup.tar.gz",
 				summary: "compare the cluster with a backup; exit code 0 or 1",
 				details: "BACKUP is what import takes. Each key that differs is printed.",
-				flags:   slices.Concat([]config.Flag{{Name: "offline", Description: "ask no cluster; only check that the backup is complete and intact"}}, selection, []config.Flag{into, edited, links, expired}),
+				flags:   slices.Concat([]config.Flag{{Name: "offline", Description: "ask no cluster; only check that the backup is complete and intact"}}, selection, []config.Flag{into, edited, links, codePage, expired}),
 			},
 			{
 				name: "delete", run: deletePrefix, example: "delete -prefix tmp/",
@@ -108,23 +101,32 @@ func commandGroups() []commandGroup {
 			{
 				name: "versions", args: "[KEY]", run: listVersions, example: "versions terraform/shop",
 				summary: "list the versions that -keep has kept, and who wrote them",
+				details: "For a folder, such as terraform/, it lists the earlier versions of all keys in it.",
 				flags:   []config.Flag{{Name: "prefix", Placeholder: "PREFIX", Description: "instead of KEY: the earlier versions of these keys, also of deleted ones"}},
 			},
 			{
 				name: "restore", args: "[KEY] [ETAG]", run: restore, example: "restore -prefix config/ -at 20m",
 				summary: "put back a key's earlier version, or return a prefix to a time",
 				details: "Without ETAG and -at, the key gets the version before its present one. For a prefix, it says what will change, and asks first. " +
-					"Locks, locked states and keys that are written meanwhile are left alone. What is replaced is kept, so a restore can be undone.",
-				flags: []config.Flag{prefix, all, {Name: "at", Placeholder: "TIME", Description: "so long ago, such as 20m, or a time such as 2026-12-24T18:00:00Z"}, noQuestion},
+					"What is replaced is kept, so a restore can be undone. It names each key that it must leave alone, and then exits with 1. " +
+					"It also fails if the time lies further back than -keep reaches.",
+				flags: []config.Flag{
+					prefix, all,
+					{Name: "at", Placeholder: "TIME", Description: "so long ago, such as 20m, or a time such as 2026-12-24T18:00:00Z; one without a zone is local"},
+					{Name: "delete-newer", Description: "with -at: also delete the keys that were created later; they stay as versions"},
+					noQuestion,
+				},
 			},
 			{
 				name: "destroy", args: "[KEY] [ETAG]", run: destroy, example: "destroy config/password 1a2b-1",
 				summary: "remove one version for good, or all earlier ones of a prefix",
 				details: "It takes a token made with -admin; without tokens, run it on a node's machine. It asks first, and works on a full disk. " +
 					"ETAG may be that of the key's present value. With a prefix, present values stay.",
-				flags: []config.Flag{prefix, all, noQuestion},
+				flags: []config.Flag{prefix, all, {Name: "markers", Description: "before a downgrade: remove the markers of destroyed versions, and no version"}, noQuestion},
 			},
 		})},
+		{"Set up a cluster", setupCommands()},
+		{"Tokens and rules", accessCommands()},
 		{"Change the cluster", withTarget(adminFlags(), []command{
 			{
 				name: "plan", args: "CHANGE NODE [NUMBER]", choices: []string{"stop", "drain", "undrain", "remove", "weight"},
@@ -160,7 +162,7 @@ func commandGroups() []commandGroup {
 				flags:   []config.Flag{yes},
 			},
 		})},
-		{"Work on this machine's files", []command{
+		{"Work on local files", []command{
 			{
 				name: "check-config", run: checkConfig, example: "check-config -config node.yaml",
 				summary: "check the settings, and print each with its source",
@@ -171,20 +173,12 @@ func commandGroups() []commandGroup {
 				name: "certs", args: "[NAME=HOST...]", run: certs, example: "certs node_1=h1 node_2=h2 node_3=h3",
 				summary: "make a CA and a certificate for each node, for TLS",
 				details: "Run it again to renew certificates, or to add a node. Without arguments, it takes the nodes of -initialCluster.",
-				flags:   []config.Flag{{Name: "client", Description: "make certificates for clients; the arguments are their names"}},
+				flags: []config.Flag{
+					{Name: "client", Description: "make certificates for clients; the arguments are their names"},
+					{Name: "ca", Description: "make only a CA, to replace that of nodes which sign their own certificates"},
+				},
 				target: append(settingFlags("initialCluster"),
 					config.Flag{Name: "certs", Placeholder: "FOLDER", Default: defaultCertsFolder, Description: "where the CA and the certificates are written"}),
-			},
-			{
-				name: "token", args: "NAME", run: token, example: tokenExample + " -token-file tokens.yaml",
-				summary: "make a token for a client, print it, and add its hash to -token-file",
-				flags: []config.Flag{
-					{Name: "read", Placeholder: "PREFIX", Description: "may read the keys with this prefix; -read= is all keys; may be repeated"},
-					{Name: "write", Placeholder: "PREFIX", Description: "may write and delete the keys with this prefix; -write= is all keys; may be repeated"},
-					{Name: "metrics", Description: "may read /metrics"},
-					{Name: "admin", Description: "may change the cluster, and read /metrics"},
-				},
-				target: settingFlags("token-file", config.FileFlag), installed: addressSettings,
 			},
 			{
 				name: "rescue", args: "[NODE...]", run: rescue, example: "rescue node_2 node_3 -config " + config.InstalledFile,
@@ -202,6 +196,7 @@ func commandGroups() []commandGroup {
 				flags: []config.Flag{
 					{Name: "ttl", Placeholder: "TIME", Default: defaultLease, Description: "the lease: how long the lock outlasts a holder that has died"},
 					{Name: "wait", Placeholder: "TIME", DefaultHelp: "no limit", Description: "exit with 1 if the lock is not free by then; 0 tries once"},
+					{Name: "conflict-exit-code", Placeholder: "CODE", Default: "1", Description: "the exit code if another still holds the lock after -wait, as with flock -E"},
 				},
 				target: nodeFlags(), installed: addressSettings,
 			},
@@ -211,7 +206,7 @@ func commandGroups() []commandGroup {
 				details: "It makes traffic for watching dashboards and traces, at a node or a balancer. It is not a benchmark.",
 				target:  nodeFlags(),
 			},
-			{name: "help", args: "[COMMAND]", run: help, example: "help drain", summary: "show this help, or a command's flags and an example", noSettings: true},
+			{name: "help", args: "[COMMAND]", run: help, example: "help drain", summary: "show a command's flags and an example; 'help flags' shows those of a node", noSettings: true},
 			{name: "version", run: version, example: "version", summary: "print the version", noSettings: true},
 		}},
 	}

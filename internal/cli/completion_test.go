@@ -36,12 +36,12 @@ func (c command) ownFlags() []config.Flag {
 // firstWords returns the values that the command's first argument may have, or nil if it is free.
 func (c command) firstWords() []string {
 	if c.args == "[COMMAND]" {
-		return commandNames()
+		return append(commandNames(), helpFlags, helpAll)
 	}
 	return c.choices
 }
 
-func (c command) takesFile() bool { return c.args == "[BACKUP]" }
+func (c command) takesFile() bool { return c.args == "[BACKUP]" || c.args == "KEY [FILE]" }
 
 // bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
 // calls none of that package's functions.
@@ -137,7 +137,7 @@ func zshCompletion(groups []config.FlagGroup) string {
 			specs = append(specs, "'1: :("+strings.Join(words, " ")+")'")
 		}
 		if c.takesFile() {
-			specs = append(specs, "'1: :_files'")
+			specs = append(specs, "'*: :_files'")
 		} else if c.args != "" {
 			specs = append(specs, "'*: : '")
 		}
@@ -215,9 +215,10 @@ func TestFlagsListTheirChoices(t *testing.T) {
 
 func TestCompletionInBash(t *testing.T) {
 	for _, tc := range []struct{ line, want string }{ // line is the text before the cursor, with a space wherever readline splits words
-		{"", "check-config health status explain ls du watch export import verify delete expire versions restore destroy drain undrain remove plan forget certs rescue weight pause cancel resume token load lock help version"},
+		{"", strings.Join(commandNames(), " ")},
 		{"he", "health help"},
-		{"-port 9 sta", "status"},
+		{"-port 9 sta", "stat status"},
+		{"put k ca", "compopt -o default"},
 		{"-port 9 status -js", "-json"},
 		{"help dr", "drain"},
 		{"plan ", "stop drain undrain remove weight"},

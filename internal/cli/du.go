@@ -104,6 +104,9 @@ func folderOf(k, prefix string) string {
 func sumVersions(ctx context.Context, pool *client.Pool, prefix string) (folders map[string]usage, all usage, err error) {
 	folders = map[string]usage{}
 	_, err = pool.Versions(ctx, prefix, func(v apitypes.Version) error {
+		if v.Destroyed {
+			return nil
+		}
 		copied := apitypes.ListEntry{Key: string(key.Key(v.Key).Version(strings.Repeat("0", key.VersionIDLength))), Size: &v.Size}
 		sum := folders[folderOf(v.Key, prefix)]
 		sum.add(copied)

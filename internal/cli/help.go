@@ -16,10 +16,30 @@ const (
 	helpWidth  = 110
 )
 
-// help prints the general help, or that of one command.
+// The words that may follow help, besides the commands.
+const (
+	helpFlags = "flags"
+	helpAll   = "all" // as -help
+)
+
+const helpIntro = `estorajed keeps each key in a file of its own and serves it over HTTP.
+
+usage: estorajed COMMAND [flags]   run a command
+       estorajed [flags]           run a node
+`
+
+// help prints the overview, the flags of a node, both in full, or the help of one command.
 func help(_ context.Context, in *invocation) error {
-	if len(in.words) == 0 || in.words[0] == "" {
-		writeHelp(in.stdout)
+	switch {
+	case len(in.words) == 0 || in.words[0] == "":
+		writeShortHelp(in.stdout)
+		return nil
+	case in.words[0] == helpAll:
+		writeCommands(in.stdout)
+		fmt.Fprintln(in.stdout)
+		fallthrough
+	case in.words[0] == helpFlags:
+		writeNodeFlags(in.stdout)
 		return nil
 	}
 	c, err := lookupCommand(in.words[0])
@@ -30,24 +50,44 @@ func help(_ context.Context, in *invocation) error {
 	return nil
 }
 
-// writeHelp prints every command and every setting, in groups.
-func writeHelp(w io.Writer) {
-	io.WriteString(w, `estorajed keeps each key in a file of its own and serves it over HTTP.
-
-usage: estorajed [flags]           run a node
-       estorajed COMMAND [flags]   run a command; 'estorajed help COMMAND' shows its flags and an example
+// writeShortHelp fits a terminal of 80 by 24 characters. Only the first group has summaries.
+func writeShortHelp(w io.Writer) {
+	const column = 20
+	groups := commandGroups()
+	_, usage, _ := strings.Cut(helpIntro, "\n\n")
+	fmt.Fprintln(w, usage)
+	for _, c := range groups[0].commands {
+		fmt.Fprintf(w, "  %-*s%s\n", column, c.name+" "+c.args, c.summary)
+	}
+	fmt.Fprintln(w)
+	for _, g := range groups[1:] {
+		var names []string
+		for _, c := range g.commands {
+			names = append(names, c.name)
+		}
+		fmt.Fprintf(w, "%-*s%s\n", column+2, g.title+":", wrapAt(strings.Join(names, " "), column+2, 79))
+	}
+	io.WriteString(w, `
+estorajed help COMMAND   its flags and an example
+estorajed help flags     the flags of a node; 'help all' has everything
 `)
+}
+
+func writeCommands(w io.Writer) {
+	io.WriteString(w, helpIntro+"\n'estorajed help COMMAND' shows a command's flags and an example.\n")
 	for _, g := range commandGroups() {
 		fmt.Fprintf(w, "\n%s:\n", g.title)
 		for _, c := range g.commands {
 			writeRow(w, c.name+" "+c.args, c.summary)
 		}
 	}
-	io.WriteString(w, `
-The flags of a node follow. A flag is written -name value, -name=value or --name value. It may also be an
+}
+
+func writeNodeFlags(w io.Writer) {
+	io.WriteString(w, `The flags of a node follow. A flag is written -name value, -name=value or --name value. It may also be an
 environment variable (-dataPath is ESTORAJED_DATA_PATH; an empty one counts as not set), or a line of the YAML
 file that -config names (dataPath: /srv/data). The command line overrides the environment, which overrides
-the file. -help and -version are the same as the commands help and version.
+the file. -dataPath and -initialCluster may also be written -data-path and -initial-cluster.
 `)
 	for _, g := range config.FlagGroups() {
 		writeFlags(w, g.Title, g.Flags)
@@ -90,14 +130,16 @@ func writeRow(w io.Writer, name, text string) {
 
 // wrap breaks text into lines that end by helpWidth. The text begins in the given column, and further lines are
 // indented to it. A no-break space keeps words together, and is printed as a space.
-func wrap(text string, column int) string {
+func wrap(text string, column int) string { return wrapAt(text, column, helpWidth) }
+
+func wrapAt(text string, column, width int) string {
 	var b strings.Builder
 	end := column
 	for word := range strings.SplitSeq(text, " ") {
 		word = strings.ReplaceAll(word, "\u00a0", " ")
 		switch {
 		case b.Len() == 0:
-		case end+1+len(word) > helpWidth:
+		case end+1+len(word) > width:
 			b.WriteString("\n" + strings.Repeat(" ", column))
 			end = column
 		default:

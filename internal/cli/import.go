@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"github.com/estorajed/estorajed/internal/archive"
+	"github.com/estorajed/estorajed/internal/archive/tarfile"
+	"github.com/estorajed/estorajed/internal/config"
 )
 
 // importBackup stores the keys of an archive or a folder.
@@ -22,7 +24,7 @@ func importBackup(ctx context.Context, in *invocation) error {
 		return j.finish(fmt.Sprintf("nothing was imported; %s would change, and %d would keep the value", countOf(j.Progress.Keys.Load(), "key"), j.Progress.Skipped.Load()), "problem")
 	}
 	err = j.runOnBackup(ctx, in, func(ctx context.Context, b archive.Backup) error { return j.Import(ctx, b, overwrite) })
-	stored, kept := j.Progress.Keys.Load(), j.Progress.Skipped.Load()
+	stored, kept := j.Progress.Keys.Load(), j.Progress.Skipped.Load()+j.Progress.Unchanged.Load()
 	if err != nil && stored+kept > 0 {
 		return fmt.Errorf("the import is incomplete after %s stored and %d kept, and may be run again: %w", countOf(stored, "key"), kept, err)
 	} else if err != nil {
@@ -57,6 +59,12 @@ func verify(ctx context.Context, in *invocation) error {
 
 // runOnBackup runs the job on the folder or file that the command names, or else on standard input.
 func (j *job) runOnBackup(ctx context.Context, in *invocation, work func(context.Context, archive.Backup) error) error {
+	if in.args.Own["code-page"] != nil {
+		var known bool
+		if j.CodePage, known = tarfile.FindCodePage(in.args.Last("code-page")); !known {
+			return usagef("-code-page %s is unknown: write a name such as cp437, cp850, cp866, cp932, gbk, big5 or windows-1252", config.Quote(in.args.Last("code-page")))
+		}
+	}
 	source, isFolder := in.stdin, false
 	if len(in.words) > 0 && in.words[0] != "-" {
 		f, err := os.Open(in.words[0])
@@ -75,6 +83,8 @@ func (j *job) runOnBackup(ctx context.Context, in *invocation, work func(context
 		return usagef("%s needs a backup: name a folder or a file, or add '< backup.tar'", in.command.name)
 	case in.args.On("edited") && !isFolder:
 		return usagef("-edited works only with a folder")
+	case in.args.Own["code-page"] != nil && isFolder:
+		return usagef("-code-page works only with an archive")
 	}
 	return j.run(ctx, in, func(ctx context.Context) error {
 		if !isFolder {

@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 const (
@@ -44,8 +45,10 @@ func newJob(in *invocation) (*job, error) {
 	}
 	j.Select(own["prefix"], own["key"], own["except"])
 	j.Into, j.Revive = in.args.Last("into"), in.args.On("expired")
+	j.DeleteNewer = in.args.On("delete-newer")
 	j.Note = func(text string) { j.meter.println(in.stderr, "estorajed: note: "+printable(text)) }
 	j.Changed = func(key, how string) { j.meter.println(in.stdout, how+" "+showKey(key)) }
+	j.Remark = func(key, text string) { j.meter.println(in.stderr, showKey(key)+": "+printable(text)) }
 	j.meter.out, j.meter.progress, j.meter.began = in.stderr, &j.Progress, time.Now()
 	j.meter.terminal = isTerminal(in.stderr) && in.getenv("TERM") != "dumb"
 	j.Problem = func(name, why string) {
@@ -69,11 +72,16 @@ func (j *job) run(ctx context.Context, in *invocation, work func(context.Context
 		j.Pool = t.pool(ctx)
 		defer j.Pool.Close()
 	}
-	for _, prefix := range append(in.args.Own["except"], j.Into) {
-		in.advise(prefix)
+	for _, prefix := range in.args.Own["except"] {
+		if doubt := rules.DoubtFolder(prefix); doubt != "" {
+			in.note("-except: " + doubt)
+		}
+	}
+	if in.advise(j.Into); rules.DoubtPrefix(j.Into) == "" && rules.DoubtFolder(j.Into) != "" {
+		in.note(fmt.Sprintf("-into %q has no closing slash, so a.jpg becomes %q; for a folder, write %q", j.Into, j.Into+"a.jpg", j.Into+"/"))
 	}
 	defer func() {
-		if p := &j.Progress; !j.matched && p.Keys.Load()+p.Skipped.Load()+p.Expired.Load() == 0 {
+		if p := &j.Progress; !j.matched && p.Keys.Load()+p.Skipped.Load()+p.Unchanged.Load()+p.Expired.Load() == 0 {
 			in.advise(j.Prefix)
 		}
 	}()
@@ -90,6 +98,9 @@ func (j *job) run(ctx context.Context, in *invocation, work func(context.Context
 // finish prints the job's last line. If there were problems, it adds how many, and the command fails.
 func (j *job) finish(line, problem string) error {
 	problems := j.Progress.Problems.Load()
+	if unchanged := j.Progress.Unchanged.Load(); unchanged > 0 {
+		line += "; " + countOf(unchanged, "key") + " needed no change"
+	}
 	if expired := j.Progress.Expired.Load(); expired > 0 {
 		line += "; left out " + countOf(expired, "key") + " that had expired"
 		if j.revivable {
@@ -114,19 +125,32 @@ func (j *job) finish(line, problem string) error {
 }
 
 // pool returns the target together with the other members, which take over if it fails. A balancer names no members;
-// it turns to another node by itself.
+// it turns to another node by itself. The other URLs of -url take over in either case.
 func (t *target) pool(ctx context.Context) *client.Pool {
-	c := client.PoolConfig{Clients: []client.Client{t.node}, Patience: jobPatience}
-	if s, err := t.node.Status(ctx); err == nil {
+	pool, _ := t.poolWith(ctx, jobPatience, jobSilence)
+	return pool
+}
+
+// poolWith always returns a pool. The error says why the target has named no members.
+func (t *target) poolWith(ctx context.Context, patience, silence time.Duration) (*client.Pool, error) {
+	c := client.PoolConfig{Clients: []client.Client{t.node}, Patience: patience}
+	s, err := t.node.Status(ctx)
+	if err == nil {
 		c.Cluster = s.Cluster
 		for _, n := range t.standIns(s) {
 			c.Clients = append(c.Clients, t.member(n))
 		}
 	}
-	for i := range c.Clients {
-		c.Clients[i].Timeout, c.Clients[i].Silence = 0, jobSilence
+	for _, u := range t.named {
+		other := t.connect(u, t.token)
+		if !slices.ContainsFunc(c.Clients, func(known client.Client) bool { return known.URL() == other.URL() }) {
+			c.Clients = append(c.Clients, other)
+		}
 	}
-	return client.NewPool(c)
+	for i := range c.Clients {
+		c.Clients[i].Timeout, c.Clients[i].Silence = 0, silence
+	}
+	return client.NewPool(c), err
 }
 
 // standIns returns the members that may get the target's requests, and with them the token and the values.
@@ -136,7 +160,7 @@ func (t *target) standIns(s apitypes.Status) (nodes []apitypes.Node) {
 	sameMachine := isLoopback(address) && (!t.byURL || slices.ContainsFunc(s.Members, func(m apitypes.Member) bool { return m.Address == address }))
 	for _, m := range s.Members {
 		switch {
-		case m.Name == s.Node, m.Address == "":
+		case m.Name == s.Node, m.Address == "", t.isNodeToken && s.Tokens != "":
 		case scheme == "https" && m.Scheme != "https":
 		case isLoopback(m.Address) && !sameMachine:
 		default:

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -25,15 +26,23 @@ const (
 	longestStep  = 10 * time.Second
 )
 
+var errHeld = errors.New("it is held")
+
 // step is the unit of a lease's schedule. The lease is renewed after each step. If that fails, the command gets SIGTERM
 // two steps before the lease runs out, and SIGKILL one step before.
 func step(l *client.Lock) time.Duration { return min(l.TTL/10, longestStep) }
 
 // lock runs a command while it holds a lock.
 func lock(ctx context.Context, in *invocation) error {
-	ttl, wait, err := lockTimes(in.args)
+	ttl, wait, err := lockTimes(in)
 	if err != nil {
 		return err
+	}
+	conflict, err := strconv.ParseUint(in.args.Last("conflict-exit-code"), 10, 8)
+	if in.args.Own["conflict-exit-code"] == nil {
+		conflict = exitFailure
+	} else if err != nil {
+		return usagef("-conflict-exit-code %s is not an exit code: write a number from 0 to 255, such as 75", config.Quote(in.args.Last("conflict-exit-code")))
 	}
 	if strings.HasPrefix(in.words[1], "-") {
 		return usagef("%s stands where the command belongs: write the flags of lock before the key", config.Quote(in.words[1]))
@@ -46,7 +55,12 @@ func lock(ctx context.Context, in *invocation) error {
 	l := &client.Lock{Pool: t.pool(ctx), Key: in.words[0], TTL: ttl, Holder: fmt.Sprint(host, " ", os.Getpid())}
 	defer l.Pool.Close()
 	if err := awaitLock(ctx, in, l, wait); err != nil {
-		return fmt.Errorf("cannot take the lock %s: %w; the command was not run", showKey(l.Key), err)
+		err = fmt.Errorf("cannot take the lock %s: %w; the command was not run", showKey(l.Key), err)
+		if errors.Is(err, errHeld) {
+			report(in.stderr, err)
+			return exitCode(conflict)
+		}
+		return err
 	}
 	held := *l             // attempts to take the lock may still use l
 	if l.Pool.Len() == 1 { // the node may have been away at the start, and could not name the others
@@ -55,25 +69,34 @@ func lock(ctx context.Context, in *invocation) error {
 		cancel()
 		defer held.Pool.Close()
 	}
+	if ctx.Err() != nil { // the command would never learn of this signal
+		_ = unlock(context.WithoutCancel(ctx), &held) // or else the lease ends it
+		return errors.New("interrupted; the command was not run")
+	}
 	return runLocked(ctx, in, &held)
 }
 
-func lockTimes(args config.Args) (ttl, wait time.Duration, err error) {
-	text := defaultLease
+func lockTimes(in *invocation) (ttl, wait time.Duration, err error) {
+	args, text := in.args, defaultLease
+	for _, name := range []string{"ttl", "wait"} {
+		if typed := args.Last(name); rules.LacksUnit(typed) && typed != "0" {
+			in.note(fmt.Sprintf("-%s %s has no unit, so it means seconds: %[2]ss", name, typed))
+		}
+	}
 	if args.Own["ttl"] != nil {
 		text = args.Last("ttl")
 	}
 	if ttl, err = rules.ParseTTL(text); err != nil || ttl == 0 {
-		return 0, 0, usagef("-ttl %s is not a lease: write a time of at least 1s, such as 30s or 5m", config.Quote(text))
+		return 0, 0, usagef("-ttl %s is not a lease: write a TTL of at least 1s, such as 30s or 5m", config.Quote(text))
 	}
 	if args.Own["wait"] == nil {
 		return ttl, forever, nil
 	}
 	text = args.Last("wait")
-	if wait, err = time.ParseDuration(text); err != nil {
-		wait, err = rules.ParseTTL(text) // bare seconds, and days
+	if wait, err = rules.ParseDuration(text); err != nil {
+		wait, err = rules.ParseTTL(text) // bare seconds
 	}
-	if err != nil || wait < 0 || text == "never" {
+	if err != nil || text == "never" {
 		return 0, 0, usagef("-wait %s is not a time: write it like 90s or 5m, or 0 to try once", config.Quote(text))
 	}
 	return ttl, wait, nil
@@ -106,7 +129,7 @@ func awaitLock(ctx context.Context, in *invocation, l *client.Lock, wait time.Du
 		case err != nil:
 			return err
 		case waiting.Err() != nil:
-			return fmt.Errorf("it is held by %.80q", holder)
+			return fmt.Errorf("%w by %.80q", errHeld, holder)
 		case first && isTerminal(in.stderr):
 			fmt.Fprintf(in.stderr, "estorajed: waiting for the lock %s, which is held by %.80q\n", showKey(l.Key), holder)
 		}
@@ -133,7 +156,7 @@ func runLocked(ctx context.Context, in *invocation, l *client.Lock) error {
 		err = fmt.Errorf("cannot keep the lock %s: %w; the command was ended", showKey(l.Key), cmp.Or(why, errors.New("it was not renewed in time")))
 	}
 	if unlockErr := unlock(ctx, l); unlockErr != nil && err == nil {
-		fmt.Fprintf(in.stderr, "estorajed: warning: the lock %s stays until its lease ends: %s\n", showKey(l.Key), printable(unlockErr.Error()))
+		fmt.Fprintf(in.stderr, "estorajed: warning: the lock %s stays until its lease expires: %s\n", showKey(l.Key), printable(unlockErr.Error()))
 	}
 	if command.Interrupted { // a shell goes on with its script unless its child dies of the Ctrl-C, too
 		signal.Reset(os.Interrupt)

@@ -183,6 +183,15 @@ Nothing was started: a flag, the configuration or the data directory is wrong.
 .TP
 .B 3
 The node was removed from its cluster, or replaced.
+.TP
+.B 4
+There is no such key.
+.TP
+.B 5
+A condition does not hold; nothing was changed.
+.TP
+.B 6
+The outcome of a write is unknown.
 .SH SIGNALS
 .TP
 .BR SIGTERM ", " SIGINT

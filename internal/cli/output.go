@@ -19,8 +19,8 @@ func (in *invocation) note(text string) { fmt.Fprintln(in.stderr, "estorajed: no
 
 // advise prints a note if a prefix looks like a mistake. It is no error: a key may begin with a slash, or hold a star.
 func (in *invocation) advise(prefix string) {
-	if advice := rules.CheckPrefix(prefix); advice != nil {
-		in.note(advice.Error())
+	if doubt := rules.DoubtPrefix(prefix); doubt != "" {
+		in.note(doubt)
 	}
 }
 

@@ -45,8 +45,8 @@ func exampleConfig(groups []config.FlagGroup) string {
 	var b strings.Builder
 	b.WriteString(`# Configuration of estorajed, see estorajed(8). Commented-out settings show their defaults; remove the '#' to set one.
 #
-# For a cluster, set 'name', 'host' and 'initialCluster', and keep the rest of this file the same on all machines.
-# Then run on each machine:
+# 'sudo estorajed init' and 'join' fill this file in. To do that by hand, set 'name', 'host' and 'initialCluster', keep
+# the rest the same on all machines, and run on each:
 #     systemctl enable --now --no-block estorajed
 # 'systemctl reload estorajed' applies the settings that can change at run time, such as the log level.
 # All other settings need 'systemctl restart estorajed'.

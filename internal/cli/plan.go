@@ -60,5 +60,6 @@ func (r changeRequest) runUntilYes(ctx context.Context, in *invocation) error {
 		if sleep.For(ctx, waitInterval) != nil {
 			return err
 		}
+		t.choose(ctx)
 	}
 }

@@ -22,6 +22,7 @@ const (
 type meter struct {
 	out      io.Writer
 	terminal bool
+	oneValue bool // the job counts only the bytes of one transfer
 	progress *archive.Progress
 
 	mu    sync.Mutex
@@ -55,7 +56,7 @@ func (m *meter) show() (stop func()) {
 func (m *meter) draw(now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !m.muted {
+	if !m.muted && (!m.oneValue || m.progress.Total.Load() > 0) {
 		fmt.Fprintf(m.out, "%s%.*s", eraseLine, progressWidth, m.line(now))
 		m.shown = true
 	}
@@ -67,7 +68,10 @@ func (m *meter) line(now time.Time) string {
 	text := fmt.Sprintf("%s, %s; %.0f keys/s, %s/s", countOf(keys, "key"), rules.FormatBytes(bytes), float64(keys)/seconds, rules.FormatBytes(int64(float64(bytes)/seconds)))
 	total := p.Total.Load()
 	done := min(p.Done.Load(), total)
-	if total != m.total {
+	if m.oneValue {
+		text = rules.FormatBytes(done) + " of " + rules.FormatBytes(total)
+	}
+	if total != m.total || done < m.doneBefore {
 		m.total, m.doneBefore, m.totalAt = total, done, now
 	}
 	if total > 0 {

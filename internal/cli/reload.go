@@ -25,7 +25,7 @@ type reloader struct {
 	logger         hclog.Logger
 	setTraceSample func(rate float64)
 	setRepairRate  func(bytesPerSecond int64)
-	setRules       func(rules.Table)
+	setRules       func(rules.Table) (inUse bool)
 	sighup         chan os.Signal
 	attached       bool // the node started with a terminal, and stops when that terminal is closed
 }
@@ -64,6 +64,15 @@ func (r *reloader) run(ctx context.Context, stop func()) {
 	}
 }
 
+// tokenFileChanged reports whether a restart would give the node with these settings another token file, or none.
+func (r *reloader) tokenFileChanged(running config.Config) bool {
+	if info, err := os.Stat(running.File); err != nil || !info.Mode().IsRegular() { // a pipe can be read only once
+		return false
+	}
+	c, err := r.readConfig()
+	return err == nil && c.TokenFile != running.TokenFile
+}
+
 // hasTerminal reports whether the process has a controlling terminal.
 func hasTerminal() bool {
 	f, err := os.Open("/dev/tty")
@@ -97,15 +106,17 @@ func (r *reloader) reload() {
 	level := hclog.LevelFromString(c.LogLevel)
 	r.logger.SetLevel(min(level, hclog.Info)) // log the next messages even if the new level would hide them
 	r.logger.Info("the configuration was read again", "changed", cmp.Or(strings.Join(applied, ", "), "nothing"))
+	logNotes(c, r.logger, os.Getenv, func(name string) bool {
+		return slices.ContainsFunc(applied, func(setting string) bool { return strings.HasPrefix(setting, name+"=") })
+	})
 	if len(needRestart) > 0 {
 		r.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(needRestart, ", "))
 	}
-	if commands := expireCommands(&r.rules, &c.Rules); commands != "" {
+	if commands := expireCommands(&r.rules, &c.Rules); r.setRules(c.Rules) && commands != "" {
 		r.logger.Warn("a rule of -expire has changed, but existing keys keep their deadline, or have no deadline; once all nodes have the rule, a command applies it to them", "command", commands)
 	}
 	r.rules = c.Rules
 	r.logger.SetLevel(level)
 	r.setTraceSample(c.TraceSample)
 	r.setRepairRate(c.RepairRate)
-	r.setRules(c.Rules)
 }

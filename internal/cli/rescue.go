@@ -58,7 +58,7 @@ func rescueDirectory(ctx context.Context, in *invocation) (_ fmt.Stringer, err e
 	nc := nodeConfig(c, in.build)
 	nc.Directory, nc.Logger = directory, hclog.NewNullLogger()
 	if c.UsesPeerTLS() {
-		certificates, err := openCertificates(c)
+		certificates, err := renewAndOpen(c, in.getenv)
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 // tuneRuntime adjusts GOMAXPROCS and GOGC. A value that is set in the environment stays unchanged.
@@ -44,3 +46,18 @@ func gcPercent(live uint64) int {
 // maxGCFactor caps gcPercent at 100*maxGCFactor. A cap is needed because gcPercent divides by the size of the live
 // heap, which is reported as 0 before the first collection.
 const maxGCFactor = 16
+
+// memoryLimit returns the least of the machine's memory, the cgroup's limit and GOMEMLIMIT, in bytes.
+func memoryLimit() uint64 {
+	least := uint64(debug.SetMemoryLimit(-1))
+	for _, limit := range []memlimit.Provider{memlimit.FromSystem, memlimit.FromCgroup} {
+		if bytes, err := limit(); err == nil && bytes > 0 {
+			least = min(least, bytes)
+		}
+	}
+	return least
+}
+
+// cacheSizeFor returns the default of -cache-size. The heap grows to twice what is live, and the manual promises that
+// 1 GiB is enough for a node.
+func cacheSizeFor(memory uint64) int64 { return int64(min(max(memory/8, 1<<20), 256<<20)) }

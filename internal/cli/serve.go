@@ -1,13 +1,16 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/coreos/go-systemd/v22/journal"
@@ -18,6 +21,7 @@ import (
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/observe"
+	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -47,9 +51,13 @@ func serve(ctx context.Context, in *invocation) (err error) {
 	} else if owner.needsRoot != "" {
 		logger.Info("running as root; the owner of the data directory gets the files when the node stops", "user", owner.name, "why", owner.needsRoot)
 	}
-	certificates, err := openCertificates(c)
-	if err != nil {
-		return usageError{err}
+	if usesOwnFolder(c) && security.KeysErased(c.Certificates) {
+		return errKeysErased
+	}
+	if !signsItself(c) { // refuse bad certificates before the data directory is created
+		if _, err := openCertificates(c); err != nil {
+			return usageError{err}
+		}
 	}
 	tokens, err := openTokens(c)
 	if err != nil {
@@ -73,9 +81,21 @@ func serve(ctx context.Context, in *invocation) (err error) {
 		directory.Close()
 		return usageError{err}
 	}
+	certificates, err := renewAndOpen(c, getenv)
+	if err != nil {
+		directory.Close()
+		return usageError{err}
+	}
+	if signsItself(c) {
+		endSigning := keepSigning(c, getenv, logger)
+		defer func() { endSigning(err) }()
+	}
 	var n *node.Node
 	nc := nodeConfig(c, build)
 	nc.Directory, nc.Metrics, nc.Logger, nc.Getenv, nc.Tokens = directory, metrics, logger, getenv, tokens
+	if signsItself(c) {
+		nc.CAFolder = c.Certificates
+	}
 	logConfig.Level = "info"
 	nc.AuditLogger, _ = telemetry.NewLogger(logConfig, metrics.Metrics) // the format has passed above
 	nc.Certificates, nc.PlainText, nc.Mutual = certificates, c.TLS == config.TLSOptional, c.TLS == config.TLSMutual
@@ -92,6 +112,7 @@ func serve(ctx context.Context, in *invocation) (err error) {
 		daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS="+printable(n.Condition()))
 		printGreeting(in.stdout, n.Address(), c, certificates)
 	}
+	nc.TokenFileChanged = func() bool { return reloads.tokenFileChanged(c) }
 	if n, err = node.Open(ctx, nc); err != nil {
 		return usageError{err}
 	}
@@ -104,25 +125,6 @@ func serve(ctx context.Context, in *invocation) (err error) {
 	logger.Info("starting", "name", c.Name, "address", n.Address(), "data", c.DataPath, "version", build.Version)
 	reloads.logger, reloads.setTraceSample, reloads.setRepairRate, reloads.setRules = logger, n.SetTraceSample, n.SetRepairRate, n.SetRules
 	go reloads.run(ctx, stop)
-	if tokens != nil && tokens.Count() == 0 {
-		logger.Warn("the token file has no tokens, so no client can use this node: make one with 'estorajed token'", "file", c.TokenFile)
-	}
-	if tokens != nil {
-		advise := func() {
-			for _, advice := range tokens.Advice() {
-				logger.Warn("a prefix in the token file may be a mistake", "advice", advice)
-			}
-		}
-		advise()
-		go tokens.Watch(ctx, func(count int, err error) {
-			if err != nil {
-				logger.Error("the token file has changed but cannot be loaded; the previous tokens stay in use", "error", err)
-				return
-			}
-			logger.Info("the token file was read again", "tokens", count)
-			advise()
-		})
-	}
 	reportCtx, stopReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown
 	defer stopReports()
 	go reportToSystemd(reportCtx, ctx, n, c.DrainDelay)
@@ -157,21 +159,35 @@ func nodeConfig(c config.Config, b Build) node.Config {
 			Replicas:   c.ClusterSetting("replicas", c.Replicas),
 			MaxVoters:  c.ClusterSetting("max-voters", c.MaxVoters),
 		},
-		Host: c.Host, Bind: c.Bind, Port: c.Port, PeerPort: c.PeerPort, AdminPort: c.AdminPort,
+		LocalAddresses: []string{apiAddress(c), listenAddress(c.Bind, c.Port), net.JoinHostPort(c.Host, strconv.Itoa(c.Port))},
+		Host:           c.Host, Bind: c.Bind, Port: c.Port, PeerPort: c.PeerPort, AdminPort: c.AdminPort,
 		EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort, CheckDatabase: checkDatabase,
 		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, ReplaceAfter: c.ReplaceAfter,
 		DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop,
-		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
+		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, CacheSize: cmp.Or(c.CacheSize, cacheSizeFor(memoryLimit())),
+		ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
 		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, AllowHosts: c.AllowHosts, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
 		Version: b.Version,
 	}
 }
 
+// logNotes logs how some of the settings were understood, and where the user may have meant otherwise.
+func logNotes(c config.Config, logger hclog.Logger, getenv func(string) string, concerns func(name string) bool) {
+	for _, note := range c.Meanings() {
+		if concerns(note.Setting[1:]) {
+			logger.Info("a setting was read", "setting", note.Setting, "as", note.Why)
+		}
+	}
+	for _, note := range c.Notes(getenv) {
+		if concerns(note.Setting[1:]) {
+			logger.Warn("a setting may not do what you intended", "setting", note.Setting, "why", note.Why)
+		}
+	}
+}
+
 // logWarnings logs a warning for each setting that may not do what the user intended.
 func logWarnings(c config.Config, logger hclog.Logger, getenv func(string) string) {
-	for _, note := range c.Notes(getenv) {
-		logger.Warn("a setting may not do what you intended", "setting", note.Setting, "why", note.Why)
-	}
+	logNotes(c, logger, getenv, func(string) bool { return true })
 	if c.Bind == "" && c.Setting("bind").IsDefault() {
 		logger.Warn("listening on all interfaces, as -host is not an IP address; give the address to listen on with -bind", "host", c.Host)
 	}
@@ -180,7 +196,7 @@ func logWarnings(c config.Config, logger hclog.Logger, getenv func(string) strin
 	}
 	apiAccess := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access"
 	peerAccess := "anyone who can reach the peer and etcd ports may change everything: keep these ports on a private network, or see 'estorajed certs'"
-	if c.TokenFile != "" {
+	if needsToken(c) {
 		apiAccess = "clients need a token"
 	} else if c.Certificates != "" && c.TLS == config.TLSMutual {
 		apiAccess = "clients need a certificate"
@@ -203,7 +219,7 @@ func printGreeting(stdout io.Writer, address string, c config.Config, certificat
 			curl += " --cert " + filepath.Join(c.Certificates, "tls.crt") + " --key " + filepath.Join(c.Certificates, "tls.key")
 		}
 	}
-	if c.TokenFile != "" {
+	if needsToken(c) {
 		curl += ` -H "Authorization: Bearer $ESTORAJED_TOKEN"`
 	}
 	fmt.Fprintf(stdout, `estorajed serves on %[1]s. Try:
@@ -252,5 +268,21 @@ func openTokens(c config.Config) (*security.Tokens, error) {
 	if c.TokenFile == "" {
 		return nil, nil
 	}
-	return security.OpenTokens(c.TokenFile)
+	tokens, err := security.OpenTokens(c.TokenFile)
+	if hasPolicy(c) {
+		err = nil // the file is ignored
+	}
+	return tokens, err
+}
+
+// hasPolicy reports whether the node with these settings obeys its cluster's tokens and rules.
+func hasPolicy(c config.Config) bool { return datadir.PeekIdentity(c.DataPath).HasPolicy() }
+
+// needsToken reports whether the clients of the node with these settings need a token.
+func needsToken(c config.Config) bool {
+	if record := datadir.Peek[policy.Record](c.DataPath, datadir.PolicyFile); record != nil && record.Held() {
+		p, err := policy.Parse([]byte(record.Text))
+		return err != nil || !p.Open
+	}
+	return c.TokenFile != ""
 }

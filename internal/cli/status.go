@@ -56,6 +56,9 @@ func status(ctx context.Context, in *invocation) error {
 // those that are down. Request rates are computed since prev, the previous overview, which may be nil.
 func fetchOverview(ctx context.Context, t *target, prev *overview.Cluster) (*overview.Cluster, error) {
 	own, err := t.node.Status(ctx)
+	if err != nil && t.turn(ctx) {
+		own, err = t.node.Status(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -63,8 +66,11 @@ func fetchOverview(ctx context.Context, t *target, prev *overview.Cluster) (*ove
 	var wg sync.WaitGroup
 	for i, m := range own.Members {
 		if m.Name != own.Node && m.State != health.Down {
-			member := t.member(m.Node)
-			wg.Go(func() { statuses[i], _ = member.Status(ctx) }) // on an error, that node's details are left out
+			ask := t.member(m.Node).Status
+			if t.isNodeToken && own.Tokens != "" {
+				ask = func(ctx context.Context) (apitypes.Status, error) { return t.node.StatusOf(ctx, m.Name) }
+			}
+			wg.Go(func() { statuses[i], _ = ask(ctx) }) // on an error, that node's details are left out
 		}
 	}
 	wg.Wait()

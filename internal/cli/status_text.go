@@ -17,7 +17,7 @@ import (
 
 // writeOverview prints the overview for people: the verdict, a table of the nodes, etcd and the ring, and the moves.
 func writeOverview(w io.Writer, o *overview.Cluster) error {
-	for _, line := range o.Summary() {
+	for _, line := range append(o.Summary(), o.Replacements()...) {
 		fmt.Fprintln(w, printable(line))
 	}
 	fmt.Fprintln(w)
@@ -34,24 +34,30 @@ func writePrefixes(w io.Writer, prefixes []apitypes.Prefix) error {
 		return nil
 	}
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\nPREFIX\tKEYS\tSIZE\tQUOTA\tHITS")
+	fmt.Fprintln(table, "\n"+prefixColumns)
 	for _, p := range prefixes {
-		size, quota, hits := "-\t-", "-", "-"
-		if p.Counted {
-			size = fmt.Sprintf("%d\t%s", p.Keys, rules.FormatBytes(p.Bytes))
-		}
-		if p.Quota != 0 {
-			quota = fmt.Sprintf("%.0f %% of %s", 100*float64(p.QuotaUsed)/float64(p.Quota), rules.FormatBytes(p.Quota))
-		}
-		if p.Evict {
-			quota += ", evicts"
-		}
-		if reads := p.Hits + p.Misses; reads > 0 {
-			hits = fmt.Sprintf("%.0f %%", 100*float64(p.Hits)/float64(reads))
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", printable(cmp.Or(p.Path, "(other keys)")), size, quota, hits)
+		fmt.Fprintln(table, prefixCells(p))
 	}
 	return table.Flush()
+}
+
+const prefixColumns = "PREFIX\tKEYS\tSIZE\tQUOTA\tHITS"
+
+func prefixCells(p apitypes.Prefix) string {
+	size, quota, hits := "-\t-", "-", "-"
+	if p.Counted {
+		size = fmt.Sprintf("%d\t%s", p.Keys, rules.FormatBytes(p.Bytes))
+	}
+	if p.Quota != 0 {
+		quota = fmt.Sprintf("%.0f %% of %s", 100*float64(p.QuotaUsed)/float64(p.Quota), rules.FormatQuota(p.Quota))
+	}
+	if p.Evict {
+		quota += ", evicts"
+	}
+	if reads := p.Hits + p.Misses; reads > 0 {
+		hits = fmt.Sprintf("%.0f %%", 100*float64(p.Hits)/float64(reads))
+	}
+	return fmt.Sprintf("%s\t%s\t%s\t%s", printable(cmp.Or(p.Path, "(other keys)")), size, quota, hits)
 }
 
 // writeNodes prints the table of the nodes. It has columns for zones and weights only if some node sets them.

@@ -19,7 +19,9 @@ import (
 	"github.com/estorajed/estorajed/internal/archive"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // addressSettings are the settings that say where a node listens.
@@ -37,7 +39,7 @@ const (
 
 // nodeFlags returns the flags that say which node a command asks.
 func nodeFlags() []config.Flag {
-	return targetFlags("the node to ask, such as https://h1:8000", "the machine to ask")
+	return targetFlags("the node to ask, such as https://h1:8000; or several, with commas between them", "the machine to ask")
 }
 
 // adminFlags returns the flags that say which node receives a change.
@@ -50,7 +52,8 @@ func adminFlags() []config.Flag {
 func targetFlags(urlHelp, hostHelp string) []config.Flag {
 	return []config.Flag{
 		{Name: "url", Placeholder: "URL", DefaultHelp: "$" + config.URLVariable, Description: urlHelp},
-		{Name: "cacert", Placeholder: "FILE", DefaultHelp: "$" + config.CACertVariable + ", else the system's CAs", Description: "the CA that signed the node's certificate"},
+		{Name: "cacert", Placeholder: "FILE", DefaultHelp: "$" + config.CACertVariable + ", else the system's CAs", Description: "the CA that signed the node's certificate: a file, or its hash as sha256:HEX"},
+		{Name: "token-from", Placeholder: "FILE", DefaultHelp: "$" + config.TokenFromVariable, Description: "a file that holds the token, instead of $" + config.TokenVariable},
 		{Name: "certs", Placeholder: "FOLDER", Description: "a node's or a client's folder from 'estorajed certs', if the node asks for a certificate"},
 		{Name: "host", Placeholder: "HOST", DefaultHelp: "this machine", Description: "instead of -url: " + hostHelp},
 		{Name: "port", Placeholder: "PORT", Default: "8000", Description: "instead of -url: the node's API port"},
@@ -66,12 +69,15 @@ func (c command) asksNode() bool {
 type target struct {
 	node   client.Client
 	url    url.URL
+	named  []url.URL // all nodes of -url; see choose
 	config config.Config
 	byURL  bool // the user gave a URL, so the node may be on another machine
 
 	token        string
+	isNodeToken  bool                   // the token is that of this machine's node, and must go nowhere else
 	certificates *security.Certificates // nil without -certs
-	cas          *x509.CertPool         // nil without -cacert
+	cas          *x509.CertPool         // nil unless -cacert is a file
+	pin          *security.Pin          // nil unless -cacert is a hash
 	members      map[apitypes.Node]client.Client
 }
 
@@ -81,6 +87,9 @@ type target struct {
 // certificates of this machine's service are used.
 func findTarget(in *invocation) (*target, error) {
 	t, err := selectTarget(in)
+	if err == nil {
+		t.choose(context.Background())
+	}
 	if err != nil || t.url.Scheme != "http" || !t.config.Setting("host").OnCommandLine() {
 		return t, err
 	}
@@ -108,23 +117,31 @@ func selectTarget(in *invocation) (t *target, err error) {
 		return nil, usagef("-url is empty: write it like http://h1:8000") // an unset variable must not select the local node
 	}
 	t = &target{config: in.config, byURL: in.givenURL() != "", members: map[apitypes.Node]client.Client{}}
-	t.token = strings.Join(strings.Fields(in.getenv(config.TokenVariable)), "") // a copy from a terminal may have line breaks
-	t.token = security.CleanToken(strings.TrimPrefix(security.CleanToken(t.token), "Bearer"))
+	if t.token, err = in.clientToken(); err != nil {
+		return nil, err
+	}
 	if t.certificates, err = openCertificates(in.config); err != nil {
 		return nil, err
 	}
-	if t.cas, err = readCAs(cmp.Or(in.args.Last("cacert"), in.getenv(config.CACertVariable))); err != nil {
+	if ca := cmp.Or(in.args.Last("cacert"), in.getenv(config.CACertVariable)); security.IsPin(config.TrimValue(ca)) {
+		t.pin = new(security.Pin)
+		if *t.pin, err = security.ParsePin(config.TrimValue(ca)); err != nil {
+			return nil, usagef("-cacert %s: %w", config.Quote(ca), err)
+		}
+	} else if t.cas, err = readCAs(ca); err != nil {
 		return nil, err
 	}
 	u := url.URL{Scheme: "http"}
-	if t.certificates != nil || t.cas != nil {
+	if t.certificates != nil || t.cas != nil || t.pin != nil {
 		u.Scheme = "https"
 	}
 	switch c := in.config; {
 	case t.byURL && in.args.Sets("host", "port", "admin-port"):
 		return nil, usagef("-url names the node, so leave out -host, -port and -admin-port")
 	case t.byURL:
-		u, err = parseURL(in.givenURL())
+		if t.named, err = parseURLs(in.givenURL()); err == nil {
+			u = t.named[0]
+		}
 	case in.command.name == "load": // it is meant for a balancer, too, so -host counts wherever it was set
 		u.Host = net.JoinHostPort(c.Host, strconv.Itoa(c.Port))
 	default:
@@ -139,9 +156,34 @@ func selectTarget(in *invocation) (t *target, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if t.token == "" && len(t.named) < 2 {
+		t.token = datadir.ReadToken(t.config.DataPath, u.Host)
+		t.isNodeToken = t.token != ""
+	}
 	t.url = u
 	t.node = t.connect(u, t.token)
 	return t, nil
+}
+
+// clientToken returns the token from the file that the user has named, or else from the environment.
+func (in *invocation) clientToken() (string, error) {
+	text, path := in.getenv(config.TokenVariable), in.args.Last("token-from")
+	if path == "" && text == "" {
+		path = in.getenv(config.TokenFromVariable)
+	}
+	if path != "" {
+		file, err := in.readFile(path)
+		if err != nil {
+			return "", usagef("the token's file %s: %w", config.Quote(path), err)
+		}
+		text = textfile.Decode(file)
+	}
+	token := strings.Join(strings.Fields(text), "") // a copy from a terminal may have line breaks
+	token = security.CleanToken(strings.TrimPrefix(security.CleanToken(token), "Bearer"))
+	if path != "" && (!security.LooksLikeToken(token) || strings.Contains(token, ":")) {
+		return "", usagef("the token's file %s must hold one token as 'estorajed token' prints it, and nothing else", config.Quote(path))
+	}
+	return token, nil
 }
 
 // givenURL returns the URL that the user gave, or "". Flags that select a node override the environment's URL.
@@ -161,20 +203,25 @@ func (in *invocation) givenURL() string {
 // machine, which is then asked where it listens. A container's health check relies on that: the name by which peers know
 // the node may not resolve before it is ready.
 func apiAddress(c config.Config) string {
-	host := cmp.Or(c.Bind, "127.0.0.1")
 	if c.Setting("host").OnCommandLine() && !c.Setting("bind").OnCommandLine() {
-		host = c.Host
+		return listenAddress(c.Host, c.Port)
 	}
+	return listenAddress(c.Bind, c.Port)
+}
+
+// listenAddress returns the address at which this machine reaches a port that is bound to host.
+func listenAddress(host string, port int) string {
+	host = cmp.Or(host, "127.0.0.1")
 	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {
 		host = "127.0.0.1"
 		if a.Is6() {
 			host = "::1"
 		}
 	}
-	return net.JoinHostPort(host, strconv.Itoa(c.Port))
+	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
-// parseURL parses the value of -url. Its errors do not repeat a URL that may hold a password.
+// parseURL parses one URL of -url. Its errors do not repeat a URL that may hold a password.
 func parseURL(text string) (url.URL, error) {
 	u, err := url.Parse(config.TrimValue(text))
 	switch {
@@ -211,6 +258,9 @@ func (t *target) member(n apitypes.Node) client.Client {
 	c, known := t.members[n]
 	if !known {
 		u, token := url.URL{Scheme: cmp.Or(n.Scheme, "http"), Host: n.Address}, t.token
+		if t.isNodeToken {
+			token = ""
+		}
 		if t.byURL && u.Scheme == "http" && strings.HasPrefix(t.node.URL(), "https:") {
 			token = "" // the user chose TLS, so the token must not travel in plain text
 		}
@@ -222,8 +272,11 @@ func (t *target) member(n apitypes.Node) client.Client {
 
 func (t *target) connect(u url.URL, token string) client.Client {
 	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: t.cas}
+	if t.pin != nil {
+		tlsConfig = t.pin.ClientConfig(u.Hostname())
+	}
 	switch {
-	case t.certificates != nil && t.cas != nil:
+	case t.certificates != nil && (t.cas != nil || t.pin != nil):
 		tlsConfig.Certificates = t.certificates.ClientConfig("").Certificates
 	case t.certificates != nil && !t.byURL && u == t.url: // it may be this machine's own node
 		tlsConfig = t.certificates.CommandConfig(u.Hostname())

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/security"
 )
 
@@ -91,11 +92,11 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		code           int
 		want           string
 	}{
-		{"", "explain k", exitFailure, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens\n"},
+		{"", "explain k", exitFailure, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens; on a node's machine, sudo needs none\n"},
 		{"weak", "explain k", exitFailure, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
 		{"strong\n", "explain k", exitSuccess, ""},
 		{"", "status", exitFailure, "set ESTORAJED_TOKEN"},
-		{"", "drain node_1", exitFailure, "set ESTORAJED_TOKEN"},
+		{"", fmt.Sprint("drain node_1 -admin-port ", startServer(t, admin.Handler(&pausableCluster{}))), exitFailure, "unless ESTORAJED_TOKEN has a valid token"},
 		{"", "load", exitFailure, "set ESTORAJED_TOKEN"},
 		{"weak", "load", exitFailure, "put another token into ESTORAJED_TOKEN"},
 	} {

@@ -11,7 +11,7 @@ import (
 )
 
 // release is the number of this release. The Makefile reads it from here.
-const release = "0.4"
+const release = "0.5"
 
 // A Build identifies the running program.
 type Build struct {
@@ -21,7 +21,7 @@ type Build struct {
 }
 
 // NewBuild describes the running program. Unless the linker has set them, the revision comes from Go's build
-// information, and the version is the release with that revision, such as 0.4+9e826c7.
+// information, and the version is the release with that revision, such as 0.5+9e826c7.
 func NewBuild(version, revision string) Build {
 	b := Build{Version: version, Revision: revision, Go: runtime.Version()}
 	if info, ok := debug.ReadBuildInfo(); ok {

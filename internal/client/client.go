@@ -1,8 +1,8 @@
 // Package client is the HTTP client of estorajed's commands and test rigs.
 //
-// Do sends any request and streams both bodies. Call is Do for callers that want only a success. The methods in node.go
-// ask a node's endpoints, and those in list.go list keys. A Pool repeats failed requests, at other nodes too. Errors are
-// one line for the user, and have one of the types in errors.go.
+// Do sends any request and streams both bodies. Call is Do for callers that want only a success. The methods in key.go
+// work on one key, those in node.go ask a node's endpoints, and those in list.go list keys. A Pool repeats failed requests,
+// at other nodes too. Errors are one line for the user, and have one of the types in errors.go.
 package client
 
 import (
@@ -23,6 +23,8 @@ type Config struct {
 	TLS   *tls.Config // for https; nil trusts the system's CAs
 	Token string      // empty if the server needs none
 	Conns int         // idle connections to keep for reuse; 0 means 2
+	// Transport carries the requests instead of the network, as in a simulation. It is usually nil.
+	Transport http.RoundTripper
 }
 
 // A Client talks to one server. It is safe for concurrent use, and copies share their connections.
@@ -39,7 +41,7 @@ type Client struct {
 	base    string // without a slash at the end
 	address string // host:port, for messages
 	token   string
-	http    *http.Transport
+	http    http.RoundTripper
 }
 
 // idleTimeout is shorter than a node's, so that a request rarely meets a connection that the node is closing.
@@ -50,20 +52,20 @@ const continueTimeout = 5 * time.Second
 
 // New returns a client. It opens no connection yet.
 func New(c Config) Client {
-	return Client{
-		base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Token,
-		http: &http.Transport{
+	if c.Transport == nil {
+		c.Transport = &http.Transport{
 			TLSClientConfig: c.TLS, MaxIdleConnsPerHost: c.Conns, IdleConnTimeout: idleTimeout, DisableCompression: true,
 			ExpectContinueTimeout: continueTimeout,
-		},
+		}
 	}
+	return Client{base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Token, http: c.Transport}
 }
 
 // URL returns the server's URL, without a slash at the end.
 func (c Client) URL() string { return c.base }
 
 // CloseIdleConnections closes the connections that are kept for reuse. The client stays usable.
-func (c Client) CloseIdleConnections() { c.http.CloseIdleConnections() }
+func (c Client) CloseIdleConnections() { (&http.Client{Transport: c.http}).CloseIdleConnections() }
 
 // A Request is one HTTP request. Only Path is required.
 type Request struct {

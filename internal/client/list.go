@@ -39,7 +39,7 @@ func (c Client) List(ctx context.Context, q ListQuery, yield func(apitypes.ListE
 }
 
 // decodeList yields the elements of the response's one field, and closes its body.
-func decodeList[T any](c Client, resp *http.Response, field string, yield func(T) error) (notes ListNotes, err error) {
+func decodeList[T interface{ Warns() bool }](c Client, resp *http.Response, field string, yield func(T) error) (notes ListNotes, err error) {
 	defer resp.Body.Close()
 	notes.MayLackKeys = resp.Header.Get(apitypes.ListWarningHeader) != ""
 	notes.Narrowed = resp.Header.Get(apitypes.ListNarrowedHeader) != ""
@@ -52,6 +52,7 @@ func decodeList[T any](c Client, resp *http.Response, field string, yield func(T
 		if err := d.Decode(&e); err != nil {
 			return notes, c.listError(err)
 		}
+		notes.MayLackKeys = notes.MayLackKeys || e.Warns()
 		if err := yield(e); err != nil {
 			return notes, err
 		}

@@ -7,11 +7,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
-
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
 
 const (
@@ -91,14 +88,8 @@ func (l *Lock) AwaitRelease(ctx context.Context) {
 	pause := time.After(lockPause)
 	c := l.Pool.clients[l.Pool.currentNode()]
 	c.Timeout = lockPoll + time.Second
-	resp, err := c.Do(ctx, Request{
-		Method: http.MethodHead, Path: KeyPath(l.Key), Query: url.Values{"wait": {lockPoll.String()}}, Header: http.Header{"If-None-Match": {"*"}},
-	})
-	if err == nil {
-		resp.Body.Close()
-		if resp.StatusCode == http.StatusNotFound {
-			return
-		}
+	if _, err := c.Head(ctx, l.Key, Read{Condition: IfAbsent, Wait: lockPoll}); StatusOf(err) == http.StatusNotFound {
+		return
 	}
 	select {
 	case <-pause:
@@ -153,20 +144,20 @@ func (l *Lock) change(ctx context.Context, c Client, method string, v lockVersio
 
 // write creates the key with v's value, or renews or deletes the version v.
 func (l *Lock) write(ctx context.Context, c Client, method string, v lockVersion) (lockVersion, error) {
-	r := Request{Method: method, Path: KeyPath(l.Key), Header: http.Header{"If-Match": {v.etag}}}
-	if method == http.MethodPut {
-		r.Header, r.Body = http.Header{"If-None-Match": {"*"}}, strings.NewReader(v.value)
+	var result Result
+	var err error
+	switch v.sent = time.Now(); method {
+	case http.MethodDelete:
+		return v, c.Delete(ctx, l.Key, Condition{IfMatch: v.etag})
+	case http.MethodPut:
+		result, err = c.Put(ctx, l.Key, Write{Condition: IfAbsent, Body: strings.NewReader(v.value), TTL: l.TTL.String()})
+	default:
+		result, err = c.Renew(ctx, l.Key, l.TTL, Condition{IfMatch: v.etag})
 	}
-	if method != http.MethodDelete {
-		r.Query = url.Values{"ttl": {l.TTL.String()}}
-	}
-	v.sent = time.Now()
-	resp, err := c.Call(ctx, r)
 	if err != nil {
 		return v, err
 	}
-	resp.Body.Close()
-	if v.etag = resp.Header.Get("ETag"); r.Query != nil && resp.Header.Get(apitypes.TTLHeader) == "" {
+	if v.etag = result.ETag; result.TTL == 0 {
 		return v, fmt.Errorf("the server on %s has stored the key without a lease: upgrade it, and delete the key", c.address)
 	}
 	return v, nil
@@ -174,14 +165,14 @@ func (l *Lock) write(ctx context.Context, c Client, method string, v lockVersion
 
 // read returns ErrLockLost if the key has no value.
 func (l *Lock) read(ctx context.Context, c Client) (lockVersion, error) {
-	resp, err := c.Call(ctx, Request{Path: KeyPath(l.Key)})
+	info, body, err := c.Get(ctx, l.Key, Read{})
 	if StatusOf(err) == http.StatusNotFound {
 		err = ErrLockLost
 	}
 	if err != nil {
 		return lockVersion{}, err
 	}
-	defer resp.Body.Close()
-	value, err := io.ReadAll(io.LimitReader(resp.Body, maxHolderSize))
-	return lockVersion{value: string(value), etag: resp.Header.Get("ETag")}, err
+	defer body.Close()
+	value, err := io.ReadAll(io.LimitReader(body, maxHolderSize))
+	return lockVersion{value: string(value), etag: info.ETag}, err
 }

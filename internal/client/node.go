@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 )
@@ -14,6 +15,16 @@ import (
 // Ready asks whether the node serves. If it does not, the error is a *StatusError with the reason.
 func (c Client) Ready(ctx context.Context) (apitypes.Result, error) {
 	return c.result(ctx, Request{Path: "/_ready"})
+}
+
+// Date returns the time by the server's clock, or zero if it tells none.
+func (c Client) Date(ctx context.Context) (time.Time, error) {
+	resp, err := c.Do(ctx, Request{Method: http.MethodHead, Path: "/_health"})
+	if err != nil {
+		return time.Time{}, err
+	}
+	date, _ := http.ParseTime(resp.Header.Get("Date"))
+	return date, resp.Body.Close()
 }
 
 // Status returns the cluster as the node sees it.
@@ -61,10 +72,14 @@ func (c Client) decode(ctx context.Context, r Request, out any) (status int, err
 	if err != nil {
 		return 0, err
 	}
+	return resp.StatusCode, c.decodeBody(resp, out)
+}
+
+func (c Client) decodeBody(resp *http.Response, out any) error {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxJSONSize))
 	if err == nil && json.Unmarshal(text, out) != nil {
 		err = &ProtocolError{c.address, resp.StatusCode}
 	}
-	return resp.StatusCode, err
+	return err
 }

@@ -37,7 +37,7 @@ type Pool struct {
 // A PoolConfig says which servers a Pool may use.
 type PoolConfig struct {
 	Clients  []Client      // the first is used first
-	Cluster  string        // the id that a node must report before the pool turns to it; "" if there is only a balancer
+	Cluster  string        // the id that a node must report before the pool turns to it; "" if the user named all Clients
 	Patience time.Duration // how long an operation may keep failing without progress
 }
 
@@ -106,13 +106,20 @@ func (p *Pool) Retry(ctx context.Context, try func(c Client, progressed func()) 
 func (p *Pool) turnFrom(ctx context.Context, failed int) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.current != failed || p.cluster == "" {
+	if p.current != failed || p.cluster == "" && len(p.clients) == 1 {
 		return nil
 	}
 	for step := range p.clients {
 		i := (failed + 1 + step) % len(p.clients)
 		probe := p.clients[i]
 		probe.Timeout = probeTimeout
+		if p.cluster == "" {
+			if _, err := probe.Ready(ctx); err == nil {
+				p.current = i
+				return nil
+			}
+			continue
+		}
 		switch s, err := probe.Status(ctx); {
 		case err != nil || s.Cluster == "":
 		case s.Cluster == p.cluster:

@@ -36,7 +36,7 @@ func race[T any](ctx context.Context, p *Pool, pace pace, try func(context.Conte
 			go func() {
 				limited, cancel := context.WithTimeout(ctx, pace.limit)
 				defer cancel()
-				if r.node != first {
+				if r.node != first && p.cluster != "" {
 					r.err = p.checkCluster(limited, p.clients[r.node])
 				}
 				if r.err == nil {

@@ -47,6 +47,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -75,6 +76,7 @@ type Config struct {
 	CheckDatabase func(database string) error
 	Certificates  *security.Certificates // shown to members whose API asks for a client certificate; may be nil
 	OnViewChange  func(View)             // called by Run with each new view, one call at a time; may be nil
+	Policy        Policy                 // may be nil
 	Events        Events
 }
 
@@ -96,23 +98,23 @@ type Events struct {
 
 // A Member is a node, as all nodes see it.
 type Member struct {
-	Node           ring.NodeID `json:"node"`
-	Name           string      `json:"name"`
-	Directory      string      `json:"directory"` // id of the data directory: random, 32 hexadecimal digits
-	Host           string      `json:"host"`
-	Port           int         `json:"port"`
-	PeerPort       int         `json:"peer_port"`
-	EtcdClientPort int         `json:"etcd_client_port"`
-	Zone           string      `json:"zone,omitempty"`
-	Weight         float64     `json:"weight"`
-	Version        string      `json:"version"`
-	Scheme         string      `json:"scheme,omitempty"` // URL scheme of the API: "https", or "" for http
-	TLS            bool        `json:"tls,omitempty"`    // the node accepts TLS from other nodes
-	Start          uint64      `json:"start"`            // number of starts with this data directory
-	Level          Level       `json:"level,omitempty"`
-	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
-	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
-	Guards         Guards      `json:"guards,omitzero"`
+	Node           ring.NodeID   `json:"node"`
+	Name           string        `json:"name"`
+	Directory      string        `json:"directory"` // id of the data directory: random, 32 hexadecimal digits
+	Host           string        `json:"host"`
+	Port           int           `json:"port"`
+	PeerPort       int           `json:"peer_port"`
+	EtcdClientPort int           `json:"etcd_client_port"`
+	Zone           string        `json:"zone,omitempty"`
+	Weight         float64       `json:"weight"`
+	Version        string        `json:"version"`
+	Scheme         string        `json:"scheme,omitempty"` // URL scheme of the API: "https", or "" for http
+	TLS            bool          `json:"tls,omitempty"`    // the node accepts TLS from other nodes
+	Start          uint64        `json:"start"`            // number of starts with this data directory
+	Level          release.Level `json:"level,omitempty"`
+	Joined         bool          `json:"joined,omitempty"`         // the node joined after the cluster was formed
+	EtcdPeerPort   int           `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
+	Guards         Guards        `json:"guards,omitzero"`
 	// VoterID is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.
 	VoterID string `json:"vote,omitempty"`
 }

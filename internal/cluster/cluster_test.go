@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/poll"
@@ -140,7 +141,7 @@ func (n *node) start() error {
 	c.StoredView = n.storedView
 	c.Self = n.self
 	c.Self.Name, c.Self.Directory, c.Self.Start = n.name, n.directory, n.starts
-	c.Self.Host, c.Self.EtcdClientPort, c.Self.Weight, c.Self.Version, c.Self.Level = n.host, c.ClientPort, 1, "test", cluster.OwnLevel
+	c.Self.Host, c.Self.EtcdClientPort, c.Self.Weight, c.Self.Version, c.Self.Level = n.host, c.ClientPort, 1, "test", release.Own
 	instance, err := cluster.Start(n.t.Context(), c)
 	if err != nil {
 		return err

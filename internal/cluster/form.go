@@ -121,6 +121,7 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 	if err != nil {
 		return View{}, Member{}, err
 	}
+	c.learnPolicy(snap)
 	self, kv, err := snap.member(c.config.Name)
 	if kv == nil && err == nil {
 		err = errWaiting // this node's registration conflicted with another node's, and must be retried

@@ -67,7 +67,7 @@ func (c *Cluster) watchGuards(ctx context.Context) error {
 	for {
 		c.probes.ask(ctx, c.view().Members, c.config.Certificates)
 		c.mu.Lock()
-		c.state.guardGaps = describeGaps(c.probes.complete(c.state.view.Members))
+		c.state.guardGaps = describeGaps(c.guarded(c.state.view.Members))
 		c.mu.Unlock()
 		if sleep.For(ctx, pollPeriod) != nil {
 			return nil

@@ -31,6 +31,7 @@ const (
 	forgottenKey = agreedPrefix + "forgotten" // JSON of View.Forgotten
 	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after etcd was rebuilt; see rescue.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
+	policyKey    = agreedPrefix + "policy"    // JSON of policy.Record
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: Member.Start
 	disarmedKey  = prefix + "disarmed"        // empty; written after an alarm, to get a new revision
 	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease

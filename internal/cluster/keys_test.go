@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -129,7 +130,7 @@ func TestWeightsKeepTheirRatio(t *testing.T) {
 // The stored form of a view must not change, because other releases read it too.
 func TestStoredViewHasAStableFormat(t *testing.T) {
 	v := View{
-		Settings: Settings{Cluster: "a"}, Members: []Member{{Name: "n1", Level: OwnLevel}}, TableRevision: 9, Former: []string{"n2"}, Expelled: []ring.NodeID{4},
+		Settings: Settings{Cluster: "a"}, Members: []Member{{Name: "n1", Level: release.Own}}, TableRevision: 9, Former: []string{"n2"}, Expelled: []ring.NodeID{4},
 		Table: &ring.Table{Epoch: 5, Sets: []ring.Set{{Epoch: 5, Current: []ring.NodeID{1, 2, 3}}, {Epoch: 4, Current: []ring.NodeID{3, 2, 1}}}},
 	}
 	want := `{"settings":` + mustMarshal(v.Settings) + `,"members":` + mustMarshal(v.Members) +

@@ -4,29 +4,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/estorajed/estorajed/internal/release"
 )
 
-// A Level says what a member's release can do. Each level includes the lower ones. A feature that needs all members
-// gets a new level.
-type Level int
-
-// Up to LevelVersions, level N is release 0.N.
-const (
-	LevelFirst    Level = iota + 1
-	LevelMoves          // partitions move, and nodes join and leave
-	LevelExpiry         // keys expire, and clients wait for changes
-	LevelVersions       // earlier versions are kept, and hidden from lists and streams
-
-	OwnLevel = LevelVersions // of this release
-)
-
-// Release returns the number of the member's release. Those before 0.4 have only a commit as their Version.
+// Release returns the number of the member's release. Those up to 0.4 may have only a commit as their Version.
 func (m Member) Release() string {
-	if m.Level < LevelVersions {
+	if m.Level <= release.Versions {
 		return fmt.Sprint("0.", int(m.Level))
 	}
-	release, _, _ := strings.Cut(m.Version, "+")
-	return release
+	number, _, _ := strings.Cut(m.Version, "+")
+	return number
 }
 
 // memberJSON adds the flags that releases before 0.4 read and write in place of a level.
@@ -40,7 +28,7 @@ type plainMember Member // without its methods
 
 // MarshalJSON implements json.Marshaler.
 func (m Member) MarshalJSON() ([]byte, error) {
-	return json.Marshal(memberJSON{plainMember(m), m.Level >= LevelMoves, m.Level >= LevelExpiry})
+	return json.Marshal(memberJSON{plainMember(m), m.Level >= release.Moves, m.Level >= release.Expiry})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -50,11 +38,11 @@ func (m *Member) UnmarshalJSON(text []byte) error {
 	switch *m = Member(j.plainMember); {
 	case m.Level != 0:
 	case j.Expiry:
-		m.Level = LevelExpiry
+		m.Level = release.Expiry
 	case j.Moves:
-		m.Level = LevelMoves
+		m.Level = release.Moves
 	default:
-		m.Level = LevelFirst
+		m.Level = release.First
 	}
 	return err
 }

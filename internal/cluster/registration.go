@@ -8,6 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -24,8 +25,9 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 		if err != nil {
 			return false, err
 		}
+		c.learnPolicy(snap)
 		c.probes.ask(ctx, members, c.config.Certificates)
-		if err := checkGuards(c.config.Self, c.probes.complete(members)); err != nil {
+		if err := checkGuards(c.config.Self, c.guarded(members)); err != nil {
 			return false, err
 		}
 	}
@@ -39,7 +41,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 			return false, err
 		}
 		for _, m := range members {
-			if m.Level < LevelMoves && m.Name != c.config.Name {
+			if m.Level < release.Moves && m.Name != c.config.Name {
 				c.setWaiting("waiting for %s to be upgraded, as its version cannot give partitions to a node that joins", m.Name)
 				return false, errWaiting
 			}
@@ -60,7 +62,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 		self.Node = ring.NodeID(number)
 	}
 	key := memberPrefix + self.Name
-	conditions := snap.unchanged(numberKey, key)
+	conditions := snap.unchanged(numberKey, key, policyKey) // a drop of the policy changes which guards a node needs
 	changes := []clientv3.Op{clientv3.OpPut(numberKey, strconv.FormatUint(number, 10)), clientv3.OpPut(key, mustMarshal(self))}
 	if isSuccessor {
 		return true, c.replacePredecessor(ctx, etcd, snap, old, conditions, changes)

@@ -180,7 +180,7 @@ func (c *Cluster) setView(v View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.state.view, c.state.primary, c.state.replicas, c.state.expected = v, primary, replicas, expected
-	c.state.guardGaps = describeGaps(c.probes.complete(v.Members))
+	c.state.guardGaps = describeGaps(c.guarded(v.Members))
 }
 
 // countHeld counts the partitions that node holds as primary, and those that it holds as a non-primary replica.

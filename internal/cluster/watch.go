@@ -233,6 +233,7 @@ func voterWithoutTLS(members []Member) string {
 // publish adopts a new view and passes it to Config.OnViewChange. It rejects a view whose ring table is older than this
 // node's. So the node never goes back to an earlier epoch, even if etcd has lost the newest table.
 func (c *Cluster) publish(snap keySnapshot) error {
+	c.learnPolicy(snap) // before a member that has joined since becomes known
 	v, err := snap.view()
 	if err != nil {
 		return err

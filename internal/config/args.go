@@ -139,3 +139,10 @@ func (a Args) On(name string) bool { return a.Last(name) == "true" }
 
 // Sets reports whether the command line gives at least one of the named settings.
 func (a Args) Sets(names ...string) bool { return anySet(names, a.settings) }
+
+// Take removes a setting from the command line, for a command that gives it a meaning of its own. It returns its text.
+func (a Args) Take(name string) (text string, given bool) {
+	s, given := a.settings[name]
+	delete(a.settings, name)
+	return s.Text, given
+}

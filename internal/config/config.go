@@ -35,6 +35,7 @@ type Config struct {
 	AllowOrigins []string
 	AllowHosts   []string
 	MaxValueSize int64 // bytes
+	CacheSize    int64 // bytes; 0 means that it follows the memory
 	Rules        rules.Table
 	Partitions   int // a power of two
 
@@ -83,6 +84,8 @@ type Sources struct {
 	// Installed, if not nil, lists the settings that select another node than the package's. If neither they nor -config
 	// are given, InstalledFile is read, provided that it exists.
 	Installed []string
+	// File is read if no other file is.
+	File string
 }
 
 // Parse builds a Config from the command line, the environment and an optional configuration file. The command line
@@ -102,7 +105,7 @@ func Parse(from Sources) (Config, error) {
 			path.Text = InstalledFile
 		}
 	}
-	if path.Text != "" {
+	if path.Text = cmp.Or(path.Text, from.File); path.Text != "" {
 		if fileSettings, err = fromFile(path, EnvLookup(environ), readFile); err != nil {
 			return Config{}, err
 		}

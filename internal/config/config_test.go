@@ -144,7 +144,7 @@ func TestBindFollowsHost(t *testing.T) {
 func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 	for _, tc := range []struct{ line, variable, file, want string }{
 		{"-prot 9", "", "", "-prot is not a flag; did you mean -port? (-help lists them)"},
-		{"--data-path d", "", "", "-data-path is not a flag; did you mean -dataPath? (-help lists them)"},
+		{"--data_path d", "", "", "-data_path is not a flag; did you mean -dataPath? (-help lists them)"},
 		{"-wherever d", "", "", "-wherever is not a flag (-help lists them)"},
 		{"-port", "", "", "-port needs a value: -port PORT"},
 		{"-name -port 8000", "", "", "-name needs a value, but -port follows it"},

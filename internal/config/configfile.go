@@ -67,10 +67,14 @@ func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, line := pair[0].Value, pair[0].Line
 		location := fmt.Sprintf("%s, line %d", file, line)
+		f, known := LookupFlag(name)
+		if known {
+			name = f.Name
+		}
 		if takesList(name) {
 			joinList(pair[1])
 		}
-		switch _, known := LookupFlag(name); {
+		switch {
 		case !known:
 			return nil, fmt.Errorf("%s: %s is not a setting%s%s", location, Quote(name), suggestFlag(name, AllFlags(), func(f Flag) string { return f.Name }), confusableHint(name))
 		case name == FileFlag:

@@ -2,7 +2,9 @@ package config
 
 import (
 	"slices"
+	"strings"
 	"time"
+	"unicode"
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -37,7 +39,7 @@ const (
 )
 
 // RuleFlags are the settings that make up Config.Rules.
-var RuleFlags = []string{"expire", "quota", "keep", "audit", "public"}
+var RuleFlags = rules.Kinds
 
 // takesList reports whether a setting takes a list. Its items are joined with spaces.
 func takesList(name string) bool {
@@ -58,6 +60,8 @@ const (
 	// of the value. The 16,384 checksums of a 1 GiB value take 64 KiB per reader. Second, an interrupted upload must
 	// start over, and 1 GiB takes about ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
 	maxValueSize  = 1 << 30
+	minCacheSize  = 1 << 20
+	maxCacheSize  = 1 << 40
 	minRepairRate = 4 << 10 // in bytes per second, which is one key
 	maxVoters     = 7       // as etcd recommends
 	day           = 24 * time.Hour
@@ -114,17 +118,17 @@ func FlagGroups() []FlagGroup {
 			{
 				"drain-delay", "TIME", "3s", "",
 				"on shutdown, how long /_ready returns 503 before the listener closes",
-				fieldSetter(inRange(parseDuration, 0, maxDrainDelay), func(c *Config) *time.Duration { return &c.DrainDelay }),
+				fieldSetter(inRange(rules.ParseDuration, 0, maxDrainDelay), func(c *Config) *time.Duration { return &c.DrainDelay }),
 			},
 			{
 				"stall-timeout", "TIME", "10m", "",
 				"disconnect a client that transfers no data for this long; there is no minimum speed",
-				fieldSetter(inRange(parseDuration, time.Second, day), func(c *Config) *time.Duration { return &c.StallTimeout }),
+				fieldSetter(inRange(rules.ParseDuration, time.Second, day), func(c *Config) *time.Duration { return &c.StallTimeout }),
 			},
 		}},
 		{"Access", []Flag{
 			{
-				"token-file", "FILE", "", "none, so clients need no token",
+				"token-file", "FILE", "", "none; then clients need no token, unless the cluster holds its tokens",
 				"file of hashed client tokens, written by 'estorajed token'; reloaded when it changes",
 				fieldSetter(optional(parseFileName), func(c *Config) *string { return &c.TokenFile }),
 			},
@@ -140,7 +144,7 @@ func FlagGroups() []FlagGroup {
 			},
 			{
 				allowHostFlag, "NAME", "", "only localhost, -host and IP addresses",
-				"a further host name under which browsers may reach a node on loopback that has no tokens; may be repeated",
+				"a further name of this node: for the certificate that it signs itself, and for browsers on loopback without tokens; may be repeated",
 				fieldSetter(optional(parseHosts), func(c *Config) *[]string { return &c.AllowHosts }),
 			},
 		}},
@@ -151,6 +155,11 @@ func FlagGroups() []FlagGroup {
 				fieldSetter(inRange(rules.ParseSize, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
 			},
 			{
+				"cache-size", "SIZE", "", "an eighth of the memory, at most 256MiB",
+				"memory for caching values of up to 64KiB; the process needs up to three times this, beside its other memory",
+				fieldSetter(optional(inRange(rules.ParseSize, minCacheSize, maxCacheSize)), func(c *Config) *int64 { return &c.CacheSize }),
+			},
+			{
 				"partitions", "N", "1024", "",
 				"partitions of the hash space, a power of two; fixed when the cluster is created",
 				fieldSetter(powerOfTwo(ring.PartitionsMax), func(c *Config) *int { return &c.Partitions }),
@@ -158,7 +167,7 @@ func FlagGroups() []FlagGroup {
 			{
 				"scrub-period", "TIME", "7d", "",
 				"every file is read and verified once per period",
-				fieldSetter(inRange(parseDuration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
+				fieldSetter(inRange(rules.ParseDuration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
 			},
 			{
 				"repair-rate", "SIZE", "", "no limit",
@@ -169,12 +178,12 @@ func FlagGroups() []FlagGroup {
 		{"Rules for prefixes", []Flag{
 			{
 				"expire", "RULE", "", "none, so only keys written with ?ttl expire",
-				"lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces",
+				"TTL of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces",
 				fieldSetter(rules.ParseExpire, func(c *Config) *rules.List[register.Lifetime] { return &c.Rules.Expire }),
 			},
 			{
 				"quota", "RULE", "", "none",
-				"room for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which ends the least recently used; may be repeated",
+				"disk space for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which evicts the least recently used; may be repeated",
 				fieldSetter(rules.ParseQuota, func(c *Config) *rules.List[rules.Quota] { return &c.Rules.Quota }),
 			},
 			{
@@ -184,7 +193,7 @@ func FlagGroups() []FlagGroup {
 			},
 			{
 				"audit", "PREFIX", "", "none",
-				"log each write, delete, lock and unlock of the keys with this prefix, with the token's name; may be repeated",
+				"log each write, delete, expiry, lock and unlock of the keys with this prefix, with the token's name; may be repeated",
 				fieldSetter(rules.ParsePrefixes, func(c *Config) *rules.List[struct{}] { return &c.Rules.Audit }),
 			},
 			{
@@ -276,7 +285,7 @@ func FlagGroups() []FlagGroup {
 			{
 				"replace-after", "TIME", "15m", "",
 				"how long a node may be down before its partitions are copied elsewhere, if enough nodes remain; 0 means never",
-				fieldSetter(inRange(parseDuration, 0, maxPeriod), func(c *Config) *time.Duration { return &c.ReplaceAfter }),
+				fieldSetter(inRange(rules.ParseDuration, 0, maxPeriod), func(c *Config) *time.Duration { return &c.ReplaceAfter }),
 			},
 			{
 				"drain-on-stop", "", "false", "",
@@ -301,11 +310,20 @@ func LookupFlag(name string) (Flag, bool) { return findFlag(AllFlags(), name) }
 
 func findFlag(flags []Flag, name string) (Flag, bool) {
 	for _, f := range flags {
-		if f.Name == name {
+		if f.Name == name || kebabCase(f.Name) == name {
 			return f, true
 		}
 	}
 	return Flag{}, false
+}
+
+// kebabCase returns the other spelling of a name such as dataPath: data-path.
+func kebabCase(name string) string {
+	i := strings.IndexFunc(name, unicode.IsUpper)
+	if i < 0 {
+		return name
+	}
+	return name[:i] + "-" + strings.ToLower(name[i:i+1]) + kebabCase(name[i+1:])
 }
 
 func (f Flag) isSetting() bool { return f.Set != nil }

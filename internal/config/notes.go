@@ -4,6 +4,10 @@ import (
 	"cmp"
 	"net/netip"
 	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // A Note warns about a setting that is accepted, but may not do what the user expects.
@@ -22,6 +26,13 @@ func (c Config) Notes(getenv func(string) string) (list []Note) {
 		note("dataPath", "~ and $NAME are not expanded, because the path as typed already holds a node's data: "+absPath)
 	}
 	for _, s := range c.Settings {
+		if f, _ := LookupFlag(s.Name); f.Placeholder == "SIZE" && rules.DoubtSize(s.Text) != "" {
+			note(s.Name, rules.DoubtSize(s.Text))
+		} else if slices.Contains(RuleFlags, s.Name) {
+			for _, doubt := range rules.DoubtRules(s.Name, s.Text) {
+				note(s.Name, doubt)
+			}
+		}
 		if s.overridden != "" {
 			note(s.Name, "it is given twice; "+Quote(s.Text)+" is used, not "+Quote(s.overridden))
 		}
@@ -44,6 +55,28 @@ func (c Config) Notes(getenv func(string) string) (list []Note) {
 		note("tls", "it has no effect without -certs")
 	}
 	return append(list, c.unreachableMembers()...)
+}
+
+// Meanings says in words how each prefix, size and time that the user has given was understood.
+func (c Config) Meanings() (list []Note) {
+	for _, s := range c.Settings {
+		meanings := c.Rules.Describe(s.Name)
+		switch f, _ := LookupFlag(s.Name); {
+		case s.IsDefault() || s.Text == "":
+		case f.Placeholder == "SIZE":
+			n, _ := rules.ParseSize(strings.TrimSuffix(s.Text, "/s")) // Parse has accepted it
+			if meanings = []string{rules.SpellSize(n)}; s.Name == "repair-rate" {
+				meanings[0] += " a second"
+			}
+		case f.Placeholder == "TIME":
+			d, _ := rules.ParseDuration(s.Text)
+			meanings = []string{rules.SpellTime(d)}
+		}
+		for _, meaning := range meanings {
+			list = append(list, Note{"-" + s.Name, meaning})
+		}
+	}
+	return list
 }
 
 // unreachableMembers warns if -initialCluster mixes loopback addresses with other addresses. Nodes on other machines

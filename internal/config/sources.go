@@ -24,9 +24,10 @@ const envPrefix = "ESTORAJED_"
 
 // These environment variables are for commands. They are not settings, so a node ignores them.
 const (
-	TokenVariable  = envPrefix + "TOKEN" // there is no flag for it, because other users can see the flags of a process
-	URLVariable    = envPrefix + "URL"
-	CACertVariable = envPrefix + "CACERT"
+	TokenVariable     = envPrefix + "TOKEN" // there is no flag for it, because other users can see the flags of a process
+	TokenFromVariable = envPrefix + "TOKEN_FROM"
+	URLVariable       = envPrefix + "URL"
+	CACertVariable    = envPrefix + "CACERT"
 )
 
 // resolveSetting returns the setting from the first source that has it, or else the fallback. Pass the sources in order
@@ -73,7 +74,7 @@ func fromEnvironment(environ []string) (settings, error) {
 	found := settings{}
 	for _, line := range environ {
 		name, text, _ := strings.Cut(line, "=")
-		if !strings.HasPrefix(name, envPrefix) || slices.Contains([]string{TokenVariable, URLVariable, CACertVariable}, name) || isServiceLink(name, text) {
+		if !strings.HasPrefix(name, envPrefix) || slices.Contains([]string{TokenVariable, TokenFromVariable, URLVariable, CACertVariable}, name) || isServiceLink(name, text) {
 			continue
 		}
 		f, known := byVariable[name]

@@ -132,27 +132,6 @@ func parsePort(text string) (int, error) {
 	return n, nil
 }
 
-// parseDuration is like time.ParseDuration, but also accepts a number of days at the start, as in 7d or 1d12h.
-func parseDuration(text string) (time.Duration, error) {
-	errInvalid := errors.New("write a time as 30s, 15m, 12h or 7d")
-	var days time.Duration
-	if number, rest, found := strings.Cut(text, "d"); found {
-		n, err := strconv.ParseUint(number, 10, 16)
-		if err != nil {
-			return 0, errInvalid
-		}
-		days = time.Duration(n) * day
-		if text = rest; text == "" {
-			return days, nil
-		}
-	}
-	v, err := time.ParseDuration(text)
-	if err != nil || strings.HasPrefix(text, "-") || v > math.MaxInt64-days {
-		return 0, errInvalid
-	}
-	return days + v, nil
-}
-
 // parseRepairRate parses bytes per second, such as 20MiB or 20MiB/s. 0 means no limit.
 func parseRepairRate(text string) (int64, error) {
 	n, err := rules.ParseSize(strings.TrimSuffix(text, "/s"))

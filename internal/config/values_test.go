@@ -8,8 +8,8 @@ import (
 
 func TestValues(t *testing.T) {
 	const (
-		badSize = "write a size as 64MiB, 64M or 67108864"
-		badTime = "write a time as 30s, 15m, 12h or 7d"
+		badSize = "write a size such as 64MiB, 10GB or 67108864"
+		badTime = "write a time such as 30s, 15m, 12h, 7d, 2w or 1y"
 		badName = "a name is 1 to 63 characters from A-Z a-z 0-9 . _ -"
 		badHost = "not an IP address or host name (no port, no http://, no brackets)"
 	)
@@ -21,15 +21,19 @@ func TestValues(t *testing.T) {
 		{"max-value-size", "67108864", "67108864"},
 		{"max-value-size", "64MiB", "67108864"},
 		{"max-value-size", "64 MiB", "67108864"},
+		{"max-value-size", "64\u00a0MiB", "67108864"},
+		{"scrub-period", "1d0", "24h0m0s"},
+		{"scrub-period", "1d+1h", "25h0m0s"},
 		{"max-value-size", "64m", "67108864"},
 		{"max-value-size", "1GiB", "1073741824"},
 		{"max-value-size", "1024B", "1024"},
 		{"max-value-size", "64", "! must be at least 1KiB and at most 1GiB"},
 		{"max-value-size", "1T", "! must be at least 1KiB and at most 1GiB"},
-		{"max-value-size", "64MB", "! " + badSize},
+		{"max-value-size", "64MB", "64000000"},
 		{"max-value-size", "1024BiB", "! " + badSize},
 		{"max-value-size", "-1", "! " + badSize},
-		{"max-value-size", "1.5M", "! " + badSize},
+		{"max-value-size", "1.5M", "1572864"},
+		{"max-value-size", "2.000", "! " + badSize},
 		{"max-value-size", "M", "! " + badSize},
 		{"max-value-size", "8388608T", "! " + badSize},
 		{"max-value-size", "99999999999999999999", "! " + badSize},
@@ -39,11 +43,11 @@ func TestValues(t *testing.T) {
 		{"scrub-period", "1s", "! must be at least 1m and at most 365d"},
 		{"scrub-period", "7", "! " + badTime},
 		{"scrub-period", "d", "! " + badTime},
-		{"scrub-period", "1.5d", "! " + badTime},
+		{"scrub-period", "1.5d", "36h0m0s"},
 		{"scrub-period", "-1h", "! " + badTime},
 		{"scrub-period", "1d-1h", "! " + badTime},
-		{"scrub-period", "65536d", "! " + badTime},
-		{"scrub-period", "65535d2500000h", "! " + badTime},
+		{"scrub-period", "65536d", "! must be at least 1m and at most 365d"},
+		{"scrub-period", "65535d2500000h", "! must be at least 1m and at most 365d"},
 		{"replace-after", "0", "0s"},
 		{"drain-delay", "0s", "0s"},
 		{"drain-delay", "11m", "! must be at least 0s and at most 10m"},

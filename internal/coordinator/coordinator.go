@@ -100,6 +100,8 @@ type Config struct {
 	OnMissedWrite func(node ring.NodeID, k key.Key)
 	// StartTTL returns the time at which a TTL begins. It is required if a write has a lifetime.
 	StartTTL func(context.Context) (time.Time, error)
+	// Now dates the records. If it is nil, they have no date.
+	Now register.Calendar
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
 	Jitter        func(limit time.Duration) time.Duration
 	MaxOperations int           // limit of concurrent operations; defaults to OperationsMax
@@ -120,6 +122,7 @@ type Coordinator struct {
 	tableOutdated func() bool                // never nil
 	onMissedWrite func(ring.NodeID, key.Key) // never nil
 	startTTL      func(context.Context) (time.Time, error)
+	now           register.Calendar
 	jitter        func(time.Duration) time.Duration
 	maxOperations int64
 	timeout       time.Duration
@@ -170,6 +173,7 @@ func New(c Config) *Coordinator {
 		tableOutdated: c.Outdated,
 		onMissedWrite: c.OnMissedWrite,
 		startTTL:      c.StartTTL,
+		now:           c.Now,
 		jitter:        c.Jitter,
 		maxOperations: int64(c.MaxOperations),
 		timeout:       c.Timeout,
@@ -234,6 +238,7 @@ func (c *Coordinator) identify(ctx context.Context, o *register.Order) (err erro
 // runWrite runs op until it is decided. The caller must hold the key's turn.
 func (c *Coordinator) runWrite(ctx context.Context, k key.Key, op *register.Operation, deadline time.Time) register.Report {
 	op.UseLineage(&c.lineage)
+	op.UseCalendar(c.now)
 	p := proposer{Coordinator: c, k: k, op: op, deadline: deadline}
 	defer p.close()
 	if err := p.run(ctx); err != nil {

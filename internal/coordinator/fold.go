@@ -34,6 +34,7 @@ func (c *Coordinator) runFold(ctx context.Context, k key.Key, writes []register.
 		return make([]*register.Operation, len(writes)) // each write will meet the error on its own
 	}
 	f := register.NewFold(writes)
+	f.Operation().UseCalendar(c.now)
 	p := proposer{Coordinator: c, k: k, op: f.Operation(), deadline: deadline}
 	defer p.close()
 	_ = p.run(ctx) // after any failure the writes go on alone

@@ -174,3 +174,11 @@ func TestDirectoryIsLockedByItsNode(t *testing.T) {
 	d.Close()
 	mustOpen(t, d.Path)
 }
+
+func TestNewDirectoryMayBePrepared(t *testing.T) {
+	for _, name := range []string{"certs", "estorajed.yaml"} {
+		if d := mustOpen(t, dirWithFile(t, name, "")); d.Identity != nil {
+			t.Errorf("with %s, the directory is not new", name)
+		}
+	}
+}

@@ -21,8 +21,12 @@ const identityName = "identity"
 // "identity.new", and the next write reuses its block. So replacing the identity needs no free space.
 const identitySize = 4 << 10
 
-// identityFormat is the format version of the data directory as a whole.
-const identityFormat = 1
+// The format versions of the data directory as a whole.
+const (
+	identityFormat = 1
+	// policyFormat is the same, in a cluster that holds the tokens. Releases that would serve without them refuse it.
+	policyFormat = 2
+)
 
 // An Identity records which node and cluster own a data directory. It is stored as JSON and always replaced as a whole.
 type Identity struct {
@@ -58,8 +62,8 @@ func (d *Dir) readIdentity() (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
-	if id.Format != identityFormat {
-		return nil, d.Errorf("has format %d, but this build supports only format %d: run the build that wrote the directory", id.Format, identityFormat)
+	if id.Format != identityFormat && id.Format != policyFormat {
+		return nil, d.Errorf("has format %d, but this build supports only the formats %d and %d: run the build that wrote the directory", id.Format, identityFormat, policyFormat)
 	}
 	return id, nil
 }
@@ -160,6 +164,31 @@ func (d *Dir) MarkInitialized() error {
 func (d *Dir) MarkServed() error {
 	d.Identity.Served = Served{d.Identity.Start, d.Identity.IncarnationID}
 	return d.writeIdentity()
+}
+
+// IsUnused reports whether no node has run in the directory far enough to store keys or votes.
+func (d *Dir) IsUnused() bool {
+	_, err := os.Stat(filepath.Join(d.Path, EtcdFolder))
+	return d.Identity == nil || d.Identity.Node == 0 && !d.Identity.Initialized && errors.Is(err, fs.ErrNotExist)
+}
+
+// HasPolicy reports whether the node must not serve without the cluster's policy.
+func (id *Identity) HasPolicy() bool { return id != nil && id.Format == policyFormat }
+
+// MarkPolicy durably records what HasPolicy reports. Errors: *Error.
+func (d *Dir) MarkPolicy(held bool) error {
+	old := d.Identity.Format
+	if d.Identity.Format = identityFormat; held {
+		d.Identity.Format = policyFormat
+	}
+	if d.Identity.Format == old {
+		return nil
+	}
+	err := d.writeIdentity()
+	if err != nil {
+		d.Identity.Format = old // so that the next call tries again
+	}
+	return err
 }
 
 // writeIdentity durably replaces the identity. Errors: *Error.

@@ -28,9 +28,11 @@ const (
 const (
 	ViewFile         = "cluster" // holds a cluster.View
 	PeerProgressFile = "heard"   // holds each other node's last known peer.Progress; optional
+	KeepHistoryFile  = "kept"    // holds a rules.KeepHistory; optional
+	PolicyFile       = "policy"  // holds a policy.Record; see Identity.HasPolicy
 )
 
-// Load reads ViewFile or PeerProgressFile. If the file is missing, Load leaves *dst unchanged. A missing ViewFile is an
+// Load reads one of those files. If the file is missing, Load leaves *dst unchanged. A missing ViewFile is an
 // error once the store has been initialized. Errors: *Error.
 func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 	err = load(d, name, dst)
@@ -71,6 +73,8 @@ func load[T any](d *Dir, name string, dst *T) error {
 	remedy := "restore the directory from a backup, or give an empty directory"
 	if name == PeerProgressFile {
 		remedy = "remove that file; it only records how up to date the other nodes were"
+	} else if name == KeepHistoryFile {
+		remedy = "remove that file; it only records when the rules of -keep have changed"
 	}
 	return d.Errorf("has a damaged file %s (%s): %s", name, loadErr, remedy)
 }
@@ -96,7 +100,7 @@ func (d *Dir) readError(err error) error {
 	return d.Errorf("cannot be read: %v: grant read access to the user running estorajed", err)
 }
 
-// Save durably replaces ViewFile or PeerProgressFile. Errors: *Error.
+// Save durably replaces one of the files that Load reads. Errors: *Error.
 func (d *Dir) Save(name string, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {

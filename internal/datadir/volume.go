@@ -71,15 +71,18 @@ func GiveTo(path string, uid, gid int) error {
 	return give(identityName)
 }
 
-// findForeignFile returns an error if a directory without an identity holds more than a new volume or an interrupted
-// first start leaves there.
+// preparedNames are the entries that may be put into a data directory before the node's first start.
+var preparedNames = []string{CertsFolder, SettingsFile}
+
+// findForeignFile returns an error if a directory without an identity holds more than a new volume, its preparation or
+// an interrupted first start leaves there.
 func (d *Dir) findForeignFile() error {
 	entries, err := os.ReadDir(d.Path)
 	if err != nil {
 		return d.readError(err)
 	}
 	for _, e := range entries {
-		if name := e.Name(); name != lockName && name != identityName+newSuffix && name != identityName+copySuffix && !BelongsToVolume(e) {
+		if name := e.Name(); name != lockName && name != identityName+newSuffix && name != identityName+copySuffix && !BelongsToVolume(e) && !slices.Contains(preparedNames, name) {
 			if d.hasCopy(identityName) {
 				return d.missingFileError(identityName)
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
@@ -12,10 +13,12 @@ import (
 )
 
 const (
-	heardFor     = 3 * time.Second // how long a heartbeat's time counts
-	clockWaitMax = time.Second     // how long a write waits for a second clock, which comes with the next heartbeat
-	stepMax      = time.Second     // how far this node's wall clock and its monotonic clock may part while a sample counts
-	clockPoll    = 20 * time.Millisecond
+	heardFor      = 3 * time.Second        // how long a heartbeat's time counts
+	clockWaitMax  = time.Second            // how long a write waits for a second clock, which comes with the next heartbeat
+	stepMax       = time.Second            // how far this node's wall clock and its monotonic clock may part while a sample counts
+	adoptedRTTMax = 200 * time.Millisecond // half of it is the error of an adopted time
+	rightWithin   = 50 * time.Millisecond  // a clock that is so close to the agreed time is more exact than that
+	clockPoll     = 20 * time.Millisecond
 )
 
 // A Clock tells the time by the median of the wall clocks of all nodes that are heard.
@@ -28,6 +31,9 @@ const (
 type Clock struct {
 	Own        func() time.Time // this node's wall clock
 	Standalone func() bool      // whether this node is the only member
+
+	agreed   atomic.Pointer[instant] // the latest time on which the clocks agreed
+	disputed atomic.Bool             // they have differed, and never agreed
 
 	mu    sync.Mutex // guards the field below
 	heard map[ring.NodeID]sample
@@ -47,16 +53,75 @@ func (s sample) isFresh(now, own time.Time) bool {
 func (c *Clock) Hear(node ring.NodeID, wall time.Time, rtt time.Duration) {
 	own, now := c.Own().Round(0), time.Now()
 	c.mu.Lock()
-	defer c.mu.Unlock()
 	if c.heard == nil {
 		c.heard = map[ring.NodeID]sample{}
 	}
 	c.heard[node] = sample{wall.Round(0), own, now.Add(-rtt), now}
+	c.mu.Unlock()
+	c.agree()
+}
+
+// An instant is a time of the cluster, with this node's monotonic clock at that time.
+type instant struct{ wall, at time.Time }
+
+// Now returns the time for dates that people see. It goes on from the latest agreed time by the monotonic clock. So it
+// stays right through a pause, and while a right clock and a wrong one are all that is left. ok is false if no third
+// clock has decided between two such clocks since this node started, and it has adopted no time.
+func (c *Clock) Now() (now time.Time, ok bool) {
+	own := c.Own().Round(0)
+	switch now, ok := c.Agreed(); {
+	case !ok || c.Standalone():
+		return own, !c.disputed.Load() || c.Standalone()
+	case now.Sub(own).Abs() > rightWithin:
+		return now, true
+	}
+	return own, true
+}
+
+// Agreed returns the time of Now, if this node has ever known the clocks to agree.
+func (c *Clock) Agreed() (now time.Time, ok bool) {
+	if a := c.agreed.Load(); a != nil {
+		return a.wall.Add(time.Since(a.at)), true
+	}
+	return now, false
+}
+
+// Adopt takes another node's Agreed, unless this node has its own. So a node that starts beside only one other knows
+// which of the two clocks is wrong. rtt is how long ago this node asked.
+func (c *Clock) Adopt(agreed time.Time, rtt time.Duration) {
+	if rtt <= adoptedRTTMax {
+		c.agreed.CompareAndSwap(nil, &instant{agreed.Add(rtt / 2), time.Now()})
+	}
+}
+
+// agree moves the time of Now just far enough to lie between the medians.
+func (c *Clock) agree() {
+	r, a := c.read(), c.agreed.Load()
+	now := r.own
+	if a != nil {
+		now = a.wall.Add(r.at.Sub(a.at))
+	}
+	if now.Sub(r.own).Abs() <= adoptedRTTMax { // the difference may come from slow heartbeats alone
+		now = r.own
+	}
+	switch {
+	case a == nil && r.clocks%2 == 0 && r.upper.Sub(r.lower) > stepMax:
+		c.disputed.Store(true)
+		return
+	case r.clocks == 1:
+		return
+	case now.Before(r.lower):
+		now = r.lower
+	case now.After(r.upper):
+		now = r.upper
+	}
+	c.agreed.Store(&instant{now, r.at})
 }
 
 // A reading is what the clocks say at one moment.
 type reading struct {
 	own, lower, upper time.Time
+	at                time.Time // by the monotonic clock
 	clocks            int
 	trusted           bool
 }
@@ -79,7 +144,7 @@ func (c *Clock) read() reading {
 	slices.SortFunc(earliest, time.Time.Compare)
 	slices.SortFunc(latest, time.Time.Compare)
 	n := len(earliest)
-	return reading{own: own, lower: earliest[(n-1)/2], upper: latest[n/2], clocks: n, trusted: n > 1 || c.Standalone()}
+	return reading{at: now, own: own, lower: earliest[(n-1)/2], upper: latest[n/2], clocks: n, trusted: n > 1 || c.Standalone()}
 }
 
 // Start returns the time at which a TTL that is given now begins. Errors: *UnavailableError, those of ctx.

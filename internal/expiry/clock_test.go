@@ -90,3 +90,54 @@ func TestOffsetShowsTheWrongClock(t *testing.T) {
 		})
 	}
 }
+
+func TestOneWrongClockShiftsNoDate(t *testing.T) {
+	const off = 23 * time.Hour
+	for _, skews := range [][]time.Duration{{off, 0, 0}, {-off, 0, 0}, {0, off, 0}, {0, 0, -off}} {
+		withRig(t, func(t *testing.T, r *rig) {
+			requireRight := func(when string) {
+				if now, ok := r.clock.Now(); !ok || !now.Equal(time.Now()) {
+					t.Errorf("under %v, %s, the date is off by %v; decided: %v", skews, when, time.Until(now), ok)
+				}
+			}
+			r.setClocks(skews[0], skews[1:]...)
+			requireRight("with all nodes")
+			pass(time.Minute)
+			requireRight("after a pause")
+			r.setClocks(skews[0], skews[1])
+			requireRight("with one node down")
+		})
+	}
+}
+
+func TestTwoClocksThatNeverAgreedGiveNoDate(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.setClocks(time.Hour, 0)
+		if now, ok := r.clock.Now(); ok {
+			t.Errorf("the date is %v", now)
+		}
+	})
+}
+
+func TestStartingNodeAdoptsTheAgreedTime(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		r.setClocks(time.Hour, 0)
+		r.clock.Adopt(time.Now(), 0)
+		r.setClocks(time.Hour, 0)
+		if now, ok := r.clock.Now(); !ok || !now.Equal(time.Now()) {
+			t.Errorf("the date is off by %v; decided: %v", time.Until(now), ok)
+		}
+	})
+}
+
+func TestSlowHeartbeatLeavesARightClockExact(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		const rtt = 180 * time.Millisecond
+		r.inCluster.Store(true)
+		r.clock.Adopt(time.Now().Add(-rtt), rtt)
+		r.clock.Hear(2, time.Now().Add(-rtt), rtt)
+		if now, _ := r.clock.Now(); !now.Equal(time.Now()) {
+			t.Errorf("the date is off by %v", time.Until(now))
+		}
+	})
+}

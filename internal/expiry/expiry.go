@@ -14,24 +14,20 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Keys carries out operations on keys; see coordinator.Coordinator.
-type Keys interface {
-	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
-	Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error)
-}
-
-// Config has the dependencies of an Expirer. All fields but the last are required.
+// Config has the dependencies of an Expirer. All fields but the last two are required.
 type Config struct {
-	Keys  Keys // knows nothing of deadlines that have passed
+	Keys  cas.Keys // knows nothing of deadlines that have passed
 	Clock *Clock
 	// Sweeps reports whether this node is the first of the key's replicas that works. Those before it that may lack
 	// the key do not count.
@@ -40,10 +36,19 @@ type Config struct {
 	Scan func(inventory.ScanRequest) (inventory.Scan, error)
 	// NearEviction reports whether a value that was read needs a renewal to stay.
 	NearEviction func(key.Key, *register.Record) bool
+	// OnEnd is called when this node has ended a version of a key.
+	OnEnd func(context.Context, key.Key, register.Stamp, End)
+}
+
+// An End says how a value has ended.
+type End struct {
+	Evicted bool // before its time
+	Unknown bool // the delete was sent, but its outcome is unknown
 }
 
 // An Expirer wraps Keys, so that due keys are absent. It is safe for concurrent use.
 type Expirer struct {
+	busy     atomic.Bool // see Busy
 	config   Config
 	queue    *queue
 	deletes  singleflight.Group // by key and version
@@ -82,7 +87,7 @@ const readsMax = 8
 func (e *Expirer) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
 	rec, body, err := e.read(ctx, k, eventual)
 	if errors.Is(err, register.ErrFull) { // its usual answer says that reads still work
-		err = &UnavailableError{"the key's copies differ, and a full disk keeps them from being made equal: start the nodes that are down, make room, or delete the key"}
+		err = &UnavailableError{"the key's copies differ, and a full disk keeps them from being made equal: start the nodes that are down, free disk space, or delete the key"}
 	}
 	return rec, body, err
 }
@@ -114,13 +119,13 @@ func (e *Expirer) read(ctx context.Context, k key.Key, eventual bool) (register.
 			return register.Record{}, nil, notDeleted(err)
 		}
 	}
-	return register.Record{}, nil, &UnavailableError{"the key's time is up, but other writes keep replacing it"}
+	return register.Record{}, nil, &UnavailableError{"the key has expired, but other writes keep replacing it"}
 }
 
 // notDeleted returns the error of a read whose delete failed. An unknown outcome concerns the delete, not the client.
 func notDeleted(err error) error {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown || errors.Is(err, register.ErrFull) || errors.Is(err, context.DeadlineExceeded) {
-		return &UnavailableError{"the key's time is up, but too few of its replicas have stored its delete"}
+		return &UnavailableError{"the key has expired, but too few of its replicas have stored its delete"}
 	}
 	return err
 }
@@ -155,16 +160,20 @@ func (e *Expirer) TimeLeft(rec *register.Record) (left time.Duration, ok bool) {
 
 // Evict ends one version of a key before its time. It returns register.ErrPrecondition if the key has another version.
 func (e *Expirer) Evict(ctx context.Context, k key.Key, version register.Stamp) error {
-	return e.expire(ctx, k, version, new(counter))
+	return e.expire(ctx, k, version, nil)
 }
 
-// expire deletes one version of a key. Concurrent callers share the delete.
+// expire deletes one version of a key. Concurrent callers share the delete. An eviction has no counter here.
 func (e *Expirer) expire(ctx context.Context, k key.Key, version register.Stamp, expired *counter) error {
 	_, err, _ := e.deletes.Do(version.String()+"/"+string(k), func() (any, error) {
 		_, err := e.config.Keys.Write(ctx, k, register.Change{Kind: register.Tombstone, Condition: register.IfVersion(version)}, nil, 0)
+		if _, unknown := errors.AsType[*register.UnknownError](err); (err == nil || unknown) && e.config.OnEnd != nil {
+			e.config.OnEnd(ctx, k, version, End{Evicted: expired == nil, Unknown: unknown})
+		}
 		switch {
-		case err == nil:
+		case err == nil && expired != nil:
 			expired.Add(1)
+		case err == nil:
 		case !errors.Is(err, register.ErrPrecondition) && ctx.Err() == nil:
 			e.counts.failed.Add(1)
 		}

@@ -3,16 +3,15 @@ package expiry
 import (
 	"context"
 	"errors"
-	"time"
 
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
 const (
-	renewalsMax      = 1 << 12         // queued renewals; a read that finds the queue full renews nothing
-	renewConcurrency = 8               // queued renewals that run at once
-	renewTimeout     = 5 * time.Second // how long Renew starts over while other writes come between its read and write
+	renewalsMax      = 1 << 12 // queued renewals; a read that finds the queue full renews nothing
+	renewConcurrency = 8       // queued renewals that run at once
 )
 
 // ErrAbsent says that there is no value to renew.
@@ -22,16 +21,18 @@ var ErrAbsent = errors.New("the key has no value")
 // that the version is unchanged. An error from check, which sees each record that is read, ends the renewal.
 //
 // Errors: ErrAbsent, *UnavailableError, those of check and of keys.
-func Renew(ctx context.Context, keys Keys, k key.Key, l register.Lifetime, check func(*register.Record) error) (register.Outcome, error) {
-	for began := time.Now(); time.Since(began) < renewTimeout; {
-		if outcome, overtaken, err := tryRenew(ctx, keys, k, l, check); !overtaken {
-			return outcome, err
-		}
+func Renew(ctx context.Context, keys cas.Keys, k key.Key, l register.Lifetime, check func(*register.Record) error) (outcome register.Outcome, err error) {
+	err = cas.Retry(ctx, func() (overtaken bool, err error) {
+		outcome, overtaken, err = tryRenew(ctx, keys, k, l, check)
+		return overtaken, err
+	})
+	if err == cas.ErrOvertaken {
+		err = &UnavailableError{"other writes keep replacing the key while it is being renewed"}
 	}
-	return register.Outcome{}, &UnavailableError{"other writes keep replacing the key while it is being renewed"}
+	return outcome, err
 }
 
-func tryRenew(ctx context.Context, keys Keys, k key.Key, l register.Lifetime, check func(*register.Record) error) (outcome register.Outcome, overtaken bool, err error) {
+func tryRenew(ctx context.Context, keys cas.Keys, k key.Key, l register.Lifetime, check func(*register.Record) error) (outcome register.Outcome, overtaken bool, err error) {
 	rec, body, err := keys.Read(ctx, k, false)
 	if body != nil {
 		defer body.Close()
@@ -47,7 +48,7 @@ func tryRenew(ctx context.Context, keys Keys, k key.Key, l register.Lifetime, ch
 	}
 	change := register.Change{Kind: register.Data, Metadata: register.WithoutDeadline(rec.Metadata), Lifetime: l, Condition: register.IfVersion(rec.Version), Renews: true}
 	outcome, err = keys.Write(ctx, k, change, body, rec.Value.Length)
-	return outcome, errors.Is(err, register.ErrPrecondition), err
+	return outcome, cas.IsOvertaken(err), err
 }
 
 // A renewal is what a read leaves to the background.

@@ -35,6 +35,9 @@ func (e *Expirer) Stored(k key.Key, rec *register.Record) {
 	e.queue.add(entry{key: k, ballot: rec.Ballot, version: rec.Version, deadline: rec.Deadline()})
 }
 
+// Busy reports whether due keys are being deleted without a rest.
+func (e *Expirer) Busy() bool { return e.busy.Load() }
+
 func (e *Expirer) sweepLoop(ctx context.Context) {
 	for more := false; ctx.Err() == nil && (more || sleep.For(ctx, sweepInterval) == nil); {
 		more = e.sweep(ctx)
@@ -45,11 +48,14 @@ func (e *Expirer) sweepLoop(ctx context.Context) {
 func (e *Expirer) sweep(ctx context.Context) (more bool) {
 	now := e.config.Clock.read()
 	if !now.trusted {
+		e.busy.Store(false)
 		return false
 	}
 	var g errgroup.Group
 	g.SetLimit(sweepConcurrency)
-	begun := 0
+	begun, began := 0, time.Now()
+	isBusy := func() bool { return begun > 4*sweepConcurrency && time.Since(began) > time.Second }
+	defer func() { e.busy.Store(isBusy()) }()
 	for _, due := range e.queue.due(deadlineAt(now.lower)) {
 		if more = begun == sweepMax; more || ctx.Err() != nil {
 			break
@@ -57,7 +63,9 @@ func (e *Expirer) sweep(ctx context.Context) (more bool) {
 		if e.leftToOthers(due, now.lower) {
 			e.queue.remove(due)
 		} else if due.retry <= deadlineAt(now.lower) && e.config.Sweeps(due.key) {
-			begun++
+			if begun++; isBusy() {
+				e.busy.Store(true)
+			}
 			g.Go(func() error {
 				e.sweepKey(ctx, due)
 				return nil

@@ -17,6 +17,8 @@ type Report struct {
 
 	Stored, Bound register.Time // see replica.ClockReport
 
+	Policy, SavedPolicy uint64 // serials of the policy that the node obeys, and of the one on its disk
+
 	Full        bool            // the node's disk has no room for writes
 	Incomplete  ring.Partitions // see ring.Condition
 	Damaged     ring.Partitions // see ring.Condition

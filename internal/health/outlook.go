@@ -43,7 +43,7 @@ func (v Verdict) Outlook(moves Moves) string {
 		}
 	}
 	if names := v.Awaited(); len(names) > 0 {
-		events = append(events, fmt.Sprintf("a node joins with -add (to go on with fewer copies instead: estorajed remove %s)", names[0]))
+		events = append(events, fmt.Sprintf("another node joins (to go on with fewer copies instead: estorajed remove %s)", names[0]))
 	}
 	switch {
 	case moves.Held:

@@ -86,7 +86,7 @@ func Judge(f Facts) Fitness {
 	case f.Full:
 		fit.NoWrites = "its disk is so full that it cannot begin a write"
 		if f.RoomElsewhere { // otherwise the node stays in the rotation, because it still serves reads
-			fit.NotReady = "the disk is so full that this node cannot begin a write; it returns by itself when there is room"
+			fit.NotReady = "the disk is so full that this node cannot begin a write; it returns by itself when disk space is free"
 		}
 	}
 	switch {

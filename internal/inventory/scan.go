@@ -3,6 +3,7 @@ package inventory
 import (
 	"errors"
 	"strings"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -43,12 +44,22 @@ type Summary struct {
 	Length          int64
 	Type            string // the stored content type, or ""
 	Deadline        register.Deadline
+	Written         register.Date // zero also if a release before 0.5 has indexed the record
 }
+
+// Date returns the time of the write, as people see it.
+func (s *Summary) Date() time.Time { return s.Written.Or(s.Version).Time() }
 
 // SummaryOf returns the summary of a record.
 func SummaryOf(k key.Key, rec *register.Record) Summary {
-	return Summary{Key: k, Kind: rec.Kind, Ballot: rec.Ballot, Version: rec.Version, Length: rec.Value.Length, Type: rec.MediaType(), Deadline: rec.Deadline()}
+	return Summary{Key: k, Kind: rec.Kind, Ballot: rec.Ballot, Version: rec.Version, Length: rec.Value.Length, Type: rec.MediaType(), Deadline: rec.Deadline(), Written: rec.Written()}
 }
+
+// MarkerType begins the type of a marker: an empty hidden key that tells of an earlier version. See package versions.
+const MarkerType = "marker&"
+
+// IsMarker reports whether the record is a marker. Like a tombstone, it counts for no quota.
+func (s *Summary) IsMarker() bool { return s.Key.IsHidden() && strings.HasPrefix(s.Type, MarkerType) }
 
 // ErrIndexBuilding is the answer to a ScanRequest while the node builds its index.
 var ErrIndexBuilding = errors.New("its index of keys is being built")

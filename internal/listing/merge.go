@@ -126,7 +126,13 @@ func (r *Round) decideKey(k key.Key) (c Candidate, anyValue bool) {
 		}
 	}
 	if agreed := findAgreed(set, votes); agreed != nil {
-		return Candidate{Item: Item{Summary: *agreed}}, anyValue
+		c.Summary = *agreed
+		for _, v := range votes { // a release before 0.5 has indexed the record without its date
+			if v.Ballot == agreed.Ballot {
+				c.Written = max(c.Written, v.Written)
+			}
+		}
+		return c, anyValue
 	}
 	c.Key, c.Undecided, c.newest = k, true, findNewest(set, votes)
 	if len(suspect) > 0 && !r.hasQuorum(leaf) {

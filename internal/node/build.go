@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/datadir"
@@ -53,7 +54,10 @@ func (n *Node) initObserver() {
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Audit: n.config.AuditLogger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, ScrubPeriod: n.config.ScrubPeriod,
 	})}
-	n.observer.RegisterStatus(observe.Status{Node: n.fitness, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections, TokensRefused: n.config.Tokens.Refused})
+	n.observer.RegisterStatus(observe.Status{
+		Node: n.fitness, Verdict: n.assessment, CertExpiry: n.certificateExpires, Connections: n.connections,
+		TokensRefused: func() bool { return n.tokenProblem() != "" }, EndingTokens: n.config.Tokens.Ending, PolicySerial: n.policy.Serial,
+	})
 }
 
 // newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still
@@ -68,15 +72,17 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	n.limits.StallTimeout = n.config.StallTimeout
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,
-		Keys: o.Keys(n.expirer), List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
-		TimeLeft: n.expirer.TimeLeft, OnServed: n.expirer.Served, Ledger: n.ledger,
-		Outdated:        func() []string { return n.membersBelow(cluster.LevelExpiry) },
-		ShowingVersions: func() []string { return n.membersBelow(cluster.LevelVersions) },
-		Events:          o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
+		Keys: n.chain.Keys, List: readiness{n}.List, Export: readiness{n}.Export, MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
+		PurgesBusy: func() bool { p := n.parts.Load(); return p != nil && (p.repair.PurgesBusy() || n.chain.Expirer.Busy()) },
+		TimeLeft:   n.chain.Expirer.TimeLeft, OnServed: n.chain.Expirer.Served, Now: n.clock.Now, Rules: n.rules.Load, CountRequest: n.chain.Ledger.CountRequest, MembersBelow: n.membersBelow,
+		Destroy: n.chain.Keeper.Destroy, KeptSince: n.keptSince,
+		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
 		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
-		Status: func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
+		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
+		StatusOf: n.statusOf, Policy: &n.policy, Inviter: &inviter{node: n},
+		Admit:  n.admit,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
 		AllowHosts: append([]string{n.config.Host}, n.config.AllowHosts...),
@@ -90,9 +96,10 @@ func (n *Node) build(view *cluster.View) (err error) {
 	n.view.Store(view)
 	o, p := n.observer, &parts{feed: watch.NewFeed(), hub: n.newHub()}
 	storeEvents := o.StoreEvents()
-	storeEvents.Replaced = n.ledger.Replaced
+	storeEvents.Replaced = n.chain.Ledger.Replaced
 	p.store, err = store.Open(store.Config{
 		FS: n.disk.Watch(n.fs), Disk: n.disk, SyncEach: n.fs.SyncEach(), Existing: n.identity.Initialized, Partitions: len(view.Table.Sets), Locate: n.locate, Events: storeEvents,
+		CacheBytes: n.config.CacheSize,
 	})
 	if errors.Is(err, fs.ErrPermission) {
 		err = fmt.Errorf("%w: give the user running estorajed read and write access to everything in the directory (chown -R)", err)
@@ -105,11 +112,11 @@ func (n *Node) build(view *cluster.View) (err error) {
 	}
 	copiedTombstones := new(atomic.Int64)
 	p.replica = replica.New(replica.Config{
-		Node: n.identity.Node, Store: notifyingStore{o.Store(p.store), n.expirer, p.feed, copiedTombstones}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
+		Node: n.identity.Node, Store: notifyingStore{o.Store(p.store), n.chain.Expirer, p.feed, copiedTombstones}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
-		Node: n.identity.Node, Local: p.replica, Clock: p.replica, StartTTL: n.clock.Start, Peer: n.peerFor, OnNewerEpoch: n.onPeerEpoch,
+		Node: n.identity.Node, Local: p.replica, Clock: p.replica, StartTTL: n.clock.Start, Now: n.clock.Now, Peer: n.peerFor, OnNewerEpoch: n.onPeerEpoch,
 		Outdated: func() bool { return n.outdatedTable() != nil },
 		Table:    n.table, Hash: n.hash, Name: n.nameOf, Events: o.CoordinatorEvents(n.identity.Node),
 		OnMissedWrite: func(node ring.NodeID, k key.Key) { p.repair.Missed(node, k) },
@@ -139,9 +146,9 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Local: o.Local(localHandler{p.replica, p.coord, n}), Feed: p.feed.After, Describe: n.describe,
 		// The other nodes.
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
-		Wall: p.replica.Wall, OnClock: n.hearClock,
+		Wall: p.replica.Wall, OnClock: n.hearClock, Agreed: n.clock.Agreed, OnAgreed: n.clock.Adopt,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
-		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn,
+		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn, Policy: &n.policy,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
 		OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
@@ -154,7 +161,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Watch: func() (watch.Status, int, int) { return p.hub.Status(), n.limits.Polls, n.limits.Streams },
 	})
 	n.parts.Store(p)
-	o.RegisterStatus(observe.Status{Expiry: n.expirer.Status, Prefixes: n.ledger.Status}) // it reads n.parts
+	o.RegisterStatus(observe.Status{Expiry: n.chain.Expirer.Status, Prefixes: n.chain.Ledger.Status}) // it reads n.parts
 	if joining := n.joiningPartitions(view.Table); len(joining) > 0 {
 		n.tables.joining.Store(&joining)
 	}
@@ -204,7 +211,8 @@ const reservedDescriptors = 4096
 func apiLimits(descriptors uint64) api.Limits {
 	connections := max(1, int(min(descriptors-min(descriptors/2, reservedDescriptors), connectionsMax)))
 	return api.Limits{
-		Connections: connections, Polls: max(1, connections*pollsMax/connectionsMax), Streams: max(1, connections*streamsMax/connectionsMax),
+		Limits: httpconn.Limits{Connections: connections},
+		Polls:  max(1, connections*pollsMax/connectionsMax), Streams: max(1, connections*streamsMax/connectionsMax),
 	}
 }
 

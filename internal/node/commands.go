@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/admin"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/exclusive"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
@@ -53,7 +54,12 @@ func (n *Node) serveAdmin(ctx context.Context) error {
 }
 
 // Cluster is the id of the cluster.
-func (c commands) Cluster() string { return c.clusterID() }
+func (c commands) IsNamed(name string) bool {
+	host, port, _ := net.SplitHostPort(name)
+	own, ip := c.listener.Addr().(*net.TCPAddr), net.ParseIP(host)
+	isOwnHost := host == c.config.Host || host == c.config.Bind || ip.Equal(own.IP) || own.IP.IsUnspecified() && (ip.IsLoopback() || host == "localhost")
+	return name == c.clusterID() || isOwnHost && port == strconv.Itoa(own.Port)
+}
 
 func (c commands) Drain(ctx context.Context, node string) (string, error) {
 	return c.drainNode(ctx, node, 0)
@@ -90,7 +96,7 @@ func requestDrain(intent *cluster.Intent, members []cluster.Member, node string,
 
 // checkMoveSupport returns an error if a member runs the first release, which cannot move partitions.
 func checkMoveSupport(members []cluster.Member) error {
-	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Level >= cluster.LevelMoves })
+	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Level >= release.Moves })
 	if len(old) == 0 {
 		return nil
 	}
@@ -123,7 +129,18 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	if copies > 0 {
 		msg += fmt.Sprintf("; each key then has %d copies", copies)
 	}
+	if down, _ := c.othersDown(c.view.Load(), nil); slices.Contains(down, node) {
+		return msg + c.progressHint() + c.diskWarning(node), nil
+	}
 	return msg + c.progressHint(), nil
+}
+
+// diskWarning is appended to the answer when dead nodes leave a cluster that has TLS. They cannot erase their keys.
+func (n *Node) diskWarning(nodes string) string {
+	if n.config.Network == nil {
+		return ""
+	}
+	return "; warning: the keys on the disk of " + nodes + " still open this cluster: wipe that disk, or change the CA as tls.md describes"
 }
 
 // requestRemoval adds the node's removal to intent. If the removal lowers the number of copies per key, it returns the

@@ -9,11 +9,12 @@ import (
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
 func TestDrainRemoveAndWeightRequests(t *testing.T) {
-	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, Level: cluster.LevelMoves}, {Node: 2, Name: "b", Weight: 1, Level: cluster.LevelMoves}, {Node: 3, Name: "c", Weight: 1, Level: cluster.LevelMoves}, {Node: 4, Name: "d", Weight: 1, Level: cluster.LevelMoves}}
+	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, Level: release.Moves}, {Node: 2, Name: "b", Weight: 1, Level: release.Moves}, {Node: 3, Name: "c", Weight: 1, Level: release.Moves}, {Node: 4, Name: "d", Weight: 1, Level: release.Moves}}
 	old := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1}}, four...)
 	lost := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1, Version: "lost"}}, four...)
 	drained := map[string]cluster.NodeIntent{"a": {Drain: true}}

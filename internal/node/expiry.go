@@ -1,44 +1,21 @@
 package node
 
 import (
-	"context"
 	"slices"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/health"
-	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/versions"
 )
 
-// initExpiry builds the expirer, which the API needs before the node knows its cluster. The functions below are called
-// only once n.parts is set.
-func (n *Node) initExpiry() {
-	n.initLedger()
-	n.clock = &expiry.Clock{
-		Own:        func() time.Time { return n.parts.Load().replica.Wall() },
-		Standalone: func() bool { return len(n.view.Load().Members) == 1 },
+// wall returns this node's wall clock. A request may ask for it before n.parts is set.
+func (n *Node) wall() time.Time {
+	if p := n.parts.Load(); p != nil {
+		return p.replica.Wall()
 	}
-	keeper := versions.Keeper{
-		Keys: readiness{n}, KeepFor: n.keepFor,
-		OnDamaged: func(ctx context.Context, k key.Key) { n.observer.ReplacedDamaged(ctx, k) },
-	}
-	n.expirer = expiry.New(expiry.Config{
-		Keys: keeper, Clock: n.clock, Sweeps: n.sweeps, NearEviction: n.ledger.NearEviction,
-		Scan: func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
-	})
-}
-
-// keepFor implements versions.Keeper.KeepFor. Until the last upgrade, the API refuses writes under a rule. An expiry then
-// keeps nothing, as it would at an earlier release.
-func (n *Node) keepFor(k key.Key) time.Duration {
-	if keep := n.ledger.Rules().KeepFor(k); keep != 0 && len(n.membersBelow(cluster.LevelVersions)) == 0 {
-		return keep
-	}
-	return 0
+	return time.Now()
 }
 
 // hearClock passes on a peer's time. A heartbeat may be answered before n.parts is set.
@@ -56,7 +33,7 @@ func holdsAllCopies(report health.Report, part int) bool {
 	return report.Ready && !report.Full && !report.Incomplete.Has(part) && !report.Damaged.Has(part)
 }
 
-// leads implements quota.Config.Sweeps. An eviction works from a list, so it needs no copies here.
+// leads implements quota.Config.IsEvictor. An eviction works from a list, so it needs no copies here.
 func (n *Node) leads(k key.Key) bool {
 	return n.isFirstReplica(k, func(report health.Report, _ int) bool { return report.Ready })
 }
@@ -68,7 +45,7 @@ func (n *Node) isFirstReplica(k key.Key, fit func(report health.Report, part int
 		if id == n.identity.Node {
 			return true
 		}
-		if m, _ := n.member(id); m.Level >= cluster.LevelExpiry {
+		if m, _ := n.member(id); m.Level >= release.Expiry {
 			if p := n.parts.Load().peers.To(id); p != nil && fit(p.Report(), part) {
 				return false
 			}
@@ -78,8 +55,9 @@ func (n *Node) isFirstReplica(k key.Key, fit func(report health.Report, part int
 }
 
 // membersBelow returns the sorted names of the members whose release has a lower level.
-func (n *Node) membersBelow(level cluster.Level) (names []string) {
-	if view := n.view.Load(); view != nil {
+// Under a policy, members of releases that lack it are shut out, so they do not count.
+func (n *Node) membersBelow(level release.Level) (names []string) {
+	if view := n.view.Load(); view != nil && (level > release.Policy || !n.policy.Held()) {
 		for _, m := range view.Members {
 			if m.Level < level && m.Node != n.identity.Node { // this node's own record may be that of its last start
 				names = append(names, m.Name)

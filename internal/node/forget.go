@@ -48,7 +48,7 @@ func (c commands) Forget(ctx context.Context, names []string, confirmed bool) (s
 	if len(down) > 0 {
 		msg += fmt.Sprintf("; still down: %s; keys that depend on a node that is down stay unavailable: start it, or if its disk is lost, too, run: estorajed forget %s", strings.Join(down, ", "), strings.Join(down, " "))
 	}
-	return msg + c.progressHint(), nil
+	return msg + c.progressHint() + c.diskWarning(list), nil
 }
 
 // othersDown returns the members that are down besides the named ones, and what is lost if the disks of all are gone.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/release"
 )
 
 // loadStoredView loads the view from the data directory: the cluster's settings, members and ring table. It returns nil
@@ -69,7 +70,7 @@ func (n *Node) checkInitialCluster(view *cluster.View) error {
 	case len(nonMembers) > 0:
 		n.logger.Warn("-initialCluster names nodes that are not members; the membership is unchanged; to add those nodes, start them with -add", "strangers", nonMemberNames, "members", memberNames(view.Members))
 		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !isMember(i.Name) })
-	case given > 0 && given < len(view.Members):
+	case given > 0 && given < len(view.Members) && !n.identity.HasPolicy(): // after init and join, nobody edits the list
 		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; this node uses the members stored in its data directory", "given", given, "members", len(view.Members))
 	}
 	return nil
@@ -79,6 +80,7 @@ func (n *Node) startCluster(ctx context.Context, view *cluster.View) (*cluster.C
 	n.initialMember = n.self()
 	c := n.clusterConfig(view)
 	c.OnViewChange, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
+	c.Policy = &n.policy
 	return cluster.Start(ctx, c)
 }
 
@@ -105,8 +107,8 @@ func (n *Node) self() cluster.Member {
 	return cluster.Member{
 		Scheme: scheme, TLS: c.Network != nil, Node: n.identity.Node, Name: n.identity.Name, Directory: n.identity.Directory,
 		Host: c.Host, Port: portOf(n.listener), PeerPort: portOf(n.peerListener), EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort,
-		Zone: c.Zone, Weight: c.Weight, Version: c.Version, Start: n.identity.Start, Level: cluster.OwnLevel,
-		Guards: cluster.Guards{Known: true, Tokens: c.Tokens != nil, TLS: c.Certificates != nil && !c.PlainText, ClientCertificates: c.Certificates != nil && c.Mutual},
+		Zone: c.Zone, Weight: c.Weight, Version: c.Version, Start: n.identity.Start, Level: release.Own,
+		Guards: cluster.Guards{Known: true, Tokens: c.Tokens.OfFile() != nil, TLS: c.Certificates != nil && !c.PlainText, ClientCertificates: c.Certificates != nil && c.Mutual},
 	}
 }
 
@@ -118,6 +120,9 @@ func (n *Node) form(ctx context.Context) error {
 	view, self, err := n.cluster.Form(ctx)
 	close(formed)
 	if err != nil {
+		return err
+	}
+	if err := n.policy.save(); err != nil {
 		return err
 	}
 	if id := n.identity; id.Node == 0 {

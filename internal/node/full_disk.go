@@ -96,7 +96,7 @@ func (n *Node) watchFullDisk(ctx context.Context) error {
 			continue
 		}
 		if !logged && s.RefusedBytes > 0 { // the store itself logs only when no value fits
-			n.logger.Warn("the disk is full for long values; they are refused until there is room",
+			n.logger.Warn("the disk is full for long values; they are refused until disk space is free",
 				"value_bytes", s.RefusedBytes, "free_bytes", s.Usage.Free, "reserve_bytes", s.Usage.ReserveBytes)
 			logged = true
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
@@ -52,14 +53,7 @@ func (n *Node) scanIndex(r inventory.ScanRequest) (inventory.Scan, error) {
 
 // readRecord reads a key on which a list found no agreement. The read is not counted as a client's read.
 func (n *Node) readRecord(ctx context.Context, k key.Key) (register.Record, error) {
-	return withoutValue(readiness{n}.Read(ctx, k, false))
-}
-
-func withoutValue(rec register.Record, body io.ReadSeekCloser, err error) (register.Record, error) {
-	if body != nil {
-		body.Close()
-	}
-	return rec, err
+	return cas.ReadRecord(ctx, readiness{n}, k)
 }
 
 // Export prepares one export. keyRequests counts this node's clients. The LSN also shows the writes of other nodes'

@@ -19,7 +19,8 @@
 // peers remember (rollback.go). The node and its etcd take part in the cluster only after that check.
 //
 // commands.go carries out the operator's commands. condition.go and verdict.go gather the facts that package health
-// judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page.
+// judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page. policy.go
+// keeps the tokens and rules that the cluster holds.
 package node
 
 import (
@@ -34,6 +35,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/chain"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/exclusive"
@@ -41,7 +43,6 @@ import (
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/security"
@@ -72,23 +73,28 @@ type Config struct {
 	Version        string
 
 	Certificates *security.Certificates // TLS certificates; nil means plain text
+	CAFolder     string                 // has the CA's key, if the node signs its own certificate
 	PlainText    bool                   // accept plain text as well as TLS on the same ports, if Certificates is set
 	Mutual       bool                   // the API's clients must have a certificate
 	Network      *security.Network      // TLS between nodes; nil means plain text
 
-	Tokens       *security.Tokens // client tokens; nil means that clients need no token
-	OpenMetrics  bool             // /metrics needs no token
-	AllowOrigins []string         // the foreign origins whose pages may use the API
-	AllowHosts   []string         // see api.Config.AllowHosts
+	Tokens         *security.Tokens // of the token file; nil if there is none
+	LocalAddresses []string         // at which commands on this machine reach the API
+	OpenMetrics    bool             // /metrics needs no token
+	AllowOrigins   []string         // the foreign origins whose pages may use the API
+	AllowHosts     []string         // see api.Config.AllowHosts
 
 	MaxValueSize int64         // bytes
+	CacheSize    int64         // bytes
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long
 	ScrubPeriod  time.Duration // every file is checked for damage once per ScrubPeriod
 	RepairRate   int64         // bytes per second that repair may bring to this node; 0 means no limit
-	Rules        rules.Table   // for the requests that this node receives
+	Rules        rules.Table   // for the requests that this node receives, unless the cluster holds a policy
 	TraceSample  float64
 	OTLPEndpoint string // may be ""
 	Getenv       func(string) string
+	// TokenFileChanged reports whether the settings now name another token file. It is needed with a token file.
+	TokenFileChanged func() bool
 
 	Metrics       *observe.Metrics
 	Logger        hclog.Logger
@@ -103,21 +109,25 @@ type Node struct {
 	logger   hclog.Logger
 	identity *datadir.Identity // constant once n.parts is set
 
-	listener      net.Listener // for the public API
-	peerListener  net.Listener
-	adminListener net.Listener // nil if the admin port is disabled or could not be opened
-	fs            *disk.FS
-	disk          *hang.Detector // times the calls of fs
-	tracer        *telemetry.Tracer
-	observer      instrumentation
-	server        *api.Server
-	limits        api.Limits // of server
-	clock         *expiry.Clock
-	expirer       *expiry.Expirer
-	ledger        *quota.Ledger
-	cluster       *cluster.Cluster
-	stopCluster   func()         // stops n.cluster; idempotent
-	initialMember cluster.Member // this node's member record, for use until the cluster has formed
+	listener         net.Listener // for the public API
+	peerListener     net.Listener
+	adminListener    net.Listener // nil if the admin port is disabled or could not be opened
+	fs               *disk.FS
+	disk             *hang.Detector // times the calls of fs
+	tracer           *telemetry.Tracer
+	observer         instrumentation
+	server           *api.Server
+	limits           api.Limits // of server
+	clock            *expiry.Clock
+	chain            *chain.Chain
+	rules            atomic.Pointer[rules.Table]
+	keepHistory      atomic.Pointer[rules.KeepHistory]
+	keepHistoryDue   atomic.Bool // keepHistory is not saved yet
+	policy           policyHolder
+	ownSettingsCache atomic.Pointer[ownSettingsCache]
+	cluster          *cluster.Cluster
+	stopCluster      func()         // stops n.cluster; idempotent
+	initialMember    cluster.Member // this node's member record, for use until the cluster has formed
 
 	phase           atomic.Value                 // a health.State; see health.Facts.Phase
 	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
@@ -182,8 +192,12 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	if err != nil {
 		return nil, err
 	}
+	n.initTokens()
+	n.loadPolicy()
 	n.initObserver()
-	n.initExpiry()
+	if err := n.initChain(); err != nil {
+		return nil, err
+	}
 	if n.server, err = n.newAPIServer(); err != nil {
 		return nil, err
 	}

@@ -26,19 +26,37 @@ type overviewCache struct {
 	mu     sync.Mutex // guards the fields below; held while an overview is made, so other viewers wait for that one
 	latest overview.Sources
 	madeAt time.Time
+
+	keepHistories sync.Map // ring.NodeID → rules.KeepHistory, as last reported; it stays while that node is down
 }
 
 // overview answers /_overview.
 func (n *Node) overview(mayRead func(prefix string) bool) *apitypes.Overview {
+	return overview.ForPage(n.recentSources().Within(mayRead))
+}
+
+// statusOf implements api.Config.StatusOf.
+func (n *Node) statusOf(name string) apitypes.Status {
+	for _, r := range n.recentSources().Reports {
+		if r.Status.Node == name {
+			return r.Status
+		}
+	}
+	return apitypes.Status{}
+}
+
+func (n *Node) recentSources() overview.Sources {
 	c := &n.overviewCache
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	if time.Since(c.madeAt) >= overviewMaxAge {
 		c.latest = n.overviewSources()
 		c.madeAt = time.Now()
+		for id, r := range c.latest.Reports {
+			c.keepHistories.Store(id, r.KeepHistory)
+		}
 	}
-	sources := c.latest
-	c.mu.Unlock()
-	return overview.ForPage(sources.Within(mayRead))
+	return c.latest
 }
 
 func (n *Node) overviewSources() overview.Sources {
@@ -95,5 +113,5 @@ func (n *Node) describe() ([]byte, error) { return json.Marshal(n.selfReport(n.s
 func (n *Node) selfReport(s apitypes.Status) overview.Report {
 	s.Moves = nil
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m apitypes.Member) bool { return m.Name != s.Node })
-	return overview.Report{Status: s, Traffic: n.config.Metrics.Traffic(), CertificateExpires: n.certificateExpires()}
+	return overview.Report{Status: s, Traffic: n.config.Metrics.Traffic(), CertificateExpires: n.certificateExpires(), KeepHistory: *n.keepHistory.Load()}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
@@ -33,7 +34,7 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 		// exception for a dead node that is being removed, because it cannot be upgraded.
 		lost := intent.Nodes[member.Name].Remove && n.isLost(m.ID)
 		r := reports[m.ID]
-		v.Members = append(v.Members, rebalance.Member{Member: m, Up: r.Ready, SupportsMoves: member.Level >= cluster.LevelMoves || lost, Full: r.Full, Incomplete: r.Incomplete})
+		v.Members = append(v.Members, rebalance.Member{Member: m, Up: r.Ready, SupportsMoves: member.Level >= release.Moves || lost, Full: r.Full, Incomplete: r.Incomplete})
 	}
 	return v, n.cluster.Status().Connected
 }

@@ -2,32 +2,98 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/chain"
+	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/rules"
 )
 
-// initLedger builds the accounts of the prefixes. The functions below are called only once n.parts is set.
-func (n *Node) initLedger() {
-	n.ledger = quota.New(quota.Config{
-		// These lists are not a client's, so they stay out of the metrics.
-		List: listing.New(n.listingConfig()).List, Read: n.readForDelete, Share: n.share, Sweeps: n.leads,
-		Delete: func(ctx context.Context, k key.Key, version register.Stamp) error {
-			return n.expirer.Evict(ctx, k, version)
+// initChain builds the rules of a write, which the API needs before the node knows its cluster. The functions below are
+// called only once n.parts is set.
+func (n *Node) initChain() error {
+	var history rules.KeepHistory
+	if _, err := datadir.Load(n.config.Directory, datadir.KeepHistoryFile, &history); err != nil {
+		return err
+	}
+	if history == nil && n.identity.Initialized {
+		history = rules.KeepHistory{{}} // an earlier release has not noted its rules
+	}
+	n.keepHistory.Store(&history)
+	n.clock = &expiry.Clock{Own: n.wall, Standalone: func() bool { return n.parts.Load() != nil && len(n.view.Load().Members) == 1 }}
+	if held := n.policy.inForce.Load(); held.Serial == policy.Lost().Serial {
+		n.rules.Store(&held.policy.Rules) // the node waits for the real ones, so these are no part of its history
+	} else {
+		n.storeRules(n.policy.rulesOf(held))
+	}
+	n.saveKeepHistory()
+	n.chain = chain.New(chain.Config{
+		Keys: readiness{n}, Rules: n.rules.Load, MembersBelow: n.membersBelow, Observe: n.observer.Keys, OnDamaged: n.observer.ReplacedDamaged,
+		Quota: quota.Config{
+			// These lists are not a client's, so they stay out of the metrics.
+			List: listing.New(n.listingConfig()).List, Read: n.readForDelete, Share: n.share, IsEvictor: n.leads,
+			Now: func() register.Time { return n.parts.Load().replica.ClockReport().Now },
 		},
-		Now: func() register.Time { return n.parts.Load().replica.ClockReport().Now },
+		Expiry: expiry.Config{
+			Clock: n.clock, Sweeps: n.sweeps,
+			OnEnd: func(ctx context.Context, k key.Key, version register.Stamp, end expiry.End) {
+				if _, isAudited := n.rules.Load().Audit.For(k); isAudited && !k.IsHidden() {
+					n.observer.AuditEnd(ctx, k, version, end)
+				}
+			},
+			Scan: func(r inventory.ScanRequest) (inventory.Scan, error) { return n.parts.Load().store.Scan(r) },
+		},
 	})
-	n.SetRules(n.config.Rules)
+	return nil
 }
 
-// SetRules changes the rules for prefixes; see Config.Rules.
-func (n *Node) SetRules(t rules.Table) {
-	n.ledger.SetRules(&t)
-	n.warnOfLargeQuotas()
+// storeRules also notes when the rules of -keep have changed.
+func (n *Node) storeRules(t *rules.Table) {
+	n.rules.Store(t)
+	history := *n.keepHistory.Load()
+	if n.view.Load() == nil && !n.identity.Initialized {
+		history = nil // a new node has had no rules before those of its cluster
+	}
+	if history, changed := history.With(t, n.now()); changed {
+		n.keepHistory.Store(&history)
+		n.keepHistoryDue.Store(true)
+	}
+}
+
+// saveKeepHistory saves the history if it has changed. A full disk must not keep the node from starting.
+func (n *Node) saveKeepHistory() {
+	if !n.keepHistoryDue.Swap(false) {
+		return
+	}
+	if err := n.config.Directory.Save(datadir.KeepHistoryFile, n.keepHistory.Load()); err != nil {
+		n.logger.Warn("the change of -keep could not be noted, so after a restart a restore may misjudge how far versions reach", "error", err)
+	}
+}
+
+// keptSince implements api.Config.KeptSince. Any node may have taken a delete, so the latest of their times counts.
+func (n *Node) keptSince(k string, isPrefix bool, now time.Time) (since time.Time, ok bool) {
+	since, ok = n.keepHistory.Load().Since(k, isPrefix, now)
+	if !ok || n.parts.Load() == nil || len(n.view.Load().Members) == 1 {
+		return since, ok
+	}
+	n.recentSources()
+	for _, id := range n.memberIDs() {
+		if history, known := n.overviewCache.keepHistories.Load(id); known && id != n.identity.Node {
+			other, hasRule := history.(rules.KeepHistory).Since(k, isPrefix, now)
+			if ok = ok && hasRule; other.After(since) {
+				since = other
+			}
+		}
+	}
+	return since, ok
 }
 
 // warnOfLargeQuotas warns if this node's share of all quotas does not fit on its disk.
@@ -37,11 +103,11 @@ func (n *Node) warnOfLargeQuotas() {
 		return
 	}
 	var sum float64
-	for _, r := range n.ledger.Rules().Quota {
+	for _, r := range n.rules.Load().Quota {
 		sum += float64(r.Value.Bytes)
 	}
 	if needed, size := sum*n.share(), parts.store.Status().Usage.Size; size > 0 && needed > float64(size) {
-		n.logger.Warn("the quotas are larger than the disk, so one prefix can take the room of the others",
+		n.logger.Warn("the quotas are larger than the disk, so one prefix can take the disk space of the others",
 			"share_of_quotas", rules.FormatBytes(int64(min(needed, 1<<62))), "disk", rules.FormatBytes(size))
 	}
 }
@@ -54,8 +120,8 @@ func (n *Node) share() float64 {
 
 // prefixStatuses describes each prefix that has a rule, and the other keys.
 func (n *Node) prefixStatuses() (list []apitypes.Prefix) {
-	table := n.ledger.Rules()
-	for _, s := range n.ledger.Status() {
+	table := n.rules.Load()
+	for _, s := range n.chain.Ledger.Status() {
 		p := apitypes.Prefix{
 			Prefix: s.Prefix, Path: rules.Escape(s.Prefix), Counted: s.Counted, Keys: s.Keys, Bytes: s.Bytes,
 			Quota: s.Quota.Bytes, Evict: s.Quota.Evict, QuotaUsed: s.QuotaUsed,
@@ -65,6 +131,7 @@ func (n *Node) prefixStatuses() (list []apitypes.Prefix) {
 		p.ExpireSeconds, p.Renew = expire.Value.TTL.Seconds(), expire.Value.Renew
 		p.KeepSeconds = table.KeepFor(key.Key(s.Prefix)).Seconds()
 		_, p.Public = table.Public.For(key.Key(s.Prefix))
+		_, p.Audit = table.Audit.For(key.Key(s.Prefix))
 		list = append(list, p)
 	}
 	return list

@@ -65,7 +65,7 @@ func (n *Node) run(ctx context.Context) error {
 // each after the parts that it uses. It returns early if ctx ends.
 func (n *Node) start(ctx context.Context, t *tasks) error {
 	taskCtx := context.WithoutCancel(ctx) // for tasks that run until Node.stop ends them
-	t.api = t.launch(taskCtx, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates)
+	t.api = t.launch(taskCtx, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates, n.watchTokenFile)
 	t.admin = t.launch(taskCtx, n.serveAdmin)
 	if n.parts.Load() == nil {
 		if err := n.form(ctx); err != nil {
@@ -92,13 +92,14 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.MaxScrubRate})
 		},
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
-		n.resumeJoining, n.discardMovedLoop,
+		n.resumeJoining, n.discardMovedLoop, n.policy.run,
 	)
 	t.hub = t.launch(taskCtx, p.runHub)
 	n.awaitRegistration(ctx)
 	n.awaitPeers(ctx)
 	n.compareClocks(ctx) // before the first request draws a ballot from a wrong clock
 	n.awaitForeignClaim(ctx)
+	n.policy.catchUp(ctx)
 	if n.haltCtx.Err() != nil {
 		return nil // the node must not serve; closing n.peersReady would let waiting client requests through
 	}
@@ -112,7 +113,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(taskCtx, p.repair.Run, n.expirer.Run, n.ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks)
+	t.repair = t.launch(taskCtx, p.repair.Run, n.chain.Expirer.Run, n.chain.Ledger.Run, p.rebalancer.Run, n.retireRemoved, n.giveBackIfFull, n.watchFullDisk, n.watchMissedWrites, n.watchClocks)
 	return nil
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store/hang"
 )
@@ -125,7 +126,10 @@ func (n *Node) status() apitypes.Status {
 // statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster.
 func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}}
-	s.Rules, s.Prefixes = n.ledger.Rules().Digest(), n.prefixStatuses()
+	s.Rules, s.Prefixes, s.Own = n.rules.Load().Digest(), n.prefixStatuses(), n.ownSettings()
+	if s.CA = n.caPin(); n.policy.Held() {
+		s.Policy = n.policy.Serial()
+	}
 	parts := n.parts.Load()
 	if parts == nil {
 		s.Etcd, s.Waiting = n.etcdStatus(nil, nil), n.waitReason()
@@ -144,6 +148,9 @@ func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	describeMoves(&s, moves, view.NameOf)
 	if n.serving() {
 		setCounts(&s, v.Assessment)
+		if spare := max(len(s.Etcd.Voters)-1, 0) / 2; spare < (min(len(view.Members), view.Settings.MaxVoters)-1)/2 { // etcd has yet to grow
+			s.Survives = min(s.Survives, spare)
+		}
 		s.Verdict, s.Outlook, s.Etcd.Problem = v.String(), v.Outlook(movesOf(moves)), n.nodeProblem(v.Served())
 		s.Verdict = health.Join(s.Verdict, n.longValuesProblem())
 		if !v.Served() { // programs written for earlier releases look for an outage here
@@ -227,7 +234,7 @@ func countPartitions(t *ring.Table) (held, primary map[ring.NodeID]int) {
 func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 	isSelf := m.Name == n.identity.Name
 	if isSelf { // its record may be that of its last start
-		m.Version, m.Level, m.Start = n.config.Version, cluster.OwnLevel, n.identity.Start
+		m.Version, m.Level, m.Start = n.config.Version, release.Own, n.identity.Start
 	}
 	member := apitypes.Member{Node: toAPINode(m), State: health.Unknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Release: m.Release(), Start: m.Start}
 	if !isSelf {

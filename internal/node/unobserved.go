@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/observe"
@@ -22,7 +23,7 @@ import (
 // Only the benchmark uses this build. The message below warns anybody who runs it by accident.
 var _, _ = fmt.Fprintln(os.Stderr, "THIS BUILD OBSERVES NOTHING: requests produce no metrics, traces or log lines; use this build only for benchmarks")
 
-func (instrumentation) Keys(next api.Keys) api.Keys            { return next }
+func (instrumentation) Keys(next cas.Keys) cas.Keys            { return next }
 func (instrumentation) Requests() api.Events                   { return api.Events{} }
 func (instrumentation) Store(next replica.Store) replica.Store { return next }
 func (instrumentation) StoreEvents() store.Events              { return store.Events{} }

@@ -100,9 +100,5 @@ func (n *Node) nodeProblem(keysServed bool) string {
 	if open, limit := n.connections(); open >= limit {
 		msg = health.Join(msg, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit))
 	}
-	msg = health.Join(append([]string{msg}, status.GuardGaps...)...)
-	if n.config.Tokens.Refused() {
-		msg = health.Join(msg, "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log")
-	}
-	return msg
+	return health.Join(slices.Concat([]string{msg}, status.GuardGaps, []string{n.tokenProblem()})...)
 }

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/inventory"
@@ -19,9 +20,9 @@ import (
 
 func (n *Node) newHub() *watch.Hub {
 	return watch.New(watch.Config{
-		Members: n.memberIDs, Feed: n.fetchNotices, List: readiness{n}.List, TimeLeft: n.expirer.TimeLeft,
+		Members: n.memberIDs, Feed: n.fetchNotices, List: readiness{n}.List, TimeLeft: n.chain.Expirer.TimeLeft,
 		Read: func(ctx context.Context, k key.Key) (register.Record, error) {
-			return withoutValue(n.expirer.Read(ctx, k, false)) // unlike a client's read, it stays out of the service level
+			return cas.ReadRecord(ctx, n.chain.Expirer, k) // unlike a client's read, it stays out of the service level
 		},
 	})
 }

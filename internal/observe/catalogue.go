@@ -17,7 +17,7 @@ type Build struct {
 	Revision string
 }
 
-// Metrics holds the metrics registry and a handle for each metric.
+// Metrics holds the metrics registry and the handles of the metrics.
 type Metrics struct {
 	*telemetry.Metrics
 	families
@@ -68,36 +68,29 @@ func Markdown() string {
 	return b.String()
 }
 
-// families has one field for each metric. The trailing comments list the labels and, for some histograms and gauges,
-// the unit. families.table links each field to its row in the catalogue.
+// families has one field for each metric that is updated as events happen. The trailing comments list the labels and,
+// for some histograms, the unit. families.table links each field to its row in the catalogue.
 type families struct {
-	HTTPRequests         telemetry.Counters   // route, method, code
-	HTTPDuration         telemetry.Histograms // route, method, code class; seconds
-	HTTPInFlight         telemetry.Gauges     // route
-	HTTPRequestBytes     telemetry.Histograms // route
-	HTTPResponseBytes    telemetry.Histograms // route
-	HTTPRejected         telemetry.Counters   // reason
-	HTTPSlow             telemetry.Counters   // route
-	HTTPConnections      telemetry.ScrapedGauge
-	HTTPConnectionsLimit telemetry.ScrapedGauge
-	HTTPPanics           telemetry.Counters
-	TokensRefused        telemetry.ScrapedGauge
+	HTTPRequests      telemetry.Counters   // route, method, code
+	HTTPDuration      telemetry.Histograms // route, method, code class; seconds
+	HTTPInFlight      telemetry.Gauges     // route
+	HTTPRequestBytes  telemetry.Histograms // route
+	HTTPResponseBytes telemetry.Histograms // route
+	HTTPRejected      telemetry.Counters   // reason
+	HTTPSlow          telemetry.Counters   // route
+	HTTPPanics        telemetry.Counters
 
-	CoordinatorOps      telemetry.Counters       // op, consistency, result
-	CoordinatorDuration telemetry.Histograms     // op, consistency; seconds
-	QuorumDuration      telemetry.Histograms     // phase; seconds
-	ReplicaSilences     telemetry.Counters       // phase
-	FoldedWrites        telemetry.Counters       // result
-	TurnWait            telemetry.Histograms     // seconds
-	CoordinatorOverload telemetry.Counters       // name of the limit that was reached
-	CoordinatorLate     telemetry.ScrapedCounter // peer
-	Forwards            telemetry.Counters       // reason
+	CoordinatorOps      telemetry.Counters   // op, consistency, result
+	CoordinatorDuration telemetry.Histograms // op, consistency; seconds
+	QuorumDuration      telemetry.Histograms // phase; seconds
+	ReplicaSilences     telemetry.Counters   // phase
+	FoldedWrites        telemetry.Counters   // result
+	TurnWait            telemetry.Histograms // seconds
+	CoordinatorOverload telemetry.Counters   // name of the limit that was reached
+	Forwards            telemetry.Counters   // reason
 	Promises            telemetry.Counters
 	Takeovers           telemetry.Counters // cause
 	Hedges              telemetry.Counters
-	Operations          telemetry.ScrapedGauge
-	OperationsLimit     telemetry.ScrapedGauge
-	TurnsWaiting        telemetry.ScrapedGauge
 
 	Lists            telemetry.Counters   // format, result
 	ListDuration     telemetry.Histograms // format; seconds
@@ -107,33 +100,6 @@ type families struct {
 	ListScanDuration telemetry.Histograms // seconds
 	ListReads        telemetry.Counters
 
-	Expired        telemetry.ScrapedCounter // by
-	ExpiryFailures telemetry.ScrapedCounter
-	ExpiryRenewals telemetry.ScrapedCounter // result
-	ExpiryQueue    telemetry.ScrapedGauge
-	ExpiryOverdue  telemetry.ScrapedGauge
-	ExpiryClocks   telemetry.ScrapedGauge
-	ExpiryOffset   telemetry.ScrapedGauge
-
-	PrefixRequests    telemetry.ScrapedCounter // prefix, result
-	PrefixWritten     telemetry.ScrapedCounter // prefix, like those below
-	PrefixRead        telemetry.ScrapedCounter
-	PrefixCounted     telemetry.ScrapedGauge
-	PrefixKeys        telemetry.ScrapedGauge
-	PrefixUsed        telemetry.ScrapedGauge
-	PrefixQuota       telemetry.ScrapedGauge
-	PrefixQuotaUsed   telemetry.ScrapedGauge
-	PrefixEvicts      telemetry.ScrapedGauge
-	PrefixEvictions   telemetry.ScrapedCounter
-	PrefixEvictionAge telemetry.ScrapedGauge
-
-	Waiters      telemetry.ScrapedGauge // kind
-	WaitersLimit telemetry.ScrapedGauge // kind
-	WatchNotices telemetry.ScrapedCounter
-	WatchReads   telemetry.ScrapedCounter
-	WatchEvents  telemetry.ScrapedCounter
-	WatchGaps    telemetry.ScrapedCounter // cause
-
 	RegisterConflicts  telemetry.Counters // phase
 	RegisterRetries    telemetry.Counters
 	RegisterSettles    telemetry.Counters
@@ -141,46 +107,23 @@ type families struct {
 	RegisterOverwrites telemetry.Counters
 
 	ReplicaWait     telemetry.Histograms // phase; seconds
-	ReplicaWaiting  telemetry.ScrapedGauge
-	ReplicaPromises telemetry.ScrapedGauge
-	ReplicaProven   telemetry.ScrapedGauge
-	ReplicaStep     telemetry.ScrapedGauge
-	ReplicaAhead    telemetry.ScrapedGauge
 	ReplicaFetches  telemetry.Counters   // result
 	CeilingRaises   telemetry.Counters   // result
 	CeilingDuration telemetry.Histograms // seconds
 
 	StoreOps           telemetry.Counters   // op, result
 	StoreDuration      telemetry.Histograms // op; seconds
-	StoreKeys          telemetry.ScrapedGauge
-	StoreTombstones    telemetry.ScrapedGauge
-	StoreValueBytes    telemetry.ScrapedGauge
-	StorePending       telemetry.ScrapedGauge
-	StoreFiled         telemetry.Counters // result
+	StoreFiled         telemetry.Counters   // result
 	StoreFiledDuration telemetry.Histograms
-	StagingFiles       telemetry.ScrapedGauge
-	StagingBytes       telemetry.ScrapedGauge
-	StoreDamaged       telemetry.ScrapedGauge
 	StoreDamages       telemetry.Counters // how the damage was detected
-	StoreSuspects      telemetry.ScrapedGauge
 	ScrubFiles         telemetry.Counters // result
 	ScrubBytes         telemetry.Counters
 	ScrubSuspects      telemetry.Counters
 	ScrubStrays        telemetry.Counters
 	ScrubPasses        telemetry.Counters // result
-	ScrubProgress      telemetry.ScrapedGauge
-	ScrubFinished      telemetry.ScrapedGauge
-	ScrubDue           telemetry.ScrapedGauge
-	IndexReady         telemetry.ScrapedGauge
-	IndexProgress      telemetry.ScrapedGauge
 	IndexFailures      telemetry.Counters
-	IndexFiles         telemetry.ScrapedGauge
-	IndexEntries       telemetry.ScrapedGauge
-	IndexBytes         telemetry.ScrapedGauge
-	StoreFailed        telemetry.ScrapedGauge
 	Checkpoints        telemetry.Counters // result
 	CheckpointDuration telemetry.Histograms
-	CheckpointAge      telemetry.ScrapedGauge
 	RecoveryDuration   telemetry.Gauges
 	RecoveryEntries    telemetry.Gauges
 	RecoveryTorn       telemetry.Gauges
@@ -190,92 +133,34 @@ type families struct {
 	JournalBatch        telemetry.Histograms
 	JournalWait         telemetry.Histograms
 	JournalWritten      telemetry.Counters
-	JournalBytes        telemetry.ScrapedGauge
-	JournalLimit        telemetry.ScrapedGauge
-	JournalEntries      telemetry.ScrapedGauge
-	JournalQueue        telemetry.ScrapedGauge
-	JournalSegments     telemetry.ScrapedGauge
 
-	CacheHits      telemetry.Counters
-	CacheMisses    telemetry.Counters
-	CacheEvictions telemetry.ScrapedCounter
-	CacheEntries   telemetry.ScrapedGauge
-	CacheBytes     telemetry.ScrapedGauge
-	CacheLimit     telemetry.ScrapedGauge
+	CacheHits   telemetry.Counters
+	CacheMisses telemetry.Counters
 
-	PeerUp        telemetry.ScrapedGauge // peer
-	PeerRoundTrip telemetry.ScrapedGauge // peer; seconds
-	PeerQueue     telemetry.ScrapedGauge // peer
-	PeerPending   telemetry.ScrapedGauge // peer
-	PeerStreams   telemetry.ScrapedGauge // peer
-	PeerDuration  telemetry.Histograms   // kind; seconds
-	PeerMessages  telemetry.Counters     // kind, direction
-	PeerFrames    telemetry.Counters     // direction
-	PeerBytes     telemetry.Counters     // direction
-	PeerRefusals  telemetry.Counters     // reason
-	PeerDowns     telemetry.Counters     // reason
+	PeerDuration  telemetry.Histograms // kind; seconds
+	PeerMessages  telemetry.Counters   // kind, direction
+	PeerFrames    telemetry.Counters   // direction
+	PeerBytes     telemetry.Counters   // direction
+	PeerRefusals  telemetry.Counters   // reason
+	PeerDowns     telemetry.Counters   // reason
 	PeerOverloads telemetry.Counters
 
 	HintsStored         telemetry.Counters
 	HintsDropped        telemetry.Counters
-	HintsPending        telemetry.ScrapedGauge // peer
-	RepairKeys          telemetry.Counters     // cause, result
+	RepairKeys          telemetry.Counters // cause, result
 	RepairBytes         telemetry.Counters
 	RepairRounds        telemetry.Counters // result
 	RepairRoundDuration telemetry.Histograms
 	RepairPartitions    telemetry.Counters // result
 	RepairListed        telemetry.Counters
-	RepairDiffering     telemetry.ScrapedGauge // peer
-	RepairAgreed        telemetry.ScrapedGauge // peer
-	TombstonesProven    telemetry.Counters     // result
-	LeavesCleared       telemetry.Counters     // result
-	RepairCatching      telemetry.ScrapedGauge
-	RepairSpeed         telemetry.ScrapedGauge
-	RepairBlockedKeys   telemetry.ScrapedGauge // cause
+	TombstonesProven    telemetry.Counters // result
+	LeavesCleared       telemetry.Counters // result
 
-	ClusterMembers       telemetry.ScrapedGauge
-	ClusterVoters        telemetry.ScrapedGauge
-	ClusterHealthyVoters telemetry.ScrapedGauge
-	ClusterIsVoter       telemetry.ScrapedGauge
-	ClusterHasLeader     telemetry.ScrapedGauge
-	ClusterConnected     telemetry.ScrapedGauge
-	ClusterWatchRestarts telemetry.ScrapedCounter
-	ClusterEtcdFailed    telemetry.ScrapedGauge
-	ClusterEtcdNextTry   telemetry.ScrapedGauge
-	ClusterEtcdTries     telemetry.ScrapedCounter
-	ClusterEtcdAlarms    telemetry.ScrapedGauge
-	ClusterGuardGaps     telemetry.ScrapedGauge
-	ClusterEtcdFull      telemetry.ScrapedGauge
-	ClusterLease         telemetry.ScrapedGauge
-	RingEpoch            telemetry.ScrapedGauge
-	RingSize             telemetry.ScrapedGauge
-	RingPartitions       telemetry.ScrapedGauge // role
-	RingExpected         telemetry.ScrapedGauge // role
-	RingImpaired         telemetry.ScrapedGauge // state
-	RingSpare            telemetry.ScrapedGauge
-	RingMisplaced        telemetry.ScrapedGauge
-	RingMoving           telemetry.ScrapedGauge
-	RingMoves            telemetry.ScrapedCounter // result
-	RingOldestMove       telemetry.ScrapedGauge
-	RingMovesEnd         telemetry.ScrapedGauge
-	RingHeld             telemetry.ScrapedGauge
-
-	DiskSize          telemetry.ScrapedGauge
-	DiskFree          telemetry.ScrapedGauge
-	DiskReserve       telemetry.ScrapedGauge
-	DiskInodes        telemetry.ScrapedGauge
-	DiskFreeInodes    telemetry.ScrapedGauge
-	DiskReserveInodes telemetry.ScrapedGauge
-	DiskFull          telemetry.ScrapedGauge
-
-	State     telemetry.ScrapedGauge // state
-	Ready     telemetry.ScrapedGauge
-	TLSExpiry telemetry.ScrapedGauge
 	StartTime telemetry.Gauges
 	BuildInfo telemetry.Gauges // version, revision, Go version
 }
 
-// table returns one catalogue row per metric. Each row refers to that metric's field in f.
+// table returns one catalogue row per metric. A row refers to a field of f, or reads the status of a part.
 func (f *families) table(build Build) []telemetry.Metric {
 	return slices.Concat(
 		f.http(), f.coordinator(), f.list(), f.expiry(), f.prefix(), f.watch(), f.register(), f.replica(), f.store(), f.journal(), f.cache(),

@@ -1,6 +1,7 @@
 package observe_test
 
 import (
+	"context"
 	"io"
 	"net/http/httptest"
 	"reflect"
@@ -12,7 +13,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -107,8 +107,12 @@ func TestEveryMetricHasCatalogueRow(t *testing.T) {
 			handles++
 		}
 	}
-	if rows := len(observe.Catalogue()); rows != handles {
-		t.Errorf("the catalogue has %d rows, want %d: one per metric field", rows, handles)
+	rows := slices.DeleteFunc(observe.Catalogue(), func(row telemetry.Metric) bool {
+		_, isScraped := row.Target.(telemetry.Scraped)
+		return isScraped
+	})
+	if len(rows) != handles {
+		t.Errorf("the catalogue has %d rows with a handle, want %d: one per metric field", len(rows), handles)
 	}
 }
 
@@ -232,7 +236,7 @@ func TestOnlyOwnMetricsOfEtcdAreServed(t *testing.T) {
 	for _, name := range []string{"etcd_server_has_leader", "etcd_debugging_mvcc_keys_total", "grpc_server_started_total", "go_goroutines", "process_open_fds", "os_fd_used"} {
 		shared.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: "x"}))
 	}
-	m := newTestMetrics()
+	m := observe.NewMetrics(observe.Build{})
 	m.Include(telemetry.EtcdGatherer(shared))
 	families := gather(t, m)
 	if families["etcd_server_has_leader"] == nil {
@@ -284,74 +288,14 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// newTestMetrics returns the metrics of a node that has just started. It registers a scrape function that reports an
-// initial value for each ScrapedCounter and ScrapedGauge.
+// newTestMetrics returns the metrics of a node that has just started.
 func newTestMetrics() *observe.Metrics {
 	m := observe.NewMetrics(observe.Build{Version: "1.2.3", Revision: "abc"})
-	v := reflect.ValueOf(m).Elem()
-	m.OnScrape(func(s *telemetry.Scrape) {
-		for _, f := range reflect.VisibleFields(v.Type()) {
-			if len(f.Index) != 2 || !f.IsExported() {
-				continue
-			}
-			switch h := v.FieldByIndex(f.Index).Interface().(type) {
-			case telemetry.ScrapedCounter:
-				if f.Name == "PrefixRequests" {
-					for _, result := range observe.PrefixResults.Values {
-						s.NamedCounter(h, 0, "cache/", result)
-					}
-					continue
-				}
-				if f.Name == "CoordinatorLate" || strings.HasPrefix(f.Name, "Prefix") {
-					s.NamedCounter(h, 0, "n2")
-					continue
-				}
-				if f.Name == "RingMoves" || f.Name == "Expired" || f.Name == "ExpiryRenewals" { // one label with two values
-					s.Counter(h, 0, 0)
-					s.Counter(h, 0, 1)
-					continue
-				}
-				if f.Name == "WatchGaps" {
-					for i := range observe.GapCauses.Values {
-						s.Counter(h, 0, i)
-					}
-					continue
-				}
-				s.Counter(h, 0)
-			case telemetry.ScrapedGauge:
-				if strings.HasPrefix(f.Name, "Prefix") {
-					s.NamedGauge(h, 0, "cache/")
-					continue
-				}
-				switch f.Name {
-				case "State":
-					for i, state := range health.States() {
-						s.Flag(h, state == health.Starting, i)
-					}
-				case "RingPartitions", "RingExpected":
-					for i := range observe.Roles.Values {
-						s.Gauge(h, 0, i)
-					}
-				case "Waiters", "WaitersLimit":
-					for i := range observe.WaiterKinds.Values {
-						s.Gauge(h, 0, i)
-					}
-				case "RingImpaired":
-					for i := range observe.Impairments.Values {
-						s.Gauge(h, 0, i)
-					}
-				case "RepairBlockedKeys":
-					for i := range observe.RepairObstacles.Values {
-						s.Gauge(h, 0, i)
-					}
-				case "PeerUp", "PeerRoundTrip", "PeerQueue", "PeerPending", "PeerStreams", "HintsPending", "RepairDiffering", "RepairAgreed":
-					s.NamedGauge(h, 0, "n2")
-				default:
-					s.Gauge(h, 0)
-				}
-			}
-		}
-	})
+	tracer, err := telemetry.NewTracer(context.Background(), telemetry.TraceConfig{Getenv: func(string) string { return "" }}, m.Metrics, nullLogger())
+	if err != nil {
+		panic(err)
+	}
+	observe.New(observe.Config{Metrics: m, Tracer: tracer}).RegisterStatus(freshStatus())
 	return m
 }
 

@@ -4,11 +4,10 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 // ClusterEvents returns callbacks that log what happens to this node's etcd and to its connection with the cluster.
-// The cluster's metrics come from scrapeCluster, not from these callbacks. In the log messages, a voter is a node that
+// The cluster's metrics come from its status, not from these callbacks. In the log messages, a voter is a node that
 // runs a voting member of etcd.
 func (o *Observer) ClusterEvents() cluster.Events {
 	return cluster.Events{
@@ -65,32 +64,11 @@ func (o *Observer) ClusterEvents() cluster.Events {
 	}
 }
 
-func (o *Observer) scrapeCluster(s *telemetry.Scrape, status cluster.Status) {
-	m := o.metrics
-	healthy := 0
-	for _, v := range status.Voters {
+func healthyVoters(s cluster.Status) (n float64) {
+	for _, v := range s.Voters {
 		if v.Healthy && !v.Damaged {
-			healthy++
+			n++
 		}
 	}
-	s.Gauge(m.ClusterMembers, float64(status.Members))
-	s.Gauge(m.ClusterVoters, float64(len(status.Voters)))
-	s.Gauge(m.ClusterHealthyVoters, float64(healthy))
-	s.Flag(m.ClusterIsVoter, status.IsVoter)
-	s.Flag(m.ClusterHasLeader, status.HasLeader)
-	s.Flag(m.ClusterConnected, status.Connected)
-	s.Counter(m.ClusterWatchRestarts, float64(status.WatchRestarts))
-	s.Flag(m.ClusterEtcdFailed, status.Failed != nil)
-	s.Gauge(m.ClusterEtcdNextTry, status.NextTry.Seconds())
-	s.Counter(m.ClusterEtcdTries, float64(status.Tries))
-	s.Flag(m.ClusterEtcdFull, status.Full)
-	s.Gauge(m.ClusterEtcdAlarms, float64(len(status.Alarms)))
-	s.Gauge(m.ClusterGuardGaps, float64(len(status.GuardGaps)))
-	s.Gauge(m.ClusterLease, status.Lease.Seconds())
-	s.Gauge(m.RingEpoch, float64(status.Epoch))
-	s.Gauge(m.RingSize, float64(status.Partitions))
-	s.Gauge(m.RingPartitions, float64(status.Primary), RolePrimary)
-	s.Gauge(m.RingPartitions, float64(status.Replicas), RoleReplica)
-	s.Gauge(m.RingExpected, status.ExpectedPrimary, RolePrimary)
-	s.Gauge(m.RingExpected, status.ExpectedReplicas, RoleReplica)
+	return n
 }

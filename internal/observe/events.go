@@ -91,11 +91,11 @@ func (o *Observer) StoreEvents() store.Events {
 			o.logger.Error("the store takes no more writes until the node is restarted; check its disk first", "error", err)
 		},
 		Full: func(u store.Usage) {
-			o.logger.Warn("the disk is full; writes are refused until there is room", "free_bytes", u.Free, "reserve_bytes", u.ReserveBytes,
+			o.logger.Warn("the disk is full; writes are refused until disk space is free", "free_bytes", u.Free, "reserve_bytes", u.ReserveBytes,
 				"free_inodes", u.FreeInodes, "reserve_inodes", u.ReserveInodes)
 		},
 		SpaceAvailable: func(u store.Usage) {
-			o.logger.Info("the disk has room again; accepting writes", "free_bytes", u.Free, "free_inodes", u.FreeInodes)
+			o.logger.Info("the disk has free space again; accepting writes", "free_bytes", u.Free, "free_inodes", u.FreeInodes)
 		},
 		CacheHit:  hits.Inc,
 		CacheMiss: misses.Inc,

@@ -21,6 +21,7 @@ import (
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
@@ -30,10 +31,13 @@ import (
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 	"github.com/estorajed/estorajed/internal/telemetry"
@@ -82,9 +86,28 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 	coord := coordinator.New(coordinator.Config{
 		Node: 1, Local: local, Clock: local, Table: func() *ring.Table { return table }, Hash: hash, Events: o.CoordinatorEvents(1),
 	})
-	o.RegisterStatus(observe.Status{
-		Store: st.Status, Replica: local.Status, Coordinator: coord.Status,
-		Peers: func() []peer.Status { return []peer.Status{{Node: 2}} },
+	status := freshStatus()
+	status.Store, status.Replica, status.Coordinator = st.Status, local.Status, coord.Status
+	o.RegisterStatus(status)
+	c := apiConfig(o, coord, 1<<20)
+	c.Metrics, c.Writable = s.metrics.Handler(), func(int64) error { return st.Writable(-1) }
+	server, err := api.New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener := httptest.NewServer(server)
+	t.Cleanup(listener.Close)
+	s.url = listener.URL
+	return s
+}
+
+// freshStatus has all parts, with one peer and one prefix.
+func freshStatus() observe.Status {
+	return observe.Status{
+		Store:       func() store.Status { return store.Status{} },
+		Replica:     func() replica.Status { return replica.Status{} },
+		Coordinator: func() coordinator.Status { return coordinator.Status{} },
+		Peers:       func() []peer.Status { return []peer.Status{{Node: 2}} },
 		Repair: func() repair.Status {
 			return repair.Status{Peers: []repair.PeerStatus{{Node: 2, AgreedAt: time.Now()}}}
 		},
@@ -96,20 +119,11 @@ func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNod
 		Watch:         func() (watch.Status, int, int) { return watch.Status{}, 1, 1 },
 		Connections:   func() (int, int) { return 1, 2 },
 		TokensRefused: func() bool { return false },
+		EndingTokens:  func() []*security.Token { return []*security.Token{{Name: "ci", Expires: time.Unix(2e9, 0)}} },
+		PolicySerial:  func() uint64 { return 0 },
 		CertExpiry:    func() time.Time { return time.Time{} },
 		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },
-	})
-	server, err := api.New(api.Config{
-		Keys: o.Keys(coord), MaxValueSize: 1 << 20, Events: o.Requests(), Traceparent: o.AppendTraceparent, Metrics: s.metrics.Handler(),
-		Writable: func(int64) error { return st.Writable(-1) },
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
-	listener := httptest.NewServer(server)
-	t.Cleanup(listener.Close)
-	s.url = listener.URL
-	return s
 }
 
 func (s *testNode) newObserver(t *testing.T, endpoint string, sampleFraction float64) *observe.Observer {
@@ -335,3 +349,21 @@ func spanAttribute(span *otlp.Span, name string) string {
 }
 
 func nameOf(node ring.NodeID) string { return fmt.Sprint("n", uint32(node)) }
+
+// apiConfig has what requests for keys and probes need.
+func apiConfig(o *observe.Observer, keys cas.Keys, maxValueSize int64) api.Config {
+	return api.Config{
+		Keys: o.Keys(keys), MaxValueSize: maxValueSize, Events: o.Requests(), Traceparent: o.AppendTraceparent,
+		Hop:          func(context.Context) (string, int) { return "", 0 },
+		Now:          func() (time.Time, bool) { return time.Now(), true },
+		Writable:     func(int64) error { return nil },
+		PurgesBusy:   func() bool { return false },
+		TimeLeft:     func(*register.Record) (time.Duration, bool) { return 0, false },
+		OnServed:     func(key.Key, *register.Record) {},
+		Rules:        func() *rules.Table { return &rules.Table{} },
+		CountRequest: func(key.Key, quota.Result, int64, int64) {},
+		MembersBelow: func(release.Level) []string { return nil },
+		NotReady:     func() string { return "" },
+		Problem:      func() string { return "" },
+	}
+}

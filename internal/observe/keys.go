@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/telemetry"
@@ -14,13 +15,13 @@ import (
 
 // Keys returns a wrapper that counts and times operations on keys. Each write also gets a span, `coordinate put` or
 // `coordinate delete`. A read gets none, because the HTTP request's span already covers it.
-func (o *Observer) Keys(next api.Keys) api.Keys {
+func (o *Observer) Keys(next cas.Keys) cas.Keys {
 	return &instrumentedKeys{o, next}
 }
 
 type instrumentedKeys struct {
 	*Observer
-	next api.Keys
+	next cas.Keys
 }
 
 // coordinatorSpanName returns the name of an operation's span.

@@ -99,19 +99,13 @@ func (e *lastPeerErrors) isNew(node ring.NodeID, cause string) bool {
 }
 
 func (o *Observer) scrapePeers(s *telemetry.Scrape, peers []peer.Status) {
-	m := o.metrics
-	for i := range peers {
-		name := o.nameOf(peers[i].Node)
-		s.NamedFlag(m.PeerUp, peers[i].Up, name)
-		s.NamedGauge(m.PeerRoundTrip, peers[i].RTT.Seconds(), name)
-		s.NamedGauge(m.PeerQueue, float64(peers[i].Queue), name)
-		s.NamedGauge(m.PeerPending, float64(peers[i].Pending), name)
-		s.NamedGauge(m.PeerStreams, float64(peers[i].Streams), name)
-		late := uint64(0)
-		if count, ok := o.lateAnswers.Load(peers[i].Node); ok {
+	for _, p := range peers {
+		name, late := o.nameOf(p.Node), uint64(0)
+		if count, ok := o.lateAnswers.Load(p.Node); ok {
 			late = count.(*atomic.Uint64).Load()
 		}
-		s.NamedCounter(m.CoordinatorLate, float64(late), name)
+		s.Report(p, name)
+		s.Report(lateAnswers(late), name)
 	}
 }
 

@@ -132,24 +132,22 @@ func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 }
 
 func (o *Observer) scrapeRepair(s *telemetry.Scrape, status repair.Status) {
-	m := o.metrics
-	s.Flag(m.RepairCatching, status.CatchingUp)
-	speed := 1.0
-	if status.Rests {
-		speed = 0.5
-	}
-	s.Gauge(m.RepairSpeed, speed)
-	for i, obstacle := range RepairObstacles.Values {
-		s.Gauge(m.RepairBlockedKeys, float64(status.Blocked[repair.Obstacle(obstacle)]), i)
-	}
+	s.Report(status)
 	for _, p := range status.Peers {
-		name := o.nameOf(p.Node)
-		s.NamedGauge(m.HintsPending, float64(p.Owed), name)
-		s.NamedGauge(m.RepairDiffering, float64(p.Differing), name)
-		lastAgreement := 0.0
-		if !p.AgreedAt.IsZero() {
-			lastAgreement = float64(p.AgreedAt.UnixMilli()) / 1000
-		}
-		s.NamedGauge(m.RepairAgreed, lastAgreement, name)
+		s.Report(p, o.nameOf(p.Node))
 	}
+}
+
+func repairSpeed(s repair.Status) float64 {
+	if s.Rests {
+		return 0.5
+	}
+	return 1
+}
+
+func blockedKeys(s repair.Status) (keys []float64) {
+	for _, obstacle := range RepairObstacles.Values {
+		keys = append(keys, float64(s.Blocked[repair.Obstacle(obstacle)]))
+	}
+	return keys
 }

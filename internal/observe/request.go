@@ -17,7 +17,9 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -170,7 +172,7 @@ func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 		ro.remember(ctx, state, s, slow)
 	}
 	if s.AuditedKey != "" {
-		ro.auditLogger.Info("audit", logFields(ctx, "method", s.Method, "route", s.Route, "key", s.AuditedKey, "token", s.Token, "client", clientAddr(state.req), "status", s.Status, "etag", s.AuditedETag)...)
+		ro.auditLogger.Info("audit", logFields(ctx, "method", s.Method, "route", s.Route, "key", s.AuditedKey, "token", s.Token, "client", clientAddr(state.req), "status", s.Status, "etag", s.AuditedETag, "remote", state.req.RemoteAddr)...)
 	}
 	if state.span.Recording() {
 		ro.endServerSpan(state, s)
@@ -218,7 +220,7 @@ func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api
 	if isRefused {
 		args = append(args, "reason", state.rejection)
 	}
-	args = append(args, "client", clientAddr(state.req))
+	args = append(args, "client", clientAddr(state.req), "remote", state.req.RemoteAddr)
 	if state.cause != nil {
 		args = append(args, "error", state.cause)
 	}
@@ -226,7 +228,7 @@ func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api
 }
 
 // clientAddr returns the client's address. It prefers the last X-Forwarded-For entry, which a load balancer adds, and
-// falls back to the connection's remote address.
+// falls back to the connection's remote address. Any client can send that header, so lines also have the field remote.
 func clientAddr(r *http.Request) string {
 	if forwardedFor := r.Header["X-Forwarded-For"]; len(forwardedFor) > 0 {
 		last := forwardedFor[len(forwardedFor)-1]
@@ -326,7 +328,19 @@ func (ro *requestObserver) failed(ctx context.Context, err error) {
 func (ro *requestObserver) forcedUnlock(ctx context.Context, id, who, token string) {
 	r := requestOf(ctx).req
 	hash, _ := ro.keyHashOf(r, api.RouteKey)
-	ro.logger.Warn("a lock was forced open", logFields(ctx, "key_hash", hash, "lock_id", fmt.Sprintf("%.100q", id), "holder", fmt.Sprintf("%.100q", who), "token", token, "client", clientAddr(r))...)
+	ro.logger.Warn("a lock was forced open", logFields(ctx, "key_hash", hash, "lock_id", fmt.Sprintf("%.100q", id), "holder", fmt.Sprintf("%.100q", who), "token", token, "client", clientAddr(r), "remote", r.RemoteAddr)...)
+}
+
+// AuditEnd logs the end of a value that no client has deleted; see expiry.Config.OnEnd.
+func (o *Observer) AuditEnd(ctx context.Context, k key.Key, version register.Stamp, end expiry.End) {
+	method, status := "EXPIRE", http.StatusNoContent
+	if end.Evicted {
+		method = "EVICT"
+	}
+	if end.Unknown {
+		status = http.StatusGatewayTimeout
+	}
+	o.auditLogger.Info("audit", logFields(ctx, "method", method, "key", api.EscapeKey(k), "status", status, "etag", version.String())...)
 }
 
 // ReplacedDamaged implements versions.Keeper.OnDamaged.

@@ -119,7 +119,7 @@ func TestNodesInOneProcessCountSeparately(t *testing.T) {
 func TestUnusualRequestsCreateNoSeries(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
 	o := newQuietObserver(t, m)
-	server, err := api.New(api.Config{Keys: o.Keys(emptyKeys{}), MaxValueSize: 1, Events: o.Requests(), Traceparent: o.AppendTraceparent})
+	server, err := api.New(apiConfig(o, emptyKeys{}, 1))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,36 +1,42 @@
 package observe
 
 import (
+	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
 func (f *families) peer() []telemetry.Metric {
-	peer := []telemetry.Label{Nodes}
+	byPeer := []telemetry.Label{Nodes}
 	return []telemetry.Metric{
 		{
-			Name: "peer_up", Unit: "0 or 1", Labels: peer, Essential: true, Target: &f.PeerUp,
-			Help: "1 while the peer answers this node's heartbeats.",
-			Use:  "If all nodes report 0 for a peer, that peer is down. If only one node does, check the network between that node and the peer.",
+			Name: "peer_up", Unit: "0 or 1", Labels: byPeer, Essential: true,
+			Help:   "1 while the peer answers this node's heartbeats.",
+			Use:    "If all nodes report 0 for a peer, that peer is down. If only one node does, check the network between that node and the peer.",
+			Target: telemetry.FlagOf(func(s peer.Status) bool { return s.Up }),
 		},
 		{
-			Name: "peer_round_trip_seconds", Unit: "seconds", Labels: peer, Target: &f.PeerRoundTrip,
-			Help: "Smoothed round-trip time of heartbeats.",
-			Use:  "Every write needs one or two round trips to a majority. A value far above the network latency means that the peer is short of CPU time.",
+			Name: "peer_round_trip_seconds", Unit: "seconds", Labels: byPeer,
+			Help:   "Smoothed round-trip time of heartbeats.",
+			Use:    "Every write needs one or two round trips to a majority. A value far above the network latency means that the peer is short of CPU time.",
+			Target: telemetry.GaugeOf(func(s peer.Status) float64 { return s.RTT.Seconds() }),
 		},
 		{
-			Name: "peer_queue_length", Unit: "messages", Labels: peer, Target: &f.PeerQueue,
-			Help: "Messages waiting to be sent to the peer.",
-			Use:  "If it grows, the peer or the network is too slow. Beyond a limit, messages are rejected; see peer_overloads_total.",
+			Name: "peer_queue_length", Unit: "messages", Labels: byPeer,
+			Help:   "Messages waiting to be sent to the peer.",
+			Use:    "If it grows, the peer or the network is too slow. Beyond a limit, messages are rejected; see peer_overloads_total.",
+			Target: telemetry.GaugeOf(func(s peer.Status) float64 { return float64(s.Queue) }),
 		},
 		{
-			Name: "peer_pending_messages", Unit: "messages", Labels: peer, Target: &f.PeerPending,
-			Help: "Messages to the peer that are awaiting an answer.",
-			Use:  "If it grows while the message rate is steady, the peer is slow.",
+			Name: "peer_pending_messages", Unit: "messages", Labels: byPeer,
+			Help:   "Messages to the peer that are awaiting an answer.",
+			Use:    "If it grows while the message rate is steady, the peer is slow.",
+			Target: telemetry.GaugeOf(func(s peer.Status) float64 { return float64(s.Pending) }),
 		},
 		{
-			Name: "peer_streams", Unit: "values", Labels: peer, Target: &f.PeerStreams,
-			Help: "Large values being streamed to or from the peer.",
-			Use:  "A persistently high number points to slow clients or a slow disk on the peer.",
+			Name: "peer_streams", Unit: "values", Labels: byPeer,
+			Help:   "Large values being streamed to or from the peer.",
+			Use:    "A persistently high number points to slow clients or a slow disk on the peer.",
+			Target: telemetry.GaugeOf(func(s peer.Status) float64 { return float64(s.Streams) }),
 		},
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.DurationBuckets(), Target: &f.PeerDuration,

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
@@ -14,13 +15,14 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_hints_dropped_total", Unit: "keys", Target: &f.HintsDropped,
-			Help: "Hints that were dropped for lack of room; repair finds the affected keys later by comparing digests.",
+			Help: "Hints that were dropped because too many were waiting; repair finds the affected keys later by comparing digests.",
 			Use:  "Rises when a node misses too many writes, for example in a long outage. That node will take longer to catch up.",
 		},
 		{
-			Name: "repair_hints_pending_keys", Unit: "keys", Labels: peer, Essential: true, Target: &f.HintsPending,
-			Help: "Keys for which the peer is still missing a write.",
-			Use:  "If it does not shrink while the peer is up, check repair_keys_total for errors.",
+			Name: "repair_hints_pending_keys", Unit: "keys", Labels: peer, Essential: true,
+			Help:   "Keys for which the peer is still missing a write.",
+			Use:    "If it does not shrink while the peer is up, check repair_keys_total for errors.",
+			Target: telemetry.GaugeOf(func(s repair.PeerStatus) float64 { return float64(s.Owed) }),
 		},
 		{
 			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepairResult, Target: &f.RepairKeys,
@@ -53,19 +55,21 @@ func (f *families) repair() []telemetry.Metric {
 			Use:  "Does not rise while the copies agree.",
 		},
 		{
-			Name: "repair_differing_partitions", Unit: "partitions", Labels: peer, Essential: true, Target: &f.RepairDiffering,
-			Help: "Partitions that differed between this node and the peer in the last comparison.",
-			Use:  "If it stays above 0 long after an outage, repair is not making progress.",
+			Name: "repair_differing_partitions", Unit: "partitions", Labels: peer, Essential: true,
+			Help:   "Partitions that differed between this node and the peer in the last comparison.",
+			Use:    "If it stays above 0 long after an outage, repair is not making progress.",
+			Target: telemetry.GaugeOf(func(s repair.PeerStatus) float64 { return float64(s.Differing) }),
 		},
 		{
-			Name: "repair_last_agreement_timestamp_seconds", Unit: "seconds", Labels: peer, Essential: true, Target: &f.RepairAgreed,
-			Help: "Unix time at which this node's copies last matched the peer's; 0 if they have not matched since the peer came up.",
-			Use:  "If it is more than a few minutes old, the copies differ or are not being compared.",
+			Name: "repair_last_agreement_timestamp_seconds", Unit: "seconds", Labels: peer, Essential: true,
+			Help:   "Unix time at which this node's copies last matched the peer's; 0 if they have not matched since the peer came up.",
+			Use:    "If it is more than a few minutes old, the copies differ or are not being compared.",
+			Target: telemetry.GaugeOf(func(s repair.PeerStatus) float64 { return float64(max(s.AgreedAt.UnixMilli(), 0)) / 1000 }),
 		},
 		{
 			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Target: &f.TombstonesProven,
 			Help: "Tombstones that every replica is known to hold, and that may therefore be removed.",
-			Use:  "The result 'error' means that a replica could not yet be told to remove the tombstone. The count lags behind deletes by a minute or more. Removal slows down while copies are being repaired, and stops while a node is down.",
+			Use:  "The result 'error' means that a replica could not be told to remove the tombstone. The count lags behind deletes by a minute or more. Removal slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{
 			Name: "repair_leaves_acquitted_total", Unit: "leaves", Labels: []telemetry.Label{DoneFailed}, Target: &f.LeavesCleared,
@@ -73,19 +77,22 @@ func (f *families) repair() []telemetry.Metric {
 			Use:  "Any increase means that files vanished from the data directory.",
 		},
 		{
-			Name: "repair_blocked_keys", Unit: "keys", Labels: []telemetry.Label{RepairObstacles}, Essential: true, Target: &f.RepairBlockedKeys,
-			Help: "Keys whose damaged copy cannot be repaired now, because other replicas are also damaged or do not answer.",
-			Use:  "Requests for these keys most likely fail with 503. If the cause is 'silent', start the nodes named in the log. If the cause is 'damaged', overwrite the keys; see the runbook.",
+			Name: "repair_blocked_keys", Unit: "keys", Labels: []telemetry.Label{RepairObstacles}, Essential: true,
+			Help:   "Keys whose damaged copy cannot be repaired now, because other replicas are also damaged or do not answer.",
+			Use:    "Requests for these keys most likely fail with 503. If the cause is 'silent', start the nodes named in the log. If the cause is 'damaged', overwrite the keys; see the runbook.",
+			Target: telemetry.GaugesOf(blockedKeys),
 		},
 		{
-			Name: "repair_catching_up", Unit: "0 or 1", Target: &f.RepairCatching,
-			Help: "1 while this node is catching up after an outage.",
-			Use:  "If it stays 1 long after a start, see repair_differing_partitions.",
+			Name: "repair_catching_up", Unit: "0 or 1",
+			Help:   "1 while this node is catching up after an outage.",
+			Use:    "If it stays 1 long after a start, see repair_differing_partitions.",
+			Target: telemetry.FlagOf(func(s repair.Status) bool { return s.CatchingUp }),
 		},
 		{
-			Name: "repair_speed_ratio", Unit: "ratio", Target: &f.RepairSpeed,
-			Help: "Share of the time in which repair and moves may copy.",
-			Use:  "Normally 1. It is 0.5 while the clients' p99 latency is above 250 ms, on this node or on a peer.",
+			Name: "repair_speed_ratio", Unit: "ratio",
+			Help:   "Share of the time in which repair and moves may copy.",
+			Use:    "Normally 1. It is 0.5 while the clients' p99 latency is above 250 ms, on this node or on a peer.",
+			Target: telemetry.GaugeOf(repairSpeed),
 		},
 	}
 }

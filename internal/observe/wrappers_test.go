@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/register"
@@ -115,30 +116,30 @@ func TestObserverChangesNoCallOrResult(t *testing.T) {
 				fake := fakePart{record: rec, value: rec.Value, outcome: register.Outcome{Version: id, Replaced: true}, err: err}
 				for _, call := range []struct {
 					name string
-					fn   func(k api.Keys, st replica.Store) []any
+					fn   func(k cas.Keys, st replica.Store) []any
 				}{
-					{"write", func(k api.Keys, _ replica.Store) []any {
+					{"write", func(k cas.Keys, _ replica.Store) []any {
 						out, err := k.Write(ctx, "k", put, strings.NewReader("value"), 5)
 						return []any{out, err}
 					}},
-					{"delete", func(k api.Keys, _ replica.Store) []any {
+					{"delete", func(k cas.Keys, _ replica.Store) []any {
 						out, err := k.Write(ctx, "k", register.Change{Kind: register.Tombstone}, nil, 0)
 						return []any{out, err}
 					}},
-					{"head", func(_ api.Keys, st replica.Store) []any { rec, err := st.Head(ctx, "k"); return []any{rec, err} }},
-					{"stage", func(_ api.Keys, st replica.Store) []any {
+					{"head", func(_ cas.Keys, st replica.Store) []any { rec, err := st.Head(ctx, "k"); return []any{rec, err} }},
+					{"stage", func(_ cas.Keys, st replica.Store) []any {
 						v, err := st.Stage(ctx, id, strings.NewReader("value"), -1)
 						return []any{v, err}
 					}},
-					{"glance", func(_ api.Keys, st replica.Store) []any {
+					{"glance", func(_ cas.Keys, st replica.Store) []any {
 						ballot, ok := st.Peek("k", true)
 						return []any{ballot, ok}
 					}},
-					{"unstage", func(_ api.Keys, st replica.Store) []any { st.Unstage(rec.Value); return nil }},
-					{"put", func(_ api.Keys, st replica.Store) []any { return []any{st.Put(ctx, "k", 1, rec)} }},
-					{"purge", func(_ api.Keys, st replica.Store) []any { return []any{st.Purge(ctx, "k", id)} }},
-					{"clear", func(_ api.Keys, st replica.Store) []any { return []any{st.Clear(ctx, "k")} }},
-					{"ceiling", func(_ api.Keys, st replica.Store) []any { return []any{st.Ceiling(), st.RaiseCeiling(ctx, 43)} }},
+					{"unstage", func(_ cas.Keys, st replica.Store) []any { st.Unstage(rec.Value); return nil }},
+					{"put", func(_ cas.Keys, st replica.Store) []any { return []any{st.Put(ctx, "k", 1, rec)} }},
+					{"purge", func(_ cas.Keys, st replica.Store) []any { return []any{st.Purge(ctx, "k", id)} }},
+					{"clear", func(_ cas.Keys, st replica.Store) []any { return []any{st.Clear(ctx, "k")} }},
+					{"ceiling", func(_ cas.Keys, st replica.Store) []any { return []any{st.Ceiling(), st.RaiseCeiling(ctx, 43)} }},
 				} {
 					plainKeys, plainStore := fake, fakeStore{fake}
 					wrappedKeys, wrappedStore := fake, fakeStore{fake}
@@ -326,7 +327,7 @@ func (s *noopKeys) Read(context.Context, key.Key, bool) (register.Record, io.Rea
 	return s.record, nil, nil
 }
 
-// emptyKeys is an api.Keys that finds no key and rejects every write.
+// emptyKeys is an cas.Keys that finds no key and rejects every write.
 type emptyKeys struct{}
 
 func (emptyKeys) Write(_ context.Context, _ key.Key, _ register.Change, body io.Reader, _ int64) (register.Outcome, error) {

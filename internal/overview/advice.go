@@ -35,7 +35,7 @@ type adviser struct {
 func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 	a := &adviser{Cluster: o, sources: s, list: []apitypes.Advice{}}
 	if o.Waiting != "" { // this node's view of the others is not reliable yet
-		a.add("", "Wait for %s, or give it what it waits for. The page of a node that serves shows the cluster's state.", o.Node)
+		a.add("", "Wait for %s, or give it what it waits for. The web UI of a node that serves shows the cluster's state.", o.Node)
 		return a.list, apitypes.SeverityOutage
 	}
 	a.onDownNodes()
@@ -54,7 +54,7 @@ func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 	}
 	// A small cluster may be intended, so this advice raises no warning.
 	if more := o.WantedReplicas - len(o.Members); severity == apitypes.SeverityOK && more > 0 {
-		a.add(a.joinCommand("NAME", "HOST"), "Each key gets %d copies once the cluster has %[1]d nodes. Start each new node with its own NAME and HOST, and the settings of the others.", o.WantedReplicas)
+		a.addJoin(fmt.Sprintf("Each key gets %d copies once the cluster has %[1]d nodes.", o.WantedReplicas), "each")
 	}
 	return a.list, severity
 }
@@ -99,9 +99,12 @@ func (a *adviser) onDownNodes() {
 		a.addChange(append([]string{"forget"}, names...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost.")
 	default:
 		for _, m := range down {
+			if a.Invites() {
+				a.add("sudo "+command("invite", m.Name), "If %s is lost for good, replace it: run this on a node, and the line that it prints on the new machine.", m.Name)
+			}
 			if staying >= a.Replicas {
 				a.addChange([]string{"remove", m.Name}, "If %s is gone for good, remove it. The other nodes then make its copies.", m.Name)
-			} else {
+			} else if !a.Invites() {
 				a.add(a.joinCommand(m.Name, hostOf(m)), "If %s has lost its disk, start it with an empty data directory, its other settings, and -add.", m.Name)
 			}
 		}
@@ -135,7 +138,7 @@ func (a *adviser) onUnfitNodes() {
 		case m.GaveBack:
 			a.add("", "Give %s a larger disk or a lower -weight, and restart it.", m.Name)
 		case m.Full:
-			a.add("", "Make room on the disk of %s: delete large values or other files, or grow the disk. Writes resume by themselves.", m.Name)
+			a.add("", "Free disk space on %s: delete large values or other files, or grow the disk. Writes resume by themselves.", m.Name)
 		case m.State == health.ReadOnly || m.State == health.Serving && !m.Ready:
 			a.add(healthCommand(m), "Check the disk of %s. This command says what the node needs.", m.Name)
 		}
@@ -147,7 +150,7 @@ func (a *adviser) onMissingCopies() {
 		a.add("", "The nodes' logs name the damaged files. A key is repaired once enough intact copies can be reached. If there are none, write or delete the key.")
 	}
 	if names := a.sources.Forgotten; len(names) > 0 {
-		a.add(a.joinCommand("NAME", "HOST"), "Too few nodes are left for all copies. Start a new node with its own NAME and HOST, and the settings of the others.")
+		a.addJoin("Too few nodes are left for all copies.", "a")
 		a.addChange([]string{"remove", names[0]}, "Or go on with fewer copies.")
 	}
 	if r := a.Rebalance; r != nil && r.Hold != "" {
@@ -182,6 +185,15 @@ func (a *adviser) onSettings() {
 			a.add(command("du", p.Prefix), "Delete keys with the prefix %q, or raise its -quota.", p.Prefix)
 		}
 	}
+}
+
+// addJoin advises to add nodes. which is "a" or "each".
+func (a *adviser) addJoin(reason, which string) {
+	if a.Invites() {
+		a.add("sudo estorajed invite", "%s Run this on a node, and the line that it prints on %s new machine.", reason, which)
+		return
+	}
+	a.add(a.joinCommand("NAME", "HOST"), "%s Start %s new node with its own NAME and HOST, and the settings of the others.", reason, which)
 }
 
 // joinCommand returns the command that starts a node with an empty directory. Its list needs a voter that runs.

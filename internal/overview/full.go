@@ -30,7 +30,7 @@ func (o *Cluster) fullDisks() (lines []string) {
 		switch {
 		case !m.Full || m.State == health.Down:
 		case m.Storage != nil && m.Storage.RefusedBytes > 0:
-			nodes = append(nodes, fmt.Sprintf("%s (no room for a value of %s)", m.Name, rules.FormatBytes(m.Storage.RefusedBytes)))
+			nodes = append(nodes, fmt.Sprintf("%s (no space for a value of %s)", m.Name, rules.FormatBytes(m.Storage.RefusedBytes)))
 		default:
 			nodes = append(nodes, m.Name)
 		}
@@ -38,7 +38,7 @@ func (o *Cluster) fullDisks() (lines []string) {
 	if len(nodes) == 0 {
 		return nil
 	}
-	lines = append(lines, "The disk is full on "+strings.Join(nodes, ", ")+". A write gets 507 if most of its key's nodes have no room; deletes go on.")
+	lines = append(lines, "The disk is full on "+strings.Join(nodes, ", ")+". A write gets 507 if most of its key's nodes are full; deletes go on.")
 	for _, f := range o.Largest[:min(len(o.Largest), largestNamed)] {
 		name := "keys in no folder"
 		if f.Path != "" {
@@ -48,10 +48,10 @@ func (o *Cluster) fullDisks() (lines []string) {
 	}
 	if len(sizes) > 0 {
 		lines = append(lines, "The largest prefixes there: "+strings.Join(sizes, ", ")+
-			". Look closer with 'estorajed du', make room with 'estorajed delete -prefix', and set a -quota.")
+			". Look closer with 'estorajed du', free disk space with 'estorajed delete -prefix', and set a -quota.")
 	}
 	if slices.ContainsFunc(o.Prefixes, func(p apitypes.Prefix) bool { return p.KeepSeconds != 0 }) {
-		lines = append(lines, "Under -keep, a delete needs room too. 'estorajed destroy -prefix' removes earlier versions.")
+		lines = append(lines, "Under -keep, a delete needs disk space too. 'estorajed destroy -prefix' removes earlier versions.")
 	}
 	return lines
 }
@@ -66,7 +66,7 @@ func (a *adviser) onLargestPrefix() {
 	if strings.HasPrefix(prefix, "-") { // any writer can name a folder like a flag
 		du = []string{"du", "--", prefix}
 	}
-	a.add(command(du...), "See what takes the room in %q.", prefix)
+	a.add(command(du...), "See what takes the disk space in %q.", prefix)
 	a.add(command("delete", "-prefix", prefix), "Delete what is not needed, and give the prefix a -quota. A cache's quota can evict. This command counts the keys, and asks first.")
 }
 

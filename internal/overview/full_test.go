@@ -24,7 +24,7 @@ func TestFullDiskNamesTheLargestPrefixesThatTheTokenMayRead(t *testing.T) {
 	for _, tc := range []struct{ grant, want, hidden string }{
 		{"", `there: "cache/" 9 B, "team/" 7 B, keys in no folder 2 B. `, "team/a/"},
 		{"team/a/", `there: "team/a/" 3 B. `, `cache/ team/b/ tiny/ "team/"`},
-		{"other/", "full on n2 (no room for a value of 4 MiB), n3 (", "cache/ team/ largest"},
+		{"other/", "full on n2 (no space for a value of 4 MiB), n3 (", "cache/ team/ largest"},
 	} {
 		page := ForPage(s.Within(func(prefix string) bool { return strings.HasPrefix(prefix, tc.grant) }))
 		if summary := strings.Join(page.Summary, "\n"); !strings.Contains(summary, tc.want) || page.Severity != apitypes.SeverityWarning {

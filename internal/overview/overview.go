@@ -4,6 +4,7 @@
 package overview
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ type Cluster struct {
 
 	nodesByTokenDigest        map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
 	otherRules, withoutQuotas []string            // the nodes whose rules for prefixes differ; those whose release has no quotas
+	behind, withOwn           []string            // the nodes that obey another policy; those that have tokens or rules which it overrides
 	fetchedAt                 time.Time           // when the members' Requests were sampled
 }
 
@@ -48,7 +50,12 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 	o.nodesByTokenDigest = map[string][]string{}
 	haveConnectedDecider := false
 	for _, status := range statuses {
-		if status.Node != "" {
+		if status.Policy != 0 && (status.Own.Rules != "" || cmp.Or(status.Own.Tokens, apitypes.NoTokens) != apitypes.NoTokens) {
+			o.withOwn = append(o.withOwn, status.Node)
+		}
+		if status.Node != "" && status.Policy != o.Policy {
+			o.behind = append(o.behind, status.Node)
+		} else if status.Node != "" {
 			o.nodesByTokenDigest[status.Tokens] = append(o.nodesByTokenDigest[status.Tokens], status.Node)
 		}
 		// The decider is the node that schedules partition moves. Only the decider knows what blocks a move. A node
@@ -56,7 +63,9 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 		// A decider of an older release does not count the copies that are being filled.
 		older := status.Verdict == "" && o.Verdict != ""
 		if !haveConnectedDecider && !older && status.Rebalance != nil && status.Node == status.Rebalance.Decider {
-			o.Rebalance, o.Moves = status.Rebalance, status.Moves
+			if o.Rebalance = status.Rebalance; status.Moves != nil { // a report of a peer leaves them out
+				o.Moves = status.Moves
+			}
 			if status.Verdict == o.Verdict { // so that the forecasts in both lines agree
 				o.Outlook = status.Outlook
 			}

@@ -81,9 +81,9 @@ func TestAdviceFitsTheSituation(t *testing.T) {
 		},
 		{
 			"a prefix fills a disk", 3, func(s *Sources) { s.fill(2, apitypes.Folder{Path: "-a%20b/", Bytes: 1}) }, "warning",
-			[]string{"Make room on the disk of n2|", "See what takes|estorajed du -- '-a b/'", "Delete what|estorajed delete -prefix '-a b/'"},
+			[]string{"Free disk space on n2|", "See what takes|estorajed du -- '-a b/'", "Delete what|estorajed delete -prefix '-a b/'"},
 		},
-		{"a disk is full", 3, func(s *Sources) { s.Own.Members[1].Full, s.Own.Degraded = true, 8 }, "warning", []string{"Make room on the disk of n2|"}},
+		{"a disk is full", 3, func(s *Sources) { s.Own.Members[1].Full, s.Own.Degraded = true, 8 }, "warning", []string{"Free disk space on n2|"}},
 		{"a disk has failed", 3, func(s *Sources) { s.Own.Members[1].State = health.ReadOnly }, "warning", []string{"Check the disk of n2|estorajed health -url http://h2:8000"}},
 		{"a disk hangs", 3, func(s *Sources) { s.Own.Members[1].State = health.DiskHung }, "warning", []string{"Check the disk of n2, which does not answer|"}},
 		{"keys are damaged", 3, func(s *Sources) { s.Own.Damaged = 1 }, "outage", []string{"The nodes' logs name the damaged files|"}},

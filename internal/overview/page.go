@@ -8,14 +8,16 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/rules"
 )
 
 // A Report is what a node says of itself to another node. Nodes of different releases exchange its JSON, so fields may
 // only be added.
 type Report struct {
-	Status             apitypes.Status  `json:"status"`
-	Traffic            apitypes.Traffic `json:"traffic"`
-	CertificateExpires time.Time        `json:"certificate_expires,omitzero"`
+	Status             apitypes.Status   `json:"status"`
+	Traffic            apitypes.Traffic  `json:"traffic"`
+	CertificateExpires time.Time         `json:"certificate_expires,omitzero"`
+	KeepHistory        rules.KeepHistory `json:"keep_history,omitempty"`
 }
 
 // Sources holds all that an apitypes.Overview is made from.
@@ -49,7 +51,7 @@ func ForPage(s Sources) *apitypes.Overview {
 		}
 	}
 	o := Merge(s.Own, statuses, s.Now)
-	page := &apitypes.Overview{Status: o.Status, Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring}
+	page := &apitypes.Overview{Status: o.Status, Headline: o.headline(), Summary: o.Summary(), EtcdSummary: o.EtcdSummary(), RingSummary: o.RingSummary(), Ring: s.Ring}
 	for _, m := range o.Members {
 		member := apitypes.OverviewMember{Member: m.Member, Missed: m.Missed, CatchingUp: m.CatchingUp, StateText: m.StateText(), VersionText: m.VersionText()}
 		if r, ok := reports[m.Name]; ok {

@@ -63,3 +63,33 @@ func TestEachVersionShowsItsRelease(t *testing.T) {
 		}
 	}
 }
+
+func TestHeadlineBeginsWithWhatMatters(t *testing.T) {
+	for want, tc := range map[string]struct {
+		nodes  string // a letter for each: ready, down, full or starting
+		status apitypes.Status
+	}{
+		"All keys are served.":                                                       {"rrr", apitypes.Status{}},
+		"All keys are served, but some lack a copy.":                                 {"rrr", apitypes.Status{Degraded: 2}},
+		"c is down. All keys are served.":                                            {"rrd", apitypes.Status{Degraded: 8}},
+		"b and c are down. No keys are served.":                                      {"rdd", apitypes.Status{Unavailable: 8}},
+		"b is down. a is not ready. Some keys are not served.":                       {"sdrr", apitypes.Status{Unavailable: 4}},
+		"4 of 5 nodes are down. No keys are served.":                                 {"rdddd", apitypes.Status{Unavailable: 8}},
+		"Some keys are damaged.":                                                     {"r", apitypes.Status{Damaged: 1}},
+		"a does not serve yet.":                                                      {"sdd", apitypes.Status{Waiting: "for b"}},
+		"a is out of disk space. Some or all writes fail, but all keys can be read.": {"f", apitypes.Status{ReadOnly: 8}},
+	} {
+		o := Cluster{Status: tc.status}
+		o.Node, o.Verdict, o.Partitions = "a", "any", 8
+		for i, state := range tc.nodes {
+			m := apitypes.Member{Ready: state == 'r' || state == 'f', Full: state == 'f'}
+			if m.Name = "abcde"[i : i+1]; state == 'd' {
+				m.State = health.Down
+			}
+			o.Members = append(o.Members, Member{Member: m})
+		}
+		if got := o.headline(); got != want {
+			t.Errorf("%s: %q, want %q", tc.nodes, got, want)
+		}
+	}
+}

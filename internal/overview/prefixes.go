@@ -21,7 +21,7 @@ func (o *Cluster) mergePrefixes(statuses []apitypes.Status) {
 			continue
 		case s.Rules == "":
 			o.withoutQuotas = append(o.withoutQuotas, s.Node)
-		case s.Rules != o.Rules:
+		case s.Rules != o.Rules && s.Policy == o.Policy:
 			o.otherRules = append(o.otherRules, s.Node)
 		}
 		for _, theirs := range s.Prefixes {
@@ -55,7 +55,7 @@ func (o *Cluster) ruleProblems() (lines []string) {
 	}
 	for _, p := range o.Prefixes {
 		if isNearlyFull(p) {
-			lines = append(lines, fmt.Sprintf("The prefix %q uses %s of its quota of %s; writes beyond that get 413.", p.Prefix, rules.FormatBytes(p.QuotaUsed), rules.FormatBytes(p.Quota)))
+			lines = append(lines, fmt.Sprintf("The prefix %q uses %s of its quota of %s; writes beyond that get 413.", p.Prefix, rules.FormatBytes(p.QuotaUsed), rules.FormatQuota(p.Quota)))
 		}
 	}
 	return lines

@@ -50,6 +50,12 @@ func (o *Cluster) Summary() []string {
 	} else if len(o.nodesByTokenDigest) > 1 {
 		lines = append(lines, "The nodes have different token files: copy the latest file to all nodes.")
 	}
+	if len(o.behind) > 0 {
+		lines = append(lines, fmt.Sprintf("The latest change of tokens and rules has not reached all nodes: %s differs from %s.", o.Node, sortedNames(o.behind)))
+	}
+	if len(o.withOwn) > 0 {
+		lines = append(lines, fmt.Sprintf("The cluster holds the tokens and rules, so those in the settings of %s are ignored: remove the rules, and write {} into the token file.", sortedNames(o.withOwn)))
+	}
 	return append(lines, o.ruleProblems()...)
 }
 
@@ -78,6 +84,8 @@ func (o *Cluster) margin() string {
 		return fmt.Sprintf("The cluster survives the failure of %d more nodes.", o.Survives)
 	case o.Degraded == 0 && o.Replicas < 3:
 		return "The cluster survives no failure of a node: that takes three copies of each key."
+	case o.Degraded == 0 && len(o.Etcd.Voters) > 0 && len(o.Etcd.Voters) < 3:
+		return "The cluster survives no failure of a node yet: etcd is still adding its voters."
 	}
 	return "The cluster may not survive one more failure."
 }
@@ -154,4 +162,14 @@ func (o *Cluster) RingSummary() string {
 		text += fmt.Sprintf(" (-replicas is %d)", o.WantedReplicas)
 	}
 	return text + "."
+}
+
+// Replacements says how to replace each node that is down, where one command does that. The page has it as advice.
+func (o *Cluster) Replacements() (lines []string) {
+	for _, m := range o.Members {
+		if m.State == health.Down && !m.Leaving && o.Invites() && o.Waiting == "" && o.Unavailable == 0 {
+			lines = append(lines, fmt.Sprintf("If %s is lost for good, replace it: sudo %s", m.Name, command("invite", m.Name)))
+		}
+	}
+	return lines
 }

@@ -63,7 +63,7 @@ func (r *refusal) GRPCStatus() *status.Status {
 func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
-		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.IncarnationID, Lineage: true, Scan: true, Status: true,
+		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.IncarnationID, Lineage: true, Scan: true, Status: true, Policy: true,
 		Past: &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.IncarnationID, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
 	}
 }
@@ -110,6 +110,8 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 		return &refusal{ReasonAddressee, "the address leads to the caller itself"}
 	case node == p.config.Node && h.GetName() == p.config.Name:
 		return &refusal{ReasonClone, fmt.Sprintf("the sender uses a copy of the data directory of %v, which is running", p.config.Name)}
+	case !h.GetPolicy() && p.config.Policy != nil && p.config.Policy.Held():
+		return &refusal{ReasonVersion, fmt.Sprintf("the cluster holds its tokens and rules, which the release of %v would ignore: upgrade or remove that node", truncateName(h.GetName()))}
 	case node == p.config.Node || !member && (p.config.HasLeft == nil || !p.config.HasLeft(node)):
 		return unknownSender(p.config.Name, truncateName(h.GetName()))
 	}

@@ -82,6 +82,9 @@ func (s *session) receiveHeartbeats() {
 		s.recordPeerState(beat.GetState())
 		sent := s.sentAt[beat.GetNumber()%uint64(len(s.sentAt))].Load()
 		rtt := max(int64(time.Since(s.began))-sent, 0)
+		if onAgreed, now := s.peer.peers.config.OnAgreed, beat.GetState().GetAgreed(); onAgreed != nil && now != 0 {
+			onAgreed(time.UnixMicro(now), time.Duration(rtt))
+		}
 		if onClock, wall := s.peer.peers.config.OnClock, beat.GetState().GetWall(); onClock != nil && wall != 0 {
 			onClock(s.peer.node, time.UnixMicro(wall), time.Duration(rtt))
 		}
@@ -99,7 +102,7 @@ const rttSmoothing = 4
 func (s *session) recordPeerState(state *wire.State) {
 	reported := &health.Report{
 		Ready: state.GetReady(), Epoch: state.GetEpoch(), Clock: register.Time(state.GetClock()), State: health.State(state.GetName()),
-		Stored: register.Time(state.GetStored()), Bound: register.Time(state.GetBound()),
+		Stored: register.Time(state.GetStored()), Bound: register.Time(state.GetBound()), Policy: state.GetPolicy(), SavedPolicy: state.GetSavedPolicy(),
 		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
 		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
 	}
@@ -119,13 +122,18 @@ func (s *session) state() health.Report {
 
 // state returns the state that this node reports to its peers.
 func (p *Peers) state() *wire.State {
-	s, wall := p.config.Local.State(), int64(0)
+	s, wall, agreed := p.config.Local.State(), int64(0), int64(0)
 	if p.config.Wall != nil {
 		wall = p.config.Wall().UnixMicro()
 	}
+	if p.config.Agreed != nil {
+		if now, ok := p.config.Agreed(); ok {
+			agreed = now.UnixMicro()
+		}
+	}
 	return &wire.State{
 		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: string(s.State), Mark: p.lsn(), Wall: wall,
-		Stored: uint64(s.Stored), Bound: uint64(s.Bound),
+		Stored: uint64(s.Stored), Bound: uint64(s.Bound), Agreed: agreed, Policy: s.Policy, SavedPolicy: s.SavedPolicy,
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),
 		Unreachable: convertAll[uint32](s.Unreachable), Behind: convertAll[uint32](s.Behind),
 	}

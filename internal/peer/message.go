@@ -195,13 +195,13 @@ func decodeTags(w *wire.Tags) (t register.Tags, err error) {
 func encodeReport(r *register.Report) *wire.Report {
 	return &wire.Report{
 		VersionTime: uint64(r.Outcome.Version.Time), VersionNode: uint32(r.Outcome.Version.Node), Replaced: r.Outcome.Replaced,
-		Changed: r.Changed, Sent: r.Sent, Lost: r.Undeterminable, Fault: encodeFault(r.Err), Clock: uint64(r.Clock),
+		Changed: r.Changed, Sent: r.Sent, Lost: r.Undeterminable, Fault: encodeFault(r.Err), Clock: uint64(r.Clock), Written: int64(r.Outcome.Written),
 	}
 }
 
 func decodeReport(w *wire.Report) register.Report {
 	return register.Report{
-		Outcome: register.Outcome{Version: decodeStamp(w.GetVersionTime(), w.GetVersionNode()), Replaced: w.GetReplaced()},
+		Outcome: register.Outcome{Version: decodeStamp(w.GetVersionTime(), w.GetVersionNode()), Replaced: w.GetReplaced(), Written: register.Date(w.GetWritten())},
 		Changed: w.GetChanged(), Sent: w.GetSent(), Undeterminable: w.GetLost(), Err: decodeFault(w.GetFault()), Clock: register.Time(w.GetClock()),
 	}
 }

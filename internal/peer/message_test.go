@@ -148,7 +148,7 @@ func TestOrdersAreEncodedExactly(t *testing.T) {
 
 func TestReportsAreEncodedExactly(t *testing.T) {
 	for name, r := range map[string]register.Report{
-		"done":    {Outcome: register.Outcome{Version: stampAt(4, 2), Replaced: true}, Changed: true, Sent: true},
+		"done":    {Outcome: register.Outcome{Version: stampAt(4, 2), Replaced: true, Written: 7}, Changed: true, Sent: true},
 		"lost":    {Sent: true, Undeterminable: true, Clock: 77, Err: &register.UnknownError{Cause: register.ErrFull}},
 		"refused": {Err: register.ErrPrecondition},
 		"zero":    {},

@@ -83,6 +83,14 @@ type Local interface {
 	Scan(ctx context.Context, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error)
 }
 
+// Policy is this node's copy of the cluster's tokens and rules. Recall brings a newer one.
+type Policy interface {
+	Held() bool                 // whether the cluster holds any
+	Serial() uint64             // of this node's record
+	After(serial uint64) []byte // returns that record if it is newer, or else nil
+	Learn(record []byte)
+}
+
 // Config is what New needs. All fields are required unless their comments say otherwise.
 type Config struct {
 	Cluster         string      // 32 hexadecimal digits; nodes of other clusters are refused
@@ -118,6 +126,9 @@ type Config struct {
 	// with the round-trip time of the heartbeat that brought it. Both may be nil.
 	Wall    func() time.Time
 	OnClock func(node ring.NodeID, wall time.Time, rtt time.Duration)
+	// Agreed and OnAgreed do the same for the time on which the clocks have agreed, if a node knows it. Both may be nil.
+	Agreed   func() (now time.Time, ok bool)
+	OnAgreed func(now time.Time, rtt time.Duration)
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
 	OnOutdated func(sender ring.NodeID, reason error)
@@ -129,6 +140,7 @@ type Config struct {
 	// end's to OnAnnouncement. Both may be nil.
 	Announcement   func() []byte
 	OnAnnouncement func([]byte)
+	Policy         Policy // may be nil
 	// Inject encodes the trace context of ctx; it returns "" if the trace is not being recorded. Extract continues the
 	// trace at the other end. Both may be nil.
 	Inject  func(ctx context.Context) (traceparent, tracestate string)

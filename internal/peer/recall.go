@@ -29,7 +29,7 @@ const announcementKey = "addresses-bin"
 // Recall asks the node at address what it knows about the progress of other nodes. It works even if one or both nodes
 // are still starting, that is, before Peers.Begin. If the other node's release does not track progress, the result is
 // empty. The other node may refuse the request with ErrForeign, ErrExpelled or ErrRunning. After any other error, the
-// caller should act as if the node had not answered.
+// caller should act as if the node had not answered. If that node has a newer policy, Config.Policy learns it.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
 	if err != nil {
@@ -38,7 +38,11 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 	defer conn.Close()
 	var header metadata.MD
 	ctx = metadata.NewOutgoingContext(ctx, metadata.Join(encodeHandshake(p.handshake(node, 0)), p.announcement()))
-	m, err := wire.NewPeerClient(conn).Recall(ctx, &wire.Question{}, grpc.Header(&header))
+	question := &wire.Question{}
+	if p.config.Policy != nil {
+		question.Policy = p.config.Policy.Serial()
+	}
+	m, err := wire.NewPeerClient(conn).Recall(ctx, question, grpc.Header(&header))
 	p.takeAnnouncement(header)
 	if status.Convert(err).Message() == unknownSender(p.config.Name, p.config.Name).Error() { // how older releases refuse a clone
 		return nil, ErrRunning
@@ -56,6 +60,9 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 	default:
 		return nil, stripGRPC(err)
 	}
+	if record := m.GetPolicy(); len(record) > 0 && p.config.Policy != nil {
+		p.config.Policy.Learn(record)
+	}
 	var list []KnownProgress
 	for _, h := range m.GetNodes() {
 		list = append(list, KnownProgress{ring.NodeID(h.GetNode()), Progress{h.GetStart(), h.GetLife(), h.GetMark(), h.GetEpoch()}, h.GetBegan(), h.GetUnixSeconds()})
@@ -64,7 +71,7 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 }
 
 // Recall is the server side of Peers.Recall.
-func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, error) {
+func (s *server) Recall(ctx context.Context, q *wire.Question) (*wire.Memory, error) {
 	header, _ := metadata.FromIncomingContext(ctx)
 	h, err := decodeHandshake(header)
 	if err == nil {
@@ -84,6 +91,9 @@ func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, er
 		return nil, err
 	}
 	m := &wire.Memory{}
+	if policy := s.peers.config.Policy; policy != nil {
+		m.Policy = policy.After(q.GetPolicy())
+	}
 	for _, h := range s.peers.Known() {
 		m.Nodes = append(m.Nodes, &wire.Heard{
 			Node: uint32(h.Node), Start: h.Start, Life: h.IncarnationID, Mark: h.LSN, Epoch: h.Epoch, Began: h.StartLSN, UnixSeconds: h.ReportedAt,

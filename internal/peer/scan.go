@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -95,6 +96,12 @@ func encodeScanAnswer(a *inventory.ScanAnswer) *wire.ScanAnswer {
 			}
 			w.Deadlines[i] = int64(e.Deadline)
 		}
+		if e.Written != 0 {
+			if w.Dates == nil {
+				w.Dates = make([]int64, n)
+			}
+			w.Dates[i] = int64(e.Written)
+		}
 	}
 	return w
 }
@@ -127,9 +134,7 @@ func decodeScanAnswer(w *wire.ScanAnswer, r inventory.ScanRequest) (inventory.Sc
 func decodeSummaries(w *wire.ScanAnswer) ([]inventory.Summary, error) {
 	n := len(w.KeyLengths)
 	columns := []int{len(w.Kinds), len(w.BallotTimes), len(w.BallotNodes), len(w.VersionTimes), len(w.VersionNodes), len(w.Lengths), len(w.TypeIndexes)}
-	if len(w.Deadlines) > 0 {
-		columns = append(columns, len(w.Deadlines))
-	}
+	columns = append(columns, cmp.Or(len(w.Deadlines), n), cmp.Or(len(w.Dates), n))
 	if n > inventory.ScanEntriesMax || len(w.Types) > n || slices.Min(columns) != n || slices.Max(columns) != n {
 		return nil, malformed("the scan's columns differ in length or exceed the limit")
 	}
@@ -151,6 +156,9 @@ func decodeSummaries(w *wire.ScanAnswer) ([]inventory.Summary, error) {
 		}
 		if len(w.Deadlines) > 0 {
 			entries[i].Deadline = register.Deadline(w.Deadlines[i])
+		}
+		if len(w.Dates) > 0 {
+			entries[i].Written = register.Date(w.Dates[i])
 		}
 		keys = keys[length:]
 	}

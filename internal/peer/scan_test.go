@@ -29,9 +29,9 @@ func randomScanAnswer(rng *rand.Rand, entries, suspects int) inventory.ScanAnswe
 	}
 	for i := range entries {
 		a.Entries = append(a.Entries, inventory.Summary{
-			Deadline: register.Deadline(len(a.Entries) % 2 * 1_800_000_000_000),
-			Key:      key.Key(fmt.Sprintf("p\xff%04d%s", i, strings.Repeat("x", rng.IntN(2*inventory.ScanBytesMax/inventory.ScanEntriesMax)))),
-			Kind:     register.Kind(rng.IntN(3)), Ballot: stamp(), Version: stamp(), Length: rng.Int64(), Type: []string{"", "a/b", "\xfe"}[rng.IntN(3)],
+			Deadline: register.Deadline(len(a.Entries) % 2 * 1_800_000_000_000), Written: register.Date(len(a.Entries) % 3 * 800_000_000_000),
+			Key:  key.Key(fmt.Sprintf("p\xff%04d%s", i, strings.Repeat("x", rng.IntN(2*inventory.ScanBytesMax/inventory.ScanEntriesMax)))),
+			Kind: register.Kind(rng.IntN(3)), Ballot: stamp(), Version: stamp(), Length: rng.Int64(), Type: []string{"", "a/b", "\xfe"}[rng.IntN(3)],
 		})
 	}
 	for range suspects {

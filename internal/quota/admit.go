@@ -2,13 +2,14 @@ package quota
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"io"
 	"math/rand/v2"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 
@@ -20,47 +21,58 @@ const (
 	roomPollers  = 16 // further writes that wait lengthen the pause, or their polls would starve the eviction
 )
 
-// An ExceededError says that a write does not fit into its prefix's quota. Nothing was written.
-type ExceededError struct {
-	Prefix string
-	Quota  rules.Quota
-	Cost   int64
+// A Limiter wraps Keys, so that clients' writes stay within the quotas.
+type Limiter struct {
+	cas.Keys
+	Ledger *Ledger
 }
 
-func (e *ExceededError) Error() string {
-	remedy := "delete keys there, or ask for a larger -quota"
-	if e.Quota.Evict && e.Cost <= e.Quota.Bytes {
-		remedy = "too little could be evicted in time; keys with a ttl of their own or without a deadline are never evicted"
+// Write is Keys.Write. Further errors: those of Ledger.Admit.
+func (l Limiter) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
+	if change.Kind != register.Data || change.Client == nil || change.NoQuota || change.Renews || change.IsLease(size) || len(l.Ledger.current.Load().quotas) == 0 {
+		return l.Keys.Write(ctx, k, change, body, size)
 	}
-	return fmt.Sprintf("the prefix %.200q has a quota of %s, which leaves no room for %s more: %s",
-		e.Prefix, rules.FormatSize(e.Quota.Bytes), rules.FormatBytes(e.Cost), remedy)
+	upload, err := l.Ledger.Admit(ctx, k, size, change.Client.WithoutSlot)
+	defer upload.Release()
+	if err != nil {
+		return register.Outcome{}, err
+	}
+	if size < 0 {
+		body = upload.Metered(body)
+	}
+	outcome, err := l.Keys.Write(ctx, k, change, body, size)
+	if _, unknown := errors.AsType[*register.UnknownError](err); err == nil || unknown {
+		upload.stored()
+	}
+	return outcome, err
 }
 
 // An Upload holds room for one write. A nil Upload has no quota.
 type Upload struct {
-	ledger   *Ledger
-	account  *account
-	ctx      context.Context
-	key      key.Key
-	aside    func(wait func()) error
-	reserved int64
-	replaces int64 // the cost of the key's value, or -1 until that is read
+	ledger      *Ledger
+	account     *account
+	ctx         context.Context
+	key         key.Key
+	withoutSlot func(wait func()) error
+	kept        bool // the key is under -keep
+	reserved    int64
+	replaces    int64 // the cost of the key's value, or -1 until that is read
 
 	value  io.Reader
 	length int64 // bytes read from value
 }
 
 // Admit reserves room for a value, whose size is -1 if it is unknown. The caller must Release the Upload when the write
-// has ended, even after an error. If the write must wait, aside runs the wait, and frees what other requests need.
+// has ended, even after an error. If the write must wait, withoutSlot runs the wait, and frees what other requests need.
 //
-// Errors: *ExceededError, those of aside and ctx.
-func (l *Ledger) Admit(ctx context.Context, k key.Key, size int64, aside func(wait func()) error) (*Upload, error) {
+// Errors: *ExceededError, those of withoutSlot and ctx.
+func (l *Ledger) Admit(ctx context.Context, k key.Key, size int64, withoutSlot func(wait func()) error) (*Upload, error) {
 	r, found := l.current.Load().quotas.For(k)
 	if !found {
 		return nil, nil
 	}
-	u := &Upload{ledger: l, account: r.Value, ctx: ctx, key: k, aside: aside, replaces: -1}
-	if l.Rules().KeepFor(k) != 0 {
+	u := &Upload{ledger: l, account: r.Value, ctx: ctx, key: k, withoutSlot: withoutSlot, replaces: -1}
+	if u.kept = l.config.Rules().KeepFor(k) != 0; u.kept {
 		u.replaces = 0 // the value that it replaces stays
 	}
 	return u, u.reserve(Cost(k, max(size, 0)))
@@ -95,16 +107,16 @@ func (u *Upload) Release() {
 
 // reserve raises the reservation to cost.
 func (u *Upload) reserve(cost int64) error {
+	if err := u.refreshCount(cost); err != nil {
+		return err
+	}
 	refusal := u.try(cost)
 	if refusal != nil && u.replaces < 0 {
-		u.replaces = 0
-		if rec, err := u.ledger.config.Read(u.ctx, u.key); err == nil && rec.Present() {
-			u.replaces = Cost(u.key, rec.Value.Length)
-		}
+		u.readReplaced()
 		refusal = u.try(cost)
 	}
 	if refusal != nil && u.mayWait(cost) {
-		if err := u.aside(func() { refusal = u.await(cost) }); err != nil {
+		if err := u.withoutSlot(func() { refusal = u.await(cost) }); err != nil {
 			return err
 		}
 	}
@@ -116,6 +128,14 @@ func (u *Upload) reserve(cost int64) error {
 	}
 	signal(u.account.wake) // the figures may be old
 	return refusal
+}
+
+// readReplaced finds out how much room the write gives back.
+func (u *Upload) readReplaced() {
+	u.replaces = 0
+	if rec, err := u.ledger.config.Read(u.ctx, u.key); err == nil && rec.Present() {
+		u.replaces = Cost(u.key, rec.Value.Length)
+	}
 }
 
 // mayWait reports whether a count or an eviction could make room. A write that cannot fit must not empty the cache first.
@@ -140,7 +160,7 @@ func (u *Upload) try(cost int64) *ExceededError {
 	defer a.mu.Unlock()
 	others := a.used() + a.reserved - u.reserved
 	if a.quota.Bytes != 0 && growth > u.reserved && others+growth > a.quota.Bytes {
-		return &ExceededError{a.prefix, a.quota, cost}
+		return &ExceededError{a.prefix, a.quota, cost, u.remedy(cost, others+growth-a.quota.Bytes)}
 	}
 	if growth > u.reserved {
 		a.reserved, u.reserved = a.reserved+growth-u.reserved, growth
@@ -165,8 +185,12 @@ func (u *Upload) await(cost int64) *ExceededError {
 	for {
 		signal(a.wake)
 		a.mu.Lock()
+		patience := recountWait
+		if a.last.share < 1 && !a.last.outdated { // this node may not have seen a delete
+			patience = countWait
+		}
 		mayGetRoom := a.quota.Evict && !a.stuck && !a.last.outdated && time.Since(began) < evictionWait ||
-			a.last.beganAt.Before(began) && time.Since(began)+(1+busyRest)*a.last.took < recountWait
+			a.last.beganAt.Before(began) && time.Since(began)+(1+busyRest)*a.last.took < patience
 		poll := roomPoll * time.Duration(1+a.waiting/roomPollers)
 		a.mu.Unlock()
 		poll = poll/2 + rand.N(poll) // or the same writes would always come last

@@ -27,17 +27,24 @@ type count struct {
 	beganAt  time.Time
 	took     time.Duration
 	outdated bool    // a later count has failed
-	share    float64 // see Config.Share
-	leads    bool    // see Config.Sweeps
+	share    float64 // see Config.Share; followShare keeps it up to date
+	leads    bool    // see Config.IsEvictor
 
-	keys, bytes int64 // see Status
-	quotaBytes  int64
-	fixedBytes  int64   // those of them that cannot be evicted
-	renewFrom   float64 // reads renew the entries with this wear, or more; 0 if there is no need
+	keys, bytes  int64 // see Status
+	quotaBytes   int64
+	versionBytes int64   // those of them that earlier versions take
+	keptBytes    int64   // those of them that present values under -keep take
+	fixedBytes   int64   // those of them that cannot be evicted
+	renewFrom    float64 // reads renew the entries with this wear, or more; 0 if there is no need
 }
 
-// keep counts an account, and evicts for it, until ctx ends.
-func (l *Ledger) keep(ctx context.Context, b *book, a *account) {
+// runAccount counts an account, and evicts for it, until ctx ends.
+func (l *Ledger) runAccount(ctx context.Context, b *book, a *account) {
+	a.mu.Lock()
+	if a.last.began == 0 {
+		a.askedAt = time.Now() // a write that came while the node started has waited in vain
+	}
+	a.mu.Unlock()
 	for ctx.Err() == nil {
 		began := time.Now()
 		victims, err := l.count(ctx, b, a)
@@ -61,14 +68,17 @@ func (l *Ledger) keep(ctx context.Context, b *book, a *account) {
 
 // count lists the account's prefix. It returns the entries that would be evicted first.
 func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entry, err error) {
-	c := count{began: l.config.Now(), beganAt: time.Now(), share: l.config.Share(), leads: l.config.Sweeps(key.Key(a.prefix))}
+	c := count{began: l.config.Now(), beganAt: time.Now(), leads: l.config.IsEvictor(key.Key(a.prefix))}
 	a.mu.Lock()
-	quota, counted := a.quota, a.change
+	quota, counted, admitted := a.quota, a.change, a.admitted
 	a.churn = 0
 	a.mu.Unlock()
 	var order evictionOrder
 	spared := map[register.Stamp]bool{}
 	add := func(item *listing.Item) {
+		if item.IsMarker() {
+			return
+		}
 		cost := Cost(item.Key, item.Length)
 		owner, _ := item.Key.Owner()
 		if r, _ := b.accounts.For(owner); r.Value == a {
@@ -80,6 +90,11 @@ func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entr
 			return
 		}
 		c.quotaBytes += cost
+		if owner != item.Key {
+			c.versionBytes += cost
+		} else if b.table.KeepFor(owner) != 0 {
+			c.keptBytes += cost
+		}
 		switch {
 		case !quota.Evict || item.Deadline == 0 || owner != item.Key:
 		case a.spared[item.Version]:
@@ -97,7 +112,7 @@ func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entr
 	if err = l.config.List(ctx, listing.Query{Prefix: a.prefix, Estimate: true}, addPage); err == nil {
 		err = l.config.List(ctx, listing.Query{Prefix: key.VersionsOf(a.prefix), Estimate: true, Hidden: true}, addPage)
 	}
-	c.took, c.fixedBytes = time.Since(c.beganAt), c.quotaBytes-order.bytes
+	c.took, c.share, c.fixedBytes = time.Since(c.beganAt), l.config.Share(), c.quotaBytes-order.bytes
 	c.renewFrom = order.renewFrom(quota.Bytes - c.fixedBytes)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -107,6 +122,7 @@ func (l *Ledger) count(ctx context.Context, b *book, a *account) (victims []entr
 	}
 	// A change during the list may count twice. It is also churn, so it asks for the next count if it matters.
 	a.last, a.change, a.spared = c, a.change-counted, spared
+	a.admitted, a.askedAt = a.admitted-admitted, time.Time{}
 	a.stuck = a.stuck && order.entries == 0
 	return order.oldest(), nil
 }

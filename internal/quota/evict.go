@@ -189,10 +189,11 @@ func (l *Ledger) evictOne(ctx context.Context, a *account, e entry) error {
 		} else if err != nil {
 			return err
 		}
+		now, _ := l.config.Calendar()
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.evictions++
-		a.evictionAge = max(time.Since(e.version.Time.Wall()), time.Millisecond)
+		a.evictionAge = max(now.Sub(rec.Date()), time.Millisecond)
 		return nil
 	}
 }

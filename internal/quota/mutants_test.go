@@ -20,6 +20,9 @@ func TestMutants(t *testing.T) {
 		{"a read saves nothing from eviction", "quota/evict.go", "if c.renewFrom == 0 ||", "if true ||"},
 		{"a key is evicted for the quota of a shorter prefix", "quota/count.go", "b.quotas.For(owner); r.Value != a", "b.quotas.For(owner); r.Value == nil"},
 		{"an upload holds no room", "quota/admit.go", "others := a.used() + a.reserved - u.reserved", "others := a.used()"},
+		{"a node forgets what it has admitted", "quota/quota.go", "if a.admitted > 0 {", "if false {"},
+		{"a node without copies trusts an old count", "quota/unseen.go", "isOld && a.askedAt.IsZero()", "isOld && false"},
+		{"a drained node believes that it sees each write", "quota/unseen.go", "a.last.began != 0 && a.last.share != share", "share < 0"},
 	}, changes) {
 		t.Run(m.name, func(t *testing.T) {
 			if out, failed := mutation.Run(t, "quota", mutation.Build(t, "quota", changes(m)...), "^Test", time.Minute); !failed || !strings.Contains(out, "--- FAIL") {

@@ -4,6 +4,9 @@
 // figure. Between two lists it adds the changes of its own copies, scaled by the share of partitions that it holds
 // (this file, count.go). A write reserves its room before it begins (admit.go).
 //
+// A node that lacks some partitions may have no copy of what it admits, or of what fills the prefix. So it also sums
+// up its own writes, and asks for a recent list before it admits much (unseen.go).
+//
 // An eviction is an early expiry: a delete on condition of the version. So a newer write survives, and a wrong figure
 // can only evict too much or too little (evict.go).
 package quota
@@ -25,17 +28,21 @@ import (
 
 // Config has the dependencies of a Ledger. All fields are required.
 type Config struct {
-	List func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
+	// Rules returns the rules for prefixes. After a change, Reload must be called.
+	Rules func() *rules.Table
+	List  func(ctx context.Context, q listing.Query, yield func(listing.Page) error) error
 	// Read is a linearizable read of a key's record.
 	Read func(ctx context.Context, k key.Key) (register.Record, error)
 	// Delete deletes one version of a key, or returns register.ErrPrecondition.
 	Delete func(ctx context.Context, k key.Key, version register.Stamp) error
 	// Now reads the hybrid clock, from which versions are drawn.
 	Now func() register.Time
+	// Calendar is the clock that dates records.
+	Calendar register.Calendar
 	// Share returns the part of all partitions that this node holds, from 0 to 1.
 	Share func() float64
-	// Sweeps picks the one node that evicts a prefix while all goes well; see expiry.Config.
-	Sweeps func(key.Key) bool
+	// IsEvictor picks the one node that evicts a prefix while all goes well.
+	IsEvictor func(key.Key) bool
 }
 
 // A Ledger has the accounts of one node. It is safe for concurrent use.
@@ -63,36 +70,37 @@ type account struct {
 
 	mu       sync.Mutex // guards the fields below
 	quota    rules.Quota
-	last     count   // the latest that has ended
-	change   float64 // bytes that the quota's keys have gained since last began
-	churn    float64 // bytes that they have gained or lost since the latest count began
-	reserved int64   // bytes of the writes under way at this node
-	waiting  int     // writes that wait for room
-	wanted   int64   // the most bytes that one of them needs
-	queued   int64   // the bytes that they need together
-	stuck    bool    // the latest eviction could not make enough room
+	last     count     // the latest that has ended
+	change   float64   // bytes that the quota's keys have gained since last began
+	churn    float64   // bytes that they have gained or lost since the latest count began
+	admitted int64     // bytes that this node's writes have added since last began; 0 at a node with all partitions
+	askedAt  time.Time // since when writes wait for a recent count; zero if none has
+	reserved int64     // bytes of the writes under way at this node
+	waiting  int       // writes that wait for room
+	wanted   int64     // the most bytes that one of them needs
+	queued   int64     // the bytes that they need together
+	stuck    bool      // the latest eviction could not make enough room
 
 	evictions   uint64
 	evictionAge time.Duration
 }
 
-// New makes a Ledger without rules; it starts nothing.
+// New makes a Ledger; it starts nothing.
 func New(c Config) *Ledger {
 	l := &Ledger{config: c, reloaded: make(chan struct{}, 1)}
-	l.current.Store(&book{table: &rules.Table{}})
+	l.current.Store(&book{})
+	l.Reload()
 	return l
 }
 
-// Rules returns the table that is in use.
-func (l *Ledger) Rules() *rules.Table { return l.current.Load().table }
-
-// SetRules puts a table into use. Calls must not overlap.
-func (l *Ledger) SetRules(t *rules.Table) {
+// Reload makes the accounts for the present rules. Calls must not overlap.
+func (l *Ledger) Reload() {
+	t := l.config.Rules()
 	old, b, prefixes := l.current.Load(), &book{table: t}, t.Prefixes()
 	if len(prefixes) > 0 && prefixes[0] != "" {
 		prefixes = slices.Insert(prefixes, 0, "")
 	}
-	for _, prefix := range slices.Backward(prefixes) { // each stands before its own prefixes, as For needs
+	for _, prefix := range slices.SortedFunc(slices.Values(prefixes), rules.LongestFirst) {
 		r, found := old.accounts.For(key.Key(prefix))
 		if !found || r.Prefix != prefix {
 			r = rules.Rule[*account]{Prefix: prefix, Value: &account{prefix: prefix, wake: make(chan struct{}, 1)}}
@@ -105,6 +113,9 @@ func (l *Ledger) SetRules(t *rules.Table) {
 			quota.Value = rules.Quota{}
 		}
 		r.Value.mu.Lock()
+		if r.Value.quota.Bytes == 0 && quota.Value.Bytes != 0 {
+			r.Value.last = count{} // it was not made for a quota
+		}
 		r.Value.quota, r.Value.stuck = quota.Value, false
 		r.Value.mu.Unlock()
 	}
@@ -119,8 +130,9 @@ func (l *Ledger) Run(ctx context.Context) error {
 		var wg sync.WaitGroup
 		b := l.current.Load()
 		for _, r := range b.accounts {
-			wg.Go(func() { l.keep(bookCtx, b, r.Value) })
+			wg.Go(func() { l.runAccount(bookCtx, b, r.Value) })
 		}
+		wg.Go(func() { l.followShare(bookCtx, b) })
 		select {
 		case <-ctx.Done():
 		case <-l.reloaded:
@@ -143,7 +155,7 @@ func Cost(k key.Key, length int64) int64 {
 }
 
 func costOf(s *inventory.Summary) int64 {
-	if s.Kind != register.Data {
+	if s.Kind != register.Data || s.IsMarker() {
 		return 0
 	}
 	return Cost(s.Key, s.Length)
@@ -155,6 +167,9 @@ func (l *Ledger) Replaced(old, stored inventory.Summary) {
 	r, found := l.current.Load().quotas.For(owner)
 	if !found {
 		return
+	}
+	if old.Length == 0 {
+		old.Type = inventory.MarkerType // the store does not tell; if it was an empty version, the next count finds out
 	}
 	a, change := r.Value, float64(costOf(&stored)-costOf(&old))
 	a.mu.Lock()
@@ -170,7 +185,12 @@ func (l *Ledger) Replaced(old, stored inventory.Summary) {
 }
 
 // used returns the estimate of what counts for the quota. The caller holds a.mu.
-func (a *account) used() int64 { return max(a.last.quotaBytes+int64(a.change), 0) }
+func (a *account) used() int64 {
+	if a.admitted > 0 {
+		return a.last.quotaBytes + max(int64(a.change), a.admitted) // no sum, because change may include those writes
+	}
+	return max(a.last.quotaBytes+int64(a.change), 0)
+}
 
 // A Result says how a request for a key has ended.
 type Result int
@@ -197,7 +217,7 @@ func (l *Ledger) CountRequest(k key.Key, result Result, bytesIn, bytesOut int64)
 // A Status describes one account. Its counters begin when the node first has a rule for the prefix.
 type Status struct {
 	Prefix      string // "" stands for the keys that no rule names
-	Counted     bool   // the latest count has succeeded; without any count, writes are admitted
+	Counted     bool   // the latest count has succeeded
 	Keys, Bytes int64  // of the keys for which this is the longest prefix with any rule, at the latest count; Bytes has their versions too
 	Quota       rules.Quota
 	QuotaUsed   int64 // bytes of the keys for which this is the longest prefix with a quota

@@ -80,6 +80,24 @@ func TestCopiesThatRepairBringsAreNotCountedTwice(t *testing.T) {
 	})
 }
 
+func TestMarkersTakeNoRoom(t *testing.T) {
+	runRig(t, "", "f/=1GiB", true, func(r *rig) {
+		r.elsewhere(versionOf("f/a"), mib)
+		marker := register.Change{Kind: register.Data, Metadata: register.WithField(nil, register.ContentType, inventory.MarkerType)}
+		for _, k := range []key.Key{"f/a", "f/b", "f/b"} {
+			_, _ = r.Write(t.Context(), versionOf(k), marker, nil, 0)
+		}
+		r.mustPut("f/c", 0)
+		if s := r.Status()[1]; s.QuotaUsed != blockBytes {
+			t.Errorf("before a count, the quota has %d bytes", s.QuotaUsed)
+		}
+		r.pass(idleRestMin)
+		if s := r.Status()[1]; s.QuotaUsed != blockBytes || s.Bytes != blockBytes {
+			t.Errorf("after a count, the status is %+v", s)
+		}
+	})
+}
+
 func TestCacheStaysNearItsQuotaAndKeepsWhatIsRead(t *testing.T) {
 	for _, tc := range []struct {
 		expire string

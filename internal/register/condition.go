@@ -49,21 +49,35 @@ type Change struct {
 	Lifetime  Lifetime // the entry node adds it to Metadata once it has the value
 	Condition Condition
 
-	// Only the entry node uses these, and only if it keeps the key's earlier values.
+	// Only the rules of a write use the fields below, at the entry node. See package chain.
+	Client   Client // nil if the node itself writes
 	Writer   string // the name of the client's token
 	Renews   bool   // the value stays the same
-	Destroys bool   // the value that is replaced must not be kept
+	Imported bool   // the value comes from a backup, so it is no lease
+	Restores Stamp  // the earlier version whose value this is
+	NoQuota  bool   // the write passes any quota
+	Fenced   bool   // the value may be a state of Terraform
+	LockID   string // the run that saves that state; empty if it has no lock
+}
+
+// A Client is the request that a change comes from.
+type Client interface {
+	// HungUp reports whether the client has closed its connection.
+	HungUp() bool
+	// WithoutSlot runs a wait, and meanwhile frees what other requests need.
+	WithoutSlot(wait func()) error
 }
 
 const leaseBytesMax = 512
 
 // IsLease reports whether the change takes the lease of a lock: a small create-only write with a ttl of its own.
 func (c *Change) IsLease(size int64) bool {
-	return c.Condition.IfNoneMatch.Any && 0 <= size && size <= leaseBytesMax && !c.Lifetime.ByRule && c.Lifetime.TTL != 0
+	return !c.Imported && c.Condition.IfNoneMatch.Any && 0 <= size && size <= leaseBytesMax && !c.Lifetime.ByRule && c.Lifetime.TTL != 0
 }
 
 // An Outcome is the result of a finished write, as reported to the client.
 type Outcome struct {
 	Version  Stamp // version that the write stored; a write that changed nothing reports the version it found
 	Replaced bool  // the key had a value before the write; also true if that is unknown
+	Written  Date  // of the record that the write stored; zero if that is unknown
 }

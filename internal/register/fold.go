@@ -71,10 +71,13 @@ func (f *Fold) decide(newest *Record, floor Stamp) {
 		case change.Kind == Tombstone && !state.Present(): // nothing to delete
 		default:
 			w.result.outcome.Version, w.result.changed = w.Version, true
+			prev := state
 			state = Record{Ballot: o.rounds.ballot, Version: w.Version, Operation: w.Order.Assignment.Operation, History: state.successorHistory(floor), Kind: change.Kind}
 			if state.Kind == Data {
 				state.Metadata, state.Value = change.Metadata, w.Order.Value
 			}
+			o.date(&state, &prev)
+			w.result.outcome.Written = state.Written()
 		}
 	}
 	if state.Version == newest.Version {

@@ -50,6 +50,7 @@ type Operation struct {
 
 	attempts attempts // used by writes only
 	lineage  Lineage  // used by writes only; may be nil
+	calendar Calendar // likewise
 
 	lookNext    bool // the next round sends Look instead of Prepare; set only for reads
 	failedLooks int  // Look rounds in which the replicas disagreed; reset when the read tries to settle

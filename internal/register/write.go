@@ -119,11 +119,11 @@ func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version
 	applied, searchedAll := o.searchHistory(newest.History, minVersion)
 	switch {
 	case !noRecord && newest.Operation == o.task.assignment.Operation:
-		o.settle(o.withValue(newest), o.success(newest.Version)) // this write is the newest record: complete it
+		o.settle(o.withValue(newest), o.success(newest.Version, newest.Written())) // this write is the newest record: complete it
 	case applied != nil && o.tally.isKnownChosen(newest):
-		o.finish(o.success(applied.Version)) // this write was applied, and replaced since
+		o.finish(o.success(applied.Version, 0)) // this write was applied, and replaced since
 	case applied != nil:
-		o.settle(newest, o.success(applied.Version))
+		o.settle(newest, o.success(applied.Version, 0))
 	case tried && newest.Version == o.attempts.baseVersion && (!noRecord || floor.Less(minVersion)):
 		return o.attempts.lastVersion, true // the last attempt's base is still the newest state: repeat that proposal
 	case maxVersion.Less(minVersion):
@@ -210,7 +210,8 @@ func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue
 	if r.Kind == Data {
 		r.Metadata, r.Value = o.task.change.Metadata, o.task.value
 	}
-	o.propose(r, nil, o.success(version))
+	o.date(&r, newest)
+	o.propose(r, nil, o.success(version, r.Written()))
 }
 
 // attempts tracks a write's attempts, which are the proposals of its new record. Settling an existing state does not
@@ -247,8 +248,8 @@ func (a *attempts) add(version Stamp, replaces bool) {
 // latest, because another round may have completed an earlier attempt. If another coordinator made the attempt, this
 // coordinator does not know whether the key had a value. It then sets Replaced, to avoid wrongly reporting the key as
 // new.
-func (o *Operation) success(version Stamp) result {
-	res := result{outcome: Outcome{Version: version, Replaced: true}, changed: true}
+func (o *Operation) success(version Stamp, written Date) result {
+	res := result{outcome: Outcome{Version: version, Replaced: true, Written: written}, changed: true}
 	for _, a := range o.attempts.list {
 		if a.version == version {
 			res.outcome.Replaced = a.replaces

@@ -82,7 +82,7 @@ func NewBulkCopy(self, source ring.NodeID, set ring.Set, l Listing, hash func(ke
 	}
 	slices.Sort(b.groups)
 	b.groups = slices.Compact(b.groups)
-	if len(b.wanted) == 0 || set.Epoch != l.Epoch {
+	if len(b.wanted) == 0 || set.Epoch != l.Epoch || !set.Holds(self) { // a fill may outlast its move
 		b.step = BulkDone
 	}
 	return b

@@ -131,3 +131,11 @@ func TestOnlyWholeSoundLeavesAreCopiedInBulk(t *testing.T) {
 		}
 	}
 }
+
+func TestBulkCopyLeavesNoCopyAtANodeThatHasLeft(t *testing.T) {
+	a := entryAt("a", 1)
+	b := witnessed(tableOf(7, "234", "").Sets[0], []inventory.Entry{a}, map[ring.NodeID]inventory.Digests{3: digestsOf(7, a), 4: digestsOf(7, a)})
+	if b.Step() != BulkDone {
+		t.Errorf("the copy goes on with step %d", b.Step())
+	}
+}

@@ -159,7 +159,8 @@ func (c *CopyRepair) Asked() {
 // compare compares the copy with the chosen state. If that state is "no record", the copy gets no update.
 //
 // If the chosen state is "no record", the copy may still hold a tombstone that the other replicas have purged. Repair
-// need not remove that tombstone: the purging node resends its Purge message to any replica that missed it.
+// need not remove that tombstone. Either its replica has heard of the purge, or a survey that includes the replica
+// finds the key unsettled.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {

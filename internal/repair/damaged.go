@@ -15,30 +15,30 @@ import (
 )
 
 const (
-	sweepIntervalMin = 1 * time.Second // interval between sweeps for damaged copies; doubles while all repairs fail
-	sweepIntervalMax = 1 * time.Minute
-	sweepKeysMax     = 4 << 10 // keys in one sweep
-	sweepConcurrency = 4       // copies that are repaired concurrently
+	damageIntervalMin = 1 * time.Second // interval between passes over damaged copies; doubles while all repairs fail
+	damageIntervalMax = 1 * time.Minute
+	damagePassMax     = 4 << 10 // keys in one pass
+	damageConcurrency = 4       // copies that are repaired concurrently
 )
 
-// A sweep is one attempt to repair everything that is damaged on this node.
-type sweep struct {
+// A damagePass is one attempt to repair everything that is damaged on this node.
+type damagePass struct {
 	tried, failed int              // repairs attempted and failed; one per damaged key or suspect leaf (see repairLeaf)
-	damaged       map[key.Key]bool // the damaged keys; at most sweepKeysMax
+	damaged       map[key.Key]bool // the damaged keys; at most damagePassMax
 	blocked       map[Obstacle]int // keys that cannot be repaired for now, counted by cause
 }
 
-// sweepLoop is the background loop that repairs this node's damaged copies. It backs off while all repairs fail, for
+// damageLoop is the background loop that repairs this node's damaged copies. It backs off while all repairs fail, for
 // example because other nodes are down.
-func (r *Repairer) sweepLoop(ctx context.Context) {
-	wait := sweepIntervalMin
+func (r *Repairer) damageLoop(ctx context.Context) {
+	wait := damageIntervalMin
 	for sleep.For(ctx, wait) == nil {
-		sw := &sweep{damaged: map[key.Key]bool{}, blocked: map[Obstacle]int{}}
+		pass := &damagePass{damaged: map[key.Key]bool{}, blocked: map[Obstacle]int{}}
 		keys := r.damagedKeys()
 		for _, k := range keys {
-			sw.damaged[k] = true
+			pass.damaged[k] = true
 		}
-		sw.tried, sw.failed = r.repairKeys(ctx, sw, keys, CauseDamage)
+		pass.tried, pass.failed = r.repairKeys(ctx, pass, keys, CauseDamage)
 		for _, s := range r.config.Store.Suspects() {
 			if ctx.Err() != nil {
 				return
@@ -46,19 +46,19 @@ func (r *Repairer) sweepLoop(ctx context.Context) {
 			if !r.canRepair(r.config.Table().Sets[s.Partition]) {
 				continue
 			}
-			sw.tried++
-			if err := r.repairLeaf(ctx, sw, s); err != nil {
-				sw.failed++
+			pass.tried++
+			if err := r.repairLeaf(ctx, pass, s); err != nil {
+				pass.failed++
 			}
 		}
 		r.mu.Lock()
-		r.blocked = sw.blocked
+		r.blocked = pass.blocked
 		r.mu.Unlock()
-		if sw.tried == 0 || sw.failed < sw.tried {
-			wait = sweepIntervalMin
+		if pass.tried == 0 || pass.failed < pass.tried {
+			wait = damageIntervalMin
 			continue
 		}
-		wait = min(2*wait, sweepIntervalMax)
+		wait = min(2*wait, damageIntervalMax)
 	}
 }
 
@@ -68,21 +68,21 @@ func (r *Repairer) canRepair(set ring.Set) bool {
 	return set.Holds(r.config.Node) && !register.HasSingleReplica(set)
 }
 
-// damagedKeys returns up to sweepKeysMax damaged keys that can be repaired.
+// damagedKeys returns up to damagePassMax damaged keys that can be repaired.
 func (r *Repairer) damagedKeys() (keys []key.Key) {
 	r.config.Store.Damaged(func(k key.Key) bool {
 		if _, set := r.locate(k); r.canRepair(set) {
 			keys = append(keys, k)
 		}
-		return len(keys) < sweepKeysMax
+		return len(keys) < damagePassMax
 	})
 	return keys
 }
 
-func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, cause Cause) (tried, failed int) {
+func (r *Repairer) repairKeys(ctx context.Context, pass *damagePass, keys []key.Key, cause Cause) (tried, failed int) {
 	errs := make([]error, len(keys))
 	var g errgroup.Group
-	g.SetLimit(sweepConcurrency)
+	g.SetLimit(damageConcurrency)
 	for i, k := range keys {
 		g.Go(func() error {
 			errs[i] = r.runKeyRepair(ctx, k, cause, func(ctx context.Context) (Result, int64, error) {
@@ -105,8 +105,8 @@ func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, ca
 		if err != nil {
 			failed++
 		}
-		if obstacle := ObstacleOf(err); obstacle != "" && (cause == CauseDamage || !sw.damaged[keys[i]]) {
-			sw.blocked[obstacle]++
+		if obstacle := ObstacleOf(err); obstacle != "" && (cause == CauseDamage || !pass.damaged[keys[i]]) {
+			pass.blocked[obstacle]++
 		}
 	}
 	return len(keys), failed
@@ -114,7 +114,7 @@ func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, ca
 
 // repairLeaf repairs the keys covered by a suspect leaf, and then marks the leaf as healthy. A leaf is a hash over a
 // subset of a partition's keys. It is suspect if it does not match the files of those keys.
-func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.LeafID) error {
+func (r *Repairer) repairLeaf(ctx context.Context, pass *damagePass, s inventory.LeafID) error {
 	t := r.config.Table()
 	l := NewLeafRepair(s, r.config.Node, t.Sets[s.Partition], time.Now())
 	for step := l.Step(); step != LeafDone && ctx.Err() == nil; step = l.Step() {
@@ -122,7 +122,7 @@ func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.LeafID
 		case ListKeys:
 			l.Listed(r.listKeys(ctx, t.Sets[s.Partition], l))
 		case RepairKeys:
-			_, failed := r.repairKeys(ctx, sw, l.Keys(), CauseSuspect)
+			_, failed := r.repairKeys(ctx, pass, l.Keys(), CauseSuspect)
 			l.Repaired(failed)
 		case RaiseFloor:
 			l.Raised(r.config.Clock.RaiseFloor(ctx, l.Floor()))

@@ -71,8 +71,7 @@ type Events struct {
 	// CaughtUp is called when this node has caught up after a restart or disconnection: its copies match those of all
 	// other nodes that are up.
 	CaughtUp func(took time.Duration)
-	// Purging is called after the replicas were told to purge a tombstone. err is set if a replica could not be told
-	// yet.
+	// Purging is called after the replicas were told to purge a tombstone. err is set if a replica could not be told.
 	Purging func(ctx context.Context, k key.Key, err error)
 	// SuspectCleared is called when the repair of a suspect leaf has ended. err is nil if all its keys were repaired.
 	SuspectCleared func(s inventory.LeafID, keys int, err error)

@@ -117,7 +117,7 @@ func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 		Node: 1, Store: disk, Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 }, Clock: clock,
 		Peer: func(id ring.NodeID) Peer { return purgedPeer{floor: register.Time(10 * id)} },
 	})
-	if err := r.repairLeaf(t.Context(), &sweep{}, inventory.LeafID{}); err != nil || disk.floorAtClear != 30 {
+	if err := r.repairLeaf(t.Context(), &damagePass{}, inventory.LeafID{}); err != nil || disk.floorAtClear != 30 {
 		t.Errorf("the leaf was cleared at floor %v, error %v; want floor 30", disk.floorAtClear, err)
 	}
 }

@@ -15,9 +15,8 @@ import (
 )
 
 const (
-	purgeInterval     = 30 * time.Second // interval between purge passes over a partition
-	purgeRetryTimeout = 2 * time.Second  // time limit for one pass over the purge retries
-	purgePassMax      = 1 << 15          // tombstones of one partition in one pass
+	purgeInterval = 30 * time.Second // interval between purge passes over a partition
+	purgePassMax  = 1 << 15          // tombstones of one partition in one pass
 	// A purge takes twice the round trips of a delete. On a saturated node it keeps up only if many run at once.
 	purgeConcurrency = 128
 	// After so many failures in a row, a partition waits for its next turn. A replica is probably still catching up.
@@ -35,7 +34,14 @@ type purgePass struct {
 // backlog that shrinks does not count. Neither do tombstones that some replica cannot confirm.
 func (r *Repairer) PurgesBehind() bool {
 	p := r.purgePass.Load()
-	return p != nil && time.Since(p.began) > purgeInterval && p.proven.Load() > 20*p.failed.Load() && r.config.Tombstones() > p.tombstones
+	return p.isBusyFor(purgeInterval) && r.config.Tombstones() > p.tombstones
+}
+
+// PurgesBusy reports whether purges have been running without a rest, so that writes should leave them the processor.
+func (r *Repairer) PurgesBusy() bool { return r.purgePass.Load().isBusyFor(time.Second) }
+
+func (p *purgePass) isBusyFor(d time.Duration) bool {
+	return p != nil && time.Since(p.began) > d && p.proven.Load() > purgeConcurrency+20*p.failed.Load()
 }
 
 // purgeLoop purges the tombstones that every replica holds: it tells the replicas to remove them from their disks. For
@@ -74,7 +80,6 @@ func (r *Repairer) purgeLoop(ctx context.Context) {
 		}
 		_ = g.Wait()
 		r.purgePass.Store(nil)
-		r.retryPurges(ctx)
 	}
 }
 
@@ -126,50 +131,12 @@ func (r *Repairer) proveAndPurge(ctx context.Context, k key.Key, set ring.Set) (
 	}
 	var sendErr error
 	for _, m := range proof {
-		if err := r.sendPurge(ctx, k, m); err != nil {
+		if _, err := r.askReplica(ctx, k, m); err != nil { // a refusal is no error: the replica holds a different state
 			sendErr = err
-			r.mu.Lock()
-			r.purgeRetries.Add(time.Now(), k, m)
-			r.mu.Unlock()
 		}
 	}
 	if r.config.Events.Purging != nil && ctx.Err() == nil {
 		r.config.Events.Purging(ctx, k, sendErr)
 	}
 	return sendErr == nil
-}
-
-// sendPurge sends a purge message to one replica. It returns nil even if the replica refuses, because the message was
-// delivered. A refusal usually means that the replica holds a different state.
-func (r *Repairer) sendPurge(ctx context.Context, k key.Key, m register.Message) error {
-	_, err := r.askReplica(ctx, k, m)
-	return err
-}
-
-// retryPurges resends undelivered purges to the replicas that are now up. It runs for at most purgeRetryTimeout, so
-// that it does not delay new purges. The remaining retries wait for the next call.
-func (r *Repairer) retryPurges(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, purgeRetryTimeout)
-	defer cancel()
-	r.mu.Lock()
-	due := r.purgeRetries.Due(time.Now(), func(k key.Key) uint64 {
-		_, set := r.locate(k)
-		return set.Epoch
-	})
-	r.mu.Unlock()
-	var g errgroup.Group
-	g.SetLimit(purgeConcurrency)
-	for _, retry := range due {
-		g.Go(func() error {
-			if !r.isUp(retry.Message.To) || ctx.Err() != nil {
-				return nil
-			}
-			err := r.sendPurge(ctx, retry.Key, retry.Message)
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.purgeRetries.RecordAttempt(time.Now(), retry, err == nil)
-			return nil
-		})
-	}
-	_ = g.Wait()
 }

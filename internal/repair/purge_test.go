@@ -76,9 +76,8 @@ func TestYoungTombstonesAreKept(t *testing.T) {
 	})
 }
 
-// A purge message that does not reach a replica is sent again. Without the retry, a repair round would find the
-// leftover tombstone and have to run Paxos on its key.
-func TestUnansweredPurgeIsRetried(t *testing.T) {
+// A purge message that does not reach a replica is not sent again. A repair round finds the leftover tombstone.
+func TestUnansweredPurgeLeavesNoTombstone(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		for i, deleted := 0, 0; deleted < 10; i++ {
 			if partition(testKey(i)) == 0 { // partitions are purged at different times
@@ -91,59 +90,12 @@ func TestUnansweredPurgeIsRetried(t *testing.T) {
 		last.noPurges.Store(true)
 		poll.UntilTrue(t, purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 10 })
 		last.noPurges.Store(false)
-		poll.UntilTrue(t, time.Minute, "no tombstone is left", func() bool { return c.tombstones() == 0 })
-		for _, m := range c.nodes {
-			if n := m.eventCount("round settled"); n > 0 {
-				t.Errorf("%v ran Paxos on %d keys, want none", m.id, n)
-			}
-		}
+		t.Log(poll.UntilTrue(t, 2*purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 }))
 	})
 }
 
-// After all replicas have confirmed a tombstone, one replica's copy is damaged, so that replica cannot purge it. The
-// purge message is retried with growing pauses, and finally dropped.
-func TestPurgeRetriesEndForDamagedReplica(t *testing.T) {
-	withCluster(t, 3, func(t *testing.T, c *cluster) {
-		c.nodes[0].put(t, "k", []byte("value"))
-		c.nodes[0].remove(t, "k")
-		last := c.nodes[2]
-		last.noPurges.Store(true)
-		poll.UntilTrue(t, purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 1 })
-		last.disk.Damage("k")
-		last.noPurges.Store(false)
-		c.sleep(time.Hour)
-		if n := last.eventCount("purge"); n < 2 || n > 10 {
-			t.Errorf("the damaged replica got %d purge messages, want 2 to 10", n)
-		}
-	})
-}
-
-// Retries to an unresponsive replica must not delay the purging of other tombstones.
-func TestPurgeRetriesDelayNoOtherPurges(t *testing.T) {
-	withCluster(t, 3, func(t *testing.T, c *cluster) {
-		last := c.nodes[2]
-		for i := range 200 {
-			c.nodes[0].put(t, testKey(i), []byte("value"))
-			c.nodes[0].remove(t, testKey(i))
-		}
-		last.noPurges.Store(true)
-		poll.UntilTrue(t, purgeTimeout, "two nodes have purged all tombstones", func() bool { return c.tombstones() <= 200 })
-		last.hangPhase.Store(int32(register.Purge))
-		last.noPurges.Store(false)
-		c.sleep(30 * time.Second)
-		c.nodes[0].put(t, "k", []byte("value"))
-		c.nodes[0].remove(t, "k")
-		c.sleep(time.Second) // until all nodes have the tombstone
-		took := poll.UntilTrue(t, 5*time.Minute, "a responsive node has purged the new tombstone", func() bool {
-			rec, err := c.nodes[1].disk.Head(t.Context(), "k")
-			return err == nil && rec.Kind == register.None
-		})
-		t.Logf("the purge took %v", took)
-	})
-}
-
-// Dropping a purge retry is safe. A repair round finds the leftover tombstone and makes the replicas agree on the key,
-// after which the tombstone is purged again.
+// A repair round finds a leftover tombstone and makes the replicas agree on the key, after which the tombstone is
+// purged again.
 func TestRemainingTombstoneIsPurgedByARound(t *testing.T) {
 	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))

@@ -3,13 +3,14 @@
 // A write is acknowledged when a majority of the replicas has it. So copies differ whenever a replica was down or slow.
 // Such differences are found in two ways:
 //
-//   - Hints. A coordinator notes which replicas missed a write. As soon as such a replica is up again, repair sends it
-//     the affected records (replay.go). Hints are kept in memory, and their number is limited. They make repair quick,
-//     but correctness does not depend on them.
-//   - Rounds. Each node compares the digests of its copies with those of every other holder. A partition's digest is a
-//     list of hashes, called leaves, each over a subset of the keys. A round compares one hash per partition first,
-//     then the leaves of partitions that differ, then the keys of leaves that differ (round.go, compare.go). Where
-//     nothing differs, only digests are sent. Each of the two nodes pulls only the records that it lacks.
+//   - Hints, known as hinted handoff. A coordinator notes which replicas missed a write. As soon as such a replica is
+//     up again, repair sends it the affected records (replay.go). Hints are kept in memory, and their number is limited.
+//     They make repair quick, but correctness does not depend on them.
+//   - Rounds, which are anti-entropy over a Merkle tree. Each node compares the digests of its copies with those of
+//     every other holder. A partition's digest is a list of hashes, called leaves, each over a subset of the keys. A
+//     round compares one hash per partition first, then the leaves of partitions that differ, then the keys of leaves
+//     that differ (round.go, compare.go). Where nothing differs, only digests are sent. Each of the two nodes pulls only
+//     the records that it lacks.
 //
 // A node that has just started, was cut off, or joins a partition does not wait for rounds. It fills its copies at
 // once, by the same kind of comparison, until they are known to be complete (filler.go, completeness.go). A move ends
@@ -27,15 +28,15 @@
 //
 // The package has two more duties. One is to repair this node's damaged copies (leaf.go, damaged.go). The other is to
 // purge tombstones (purge.go). The first node of each replica set checks that all replicas hold the same tombstone, and
-// then tells them to remove it. An undelivered purge is retried. Losing or abandoning the retries is safe: a later
-// repair round notices that the copies differ, and settles the key again.
+// then tells them to remove it. A replica that misses the purge keeps its tombstone. A later round notices that the
+// copies differ and settles the key, which is then purged again.
 //
 // Repair runs as fast as it can, unless the operator limits its rate (ratelimit.go), or clients suffer (rest.go). Purges
 // are never held back. If they fall behind all the same, the node refuses writes (PurgesBehind).
 //
-// The decision logic is in these types: hints, schedule, Filler, Comparison, BulkCopy, CopyRepair, LeafRepair
-// and PurgeRetries. They start no goroutine and read no clock, so package simulation can run them too. The
-// rest of the package carries the decisions out. Start reading at Repairer.Run.
+// The decision logic is in these types: hints, schedule, Filler, Comparison, BulkCopy, CopyRepair and LeafRepair.
+// They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
+// carries the decisions out. Start reading at Repairer.Run.
 package repair
 
 import (
@@ -65,8 +66,6 @@ const (
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
 	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
-
-	purgeMax = 1 << 10 // queued purge retries
 )
 
 // TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its
@@ -107,18 +106,17 @@ type Repairer struct {
 	inFlight       *semaphore.Weighted       // bytes of values that are being copied
 	purgePass      atomic.Pointer[purgePass] // the one under way, or nil
 
-	mu           sync.Mutex // guards the fields below
-	hints        hints
-	replaying    map[ring.NodeID]bool // nodes to which hints are being replayed
-	schedule     schedule
-	bucket       bucket
-	workedAt     time.Time      // when repair last asked for tokens
-	load         inventory.Load // how this node's clients fare
-	restsUntil   time.Time      // see rest.go
-	filler       *Filler
-	fellBehind   bool // FellBehind was called since the last poll of fillLoop
-	purgeRetries PurgeRetries
-	blocked      map[Obstacle]int // damaged keys that sweepLoop could not repair in its latest pass, by obstacle
+	mu         sync.Mutex // guards the fields below
+	hints      hints
+	replaying  map[ring.NodeID]bool // nodes to which hints are being replayed
+	schedule   schedule
+	bucket     bucket
+	workedAt   time.Time      // when repair last asked for tokens
+	load       inventory.Load // how this node's clients fare
+	restsUntil time.Time      // see rest.go
+	filler     *Filler
+	fellBehind bool             // FellBehind was called since the last poll of fillLoop
+	blocked    map[Obstacle]int // damaged keys that damageLoop could not repair in its latest pass, by obstacle
 }
 
 // New makes a repairer; it starts nothing.
@@ -143,14 +141,14 @@ func New(c Config) *Repairer {
 		config: c, listSemaphore: make(chan struct{}, listConcurrency),
 		bytesSemaphore: make(chan struct{}, 1), inFlight: semaphore.NewWeighted(bytesInFlightMax),
 		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter),
-		filler: NewFiller(c.Node), purgeRetries: PurgeRetries{},
+		filler: NewFiller(c.Node),
 	}
 }
 
 // Run repairs until ctx ends. It returns when all its work has ended.
 func (r *Repairer) Run(ctx context.Context) error {
 	var g errgroup.Group
-	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.fillLoop, r.sweepLoop, r.purgeLoop, r.restLoop} {
+	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.fillLoop, r.damageLoop, r.purgeLoop, r.restLoop} {
 		g.Go(func() error {
 			loop(ctx)
 			return nil

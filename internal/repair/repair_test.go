@@ -44,6 +44,9 @@ func (c *cluster) outage(writes int) int {
 			first.put(c, testKey(1000+i), []byte("new"))
 		}
 	}
+	// The writes take no virtual time. Without this pause, the order of goroutines would decide which of the repairers'
+	// polls see the outage, and whether the last write still reaches the node.
+	c.sleep(time.Second)
 	return writes
 }
 

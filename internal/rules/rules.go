@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 	"unicode"
@@ -35,7 +36,7 @@ type Quota struct {
 	Evict bool  // old entries make room for new ones
 }
 
-// A List has the rules of one flag. The longest prefix comes first.
+// A List has the rules of one flag, in the order of LongestFirst.
 type List[T any] []Rule[T]
 
 // A Rule gives the keys with a prefix a setting.
@@ -46,6 +47,14 @@ type Rule[T any] struct {
 
 // For returns the rule with the longest prefix that k has. found is false if k has none of the prefixes.
 func (l List[T]) For(k key.Key) (r Rule[T], found bool) {
+	for len(l) > scanMax { // one binary search for each length of prefixes
+		start := string(k[:min(len(k), len(l[0].Prefix))])
+		i, found := slices.BinarySearchFunc(l, start, func(r Rule[T], start string) int { return LongestFirst(r.Prefix, start) })
+		if found {
+			return l[i], true
+		}
+		l = l[sort.Search(len(l), func(i int) bool { return len(l[i].Prefix) < len(start) }):]
+	}
 	for _, r := range l {
 		if strings.HasPrefix(string(k), r.Prefix) {
 			return r, true
@@ -53,6 +62,12 @@ func (l List[T]) For(k key.Key) (r Rule[T], found bool) {
 	}
 	return r, false
 }
+
+// scanMax is the number of rules up to which a scan is faster than a search.
+const scanMax = 16
+
+// LongestFirst orders prefixes by their length, and then by their bytes.
+func LongestFirst(a, b string) int { return cmp.Or(len(b)-len(a), strings.Compare(a, b)) }
 
 // Prefixes returns the prefix of each rule.
 func (l List[T]) Prefixes() (prefixes []string) {
@@ -116,7 +131,7 @@ func (t *Table) Check() error {
 	for _, prefix := range t.Prefixes() {
 		quota, _ := t.Quota.For(key.Key(prefix))
 		if expire, _ := t.Expire.For(key.Key(prefix)); quota.Value.Evict && expire.Value.TTL != 0 && t.KeepFor(key.Key(prefix)) != 0 {
-			return fmt.Errorf("-keep would keep what is evicted, so no room would be made: exempt the cache, as in -keep %s=none", Escape(prefix))
+			return fmt.Errorf("-keep would keep what is evicted, so no disk space would be freed: exempt the cache, as in -keep %s=none", Escape(prefix))
 		}
 	}
 	return nil
@@ -131,7 +146,7 @@ func ParseExpire(text string) (List[register.Lifetime], error) {
 			l.ByRule = l.TTL != 0
 			return l, err
 		},
-		option: "renew", optionNeeds: "a rule with a time, as in cache/=30d,renew",
+		option: "renew", optionNeeds: "a rule with a TTL, as in cache/=30d,renew",
 		setOption: func(r *Rule[register.Lifetime]) bool { r.Value.Renew = true; return r.Value.TTL != 0 },
 	}.parse(text)
 }
@@ -165,7 +180,8 @@ type grammar[T any] struct {
 
 func (g grammar[T]) parse(text string) (List[T], error) {
 	var list List[T]
-	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+	seen := map[string]bool{}
+	for _, word := range splitRules(text, g.value != nil) {
 		if word == g.option {
 			if len(list) == 0 || !g.setOption(&list[len(list)-1]) {
 				return nil, fmt.Errorf("%s must follow %s", g.option, g.optionNeeds)
@@ -173,19 +189,37 @@ func (g grammar[T]) parse(text string) (List[T], error) {
 			continue
 		}
 		r, err := g.parseRule(word)
-		if err == nil && slices.Contains(list.Prefixes(), r.Prefix) {
+		if err == nil && seen[r.Prefix] {
 			err = errors.New("this prefix has a rule already")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%.64q: %w", word, err)
 		}
-		list = append(list, r)
+		list, seen[r.Prefix] = append(list, r), true
 	}
-	slices.SortFunc(list, func(a, b Rule[T]) int {
-		return cmp.Or(len(b.Prefix)-len(a.Prefix), strings.Compare(a.Prefix, b.Prefix))
-	})
+	slices.SortFunc(list, func(a, b Rule[T]) int { return LongestFirst(a.Prefix, b.Prefix) })
 	return list, nil
 }
+
+// splitRules splits a flag's text into rules and options. If rules have values, a unit may stand apart, as in "10 GiB".
+func splitRules(text string, haveValues bool) (words []string) {
+	for _, word := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
+		if last := len(words) - 1; haveValues && last >= 0 && isUnit(word) && LacksUnit(valueOf(words[last])) {
+			words[last] += " " + word
+		} else {
+			words = append(words, word)
+		}
+	}
+	return words
+}
+
+func isUnit(word string) bool {
+	_, timeErr := ParseDuration("1 " + word)
+	_, sizeErr := ParseSize("1 " + word)
+	return timeErr == nil || sizeErr == nil
+}
+
+func valueOf(rule string) string { return rule[strings.LastIndexByte(rule, '=')+1:] }
 
 func (g grammar[T]) parseRule(word string) (r Rule[T], err error) {
 	i := strings.LastIndexByte(word, '=')
@@ -205,18 +239,6 @@ func (g grammar[T]) parseRule(word string) (r Rule[T], err error) {
 		r.Value, err = g.value(word[i+1:])
 	}
 	return r, err
-}
-
-// CheckPrefix returns advice if a prefix, as somebody has typed it, is most likely a mistake.
-func CheckPrefix(typed string) error {
-	meant, _, hasStar := strings.Cut(strings.TrimLeft(typed, "/"), "*")
-	switch {
-	case strings.HasPrefix(typed, "/"):
-		return fmt.Errorf("keys have no leading slash: write the prefix as %.64q", meant)
-	case hasStar:
-		return fmt.Errorf("a prefix has no wildcards: write it as %.64q", meant)
-	}
-	return nil
 }
 
 // Escape returns a prefix as a rule spells it.

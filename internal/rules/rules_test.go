@@ -17,12 +17,13 @@ func TestParseTTL(t *testing.T) {
 	for text, want := range map[string]time.Duration{
 		"30s": 30 * time.Second, "30": 30 * time.Second, "1.5h": 90 * time.Minute, "1500ms": 1500 * time.Millisecond,
 		"30d": 30 * day, "1d12h": 36 * time.Hour, "36500d": ttlMax, "never": 0,
+		"1w": 7 * day, "1y": 365 * day, "1y2w3d": 382 * day, "1.5d": 36 * time.Hour, "90 days": 90 * day, "5 s": 5 * time.Second, "3min": 3 * time.Minute,
 	} {
 		if got, err := ParseTTL(text); got != want || err != nil {
 			t.Errorf("%q: %v, %v; want %v", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "0", "0s", "0d", "999ms", "-5s", "1d-1h", "1w", "d", "1ds", "1d5", "5 s", "30s,5s", "36501d", "36500d1s", "213504d", "99999999999999999999"} {
+	for _, text := range []string{"", "0", "0s", "0d", "999ms", "-5s", "1d-1h", "1mo", "3 months", "1M", "+5s", "d", "1ds", "1d5", "30s,5s", "36501d", "36500d1s", "213504d", "99999999999999999999"} {
 		if got, err := ParseTTL(text); err == nil {
 			t.Errorf("%q is taken for %v", text, got)
 		}
@@ -136,7 +137,7 @@ func TestTableIsChecked(t *testing.T) {
 		{"=1d", "=1G,evict", "", "a prefix and a size"},
 		{"", "b/=none,evict", "", "a prefix and a size"},
 		{"", "b/=200", "", "at least 16KiB"},
-		{"", "b/=1GB", "", "write a size"},
+		{"", "b/=1Gbit", "", "write a size"},
 		{"", "b/", "", "PREFIX=SIZE"},
 		{"", "/b/=1G", "", `leading slash: write the prefix as "b/"`},
 		{"", "", "/", "leading slash"},

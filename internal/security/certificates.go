@@ -2,7 +2,8 @@
 //
 // Certificates are files in one folder, named as in Kubernetes and cert-manager: ca.crt, tls.crt and tls.key. The
 // function [Issue] creates such folders. OpenCertificates loads a folder, and Watch reloads it when the files change.
-// credentials.go checks the files, and pem.go reads their formats. network.go implements TLS between nodes.
+// credentials.go checks the files, and pem.go reads their formats. network.go implements TLS between nodes. With the
+// CA's key in its folder, a node signs its own certificate (signer.go), and clients need only the CA's hash (pin.go).
 //
 // The token file holds each token's hash and permissions, never its secret (token_format.go). Tokens.Find looks up a
 // client's token (token_lookup.go), and package api enforces the permissions. limiter.go keeps unauthenticated clients
@@ -272,13 +273,13 @@ func (creds *credentials) writeForEtcd(folder string) error {
 	}
 	var pair []byte
 	for _, der := range creds.cert.Certificate {
-		pair = append(pair, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+		pair = append(pair, encodeCertificate(der)...)
 	}
 	pair = append(pair, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	if err := writeFileAtomic(filepath.Join(folder, caFile), creds.caPEM, 0o600); err != nil {
+	if err := WriteFile(filepath.Join(folder, caFile), creds.caPEM, 0o600); err != nil {
 		return err
 	}
-	return writeFileAtomic(filepath.Join(folder, etcdPairFile), pair, 0o600)
+	return WriteFile(filepath.Join(folder, etcdPairFile), pair, 0o600)
 }
 
 // CAsChanged reports whether the CAs have changed since the last call of Copy.

@@ -41,7 +41,9 @@ func newChain(t testing.TB, days ...int) (root, middle, leaf, key []byte) {
 		if signer == nil {
 			signer = &authority{certificate: template, key: private}
 		}
-		text, signErr := signer.sign(template, private)
+		template.NotBefore = time.Now().Add(-clockSlack)
+		signed, signErr := x509.CreateCertificate(rand.Reader, template, signer.certificate, private.Public(), signer.key)
+		text := encodeCertificate(signed)
 		der, keyErr := x509.MarshalPKCS8PrivateKey(private)
 		if err := errors.Join(signErr, keyErr); err != nil {
 			t.Fatal(err)
@@ -234,4 +236,9 @@ func TestTokensAreReadHoweverTheyWereSaved(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+}
+
+func decodePEM(text []byte) []byte {
+	block, _ := pem.Decode(text)
+	return block.Bytes
 }

@@ -1,6 +1,8 @@
 package security
 
 import (
+	"cmp"
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -17,7 +19,7 @@ import (
 	"time"
 )
 
-// caKeyFile holds the CA's private key, which signs new certificates. Nodes do not need it.
+// caKeyFile holds the CA's private key, which signs new certificates. Only a node with a Signer needs it.
 const caKeyFile = "ca.key"
 
 const (
@@ -57,52 +59,81 @@ type authority struct {
 }
 
 func openCA(folder string) (a *authority, isNew bool, err error) {
-	certificate, certErr := os.ReadFile(filepath.Join(folder, caFile))
-	key, keyErr := os.ReadFile(filepath.Join(folder, caKeyFile))
-	certMissing, keyMissing := errors.Is(certErr, fs.ErrNotExist), errors.Is(keyErr, fs.ErrNotExist)
-	switch {
-	case certMissing && keyMissing:
-		a, err = newCA(folder)
-		return a, true, err
-	case certMissing || keyMissing:
-		return nil, false, fmt.Errorf("%s has only one of %s and %s, and both are needed to sign: nothing was changed; use the folder in which the CA was made, or use an empty folder to create a new CA", folder, caFile, caKeyFile)
-	case certErr != nil || keyErr != nil:
-		return nil, false, errors.Join(certErr, keyErr)
+	now := time.Now()
+	if isNew = !exists(filepath.Join(folder, caFile)) && !HoldsCAKey(folder); isNew {
+		certificate, key, err := makeCA("estorajed CA", now.Add(-clockSlack), now.Add(caLifetime))
+		if err == nil {
+			err = writePair(folder, caKeyFile, key, caFile, certificate)
+		}
+		if err != nil {
+			return nil, true, err
+		}
 	}
-	pair, err := parsePair(caFile, certificate, caKeyFile, key)
-	if err != nil {
-		return nil, false, fmt.Errorf("in %s, %w", folder, err)
-	}
-	if time.Now().After(pair.Leaf.NotAfter) {
-		return nil, false, fmt.Errorf("the CA in %s expired on %s: make a new one in an empty folder", folder, formatTime(pair.Leaf.NotAfter))
-	}
-	cas, _ := ParseCertificates(certificate) // parsePair has checked them
-	return &authority{pair.Leaf, pair.PrivateKey, encodeCertificates(cas)}, false, nil
+	a, err = readCA(folder, now)
+	return a, isNew, err
 }
 
-func newCA(folder string) (*authority, error) {
-	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "estorajed CA"}, NotAfter: time.Now().Add(caLifetime),
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+func readCA(folder string, now time.Time) (*authority, error) {
+	certificate, certErr := os.ReadFile(filepath.Join(folder, caFile))
+	key, keyErr := os.ReadFile(filepath.Join(folder, caKeyFile))
+	if err := cmp.Or(certErr, keyErr); errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%s has only one of %s and %s, and both are needed to sign: nothing was changed; use the folder in which the CA was made, or use an empty folder to create a new CA", folder, caFile, caKeyFile)
+	} else if err != nil {
+		return nil, err
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	a, err := parseCA(certificate, key)
+	if err != nil {
+		return nil, fmt.Errorf("in %s, %w", folder, err)
+	}
+	if now.After(a.certificate.NotAfter) {
+		return nil, fmt.Errorf("the CA in %s expired on %s: make a new one in an empty folder, unless this machine's clock is wrong", folder, formatTime(a.certificate.NotAfter))
+	}
+	return a, nil
+}
+
+func parseCA(certificate, key []byte) (*authority, error) {
+	pair, err := parsePair(caFile, certificate, caKeyFile, key)
 	if err != nil {
 		return nil, err
 	}
-	a := &authority{certificate: template, key: key}
-	if a.bundle, err = a.sign(template, key); err != nil {
-		return nil, err
+	cas, _ := ParseCertificates(certificate) // parsePair has checked them
+	return &authority{pair.Leaf, pair.PrivateKey, encodeCertificates(cas)}, nil
+}
+
+// makeCA returns the certificate and the key of a new CA, as PEM.
+func makeCA(name string, from, until time.Time) (certificate, keyPEM []byte, err error) {
+	template := &x509.Certificate{
+		Subject: pkix.Name{CommonName: name}, NotBefore: from, NotAfter: until,
+		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
-	if a.certificate, err = x509.ParseCertificate(decodePEM(a.bundle)); err != nil {
-		return nil, err
+	key, keyPEM, err := newKey()
+	if err != nil {
+		return nil, nil, err
 	}
-	return a, a.write(folder, caKeyFile, key, caFile, a.bundle)
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	return encodeCertificate(der), keyPEM, err
 }
 
 func (a *authority) issue(folder string, h Holder) error {
+	key, keyPEM, err := newKey()
+	if err != nil {
+		return err
+	}
+	certificate, err := a.sign(h, key, time.Now(), certLifetime)
+	if err != nil {
+		return err
+	}
+	if err := writePair(folder, keyFile, keyPEM, certificateFile, certificate); err != nil {
+		return err
+	}
+	return WriteFile(filepath.Join(folder, caFile), a.bundle, 0o644)
+}
+
+// sign returns the holder's certificate as PEM.
+func (a *authority) sign(h Holder, key crypto.Signer, now time.Time, lifetime time.Duration) ([]byte, error) {
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: h.Name}, NotAfter: time.Now().Add(certLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Subject: pkix.Name{CommonName: h.Name}, NotBefore: now.Add(-clockSlack), NotAfter: now.Add(lifetime),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	if template.NotAfter.After(a.certificate.NotAfter) {
 		template.NotAfter = a.certificate.NotAfter
@@ -117,49 +148,31 @@ func (a *authority) issue(folder string, h Holder) error {
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return err
-	}
-	certificate, err := a.sign(template, key)
-	if err != nil {
-		return err
-	}
-	if err := a.write(folder, keyFile, key, certificateFile, certificate); err != nil {
-		return err
-	}
-	return writeFileAtomic(filepath.Join(folder, caFile), a.bundle, 0o644)
-}
-
-// sign returns the certificate as PEM.
-func (a *authority) sign(template *x509.Certificate, key *ecdsa.PrivateKey) ([]byte, error) {
-	template.NotBefore = time.Now().Add(-clockSlack) // backdated to allow for clock skew
 	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, key.Public(), a.key)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), err
+	return encodeCertificate(der), err
 }
 
-func decodePEM(text []byte) []byte {
-	block, _ := pem.Decode(text)
-	return block.Bytes
-}
-
-// write stores a certificate and its private key. The key file is readable only by its owner.
-func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, certName string, certificate []byte) error {
-	der, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return err
+func newKey() (key crypto.Signer, asPEM []byte, err error) {
+	if key, err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader); err != nil {
+		return nil, nil, err
 	}
+	der, err := x509.MarshalPKCS8PrivateKey(key)
+	return key, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
+}
+
+// writePair stores a certificate and its private key. The key file is readable only by its owner.
+func writePair(folder, keyName string, key []byte, certName string, certificate []byte) error {
 	if err := makeFolder(folder); err != nil {
 		return err
 	}
-	if err := writeFileAtomic(filepath.Join(folder, keyName), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
+	if err := WriteFile(filepath.Join(folder, keyName), key, 0o600); err != nil {
 		return err
 	}
-	return writeFileAtomic(filepath.Join(folder, certName), certificate, 0o644)
+	return WriteFile(filepath.Join(folder, certName), certificate, 0o644)
 }
 
-// writeFileAtomic replaces a file by renaming a temporary one, so readers see either the old or the new contents.
-func writeFileAtomic(path string, contents []byte, mode fs.FileMode) error {
+// WriteFile replaces a file by renaming a temporary one, so readers see either the old or the new contents.
+func WriteFile(path string, contents []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err
@@ -176,14 +189,18 @@ func writeFileAtomic(path string, contents []byte, mode fs.FileMode) error {
 
 // renameDurably renames a file and syncs its folder. Without the sync, a power cut could undo the rename.
 func renameDurably(from, to string) error {
-	folder, err := os.Open(filepath.Dir(to))
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return syncFolder(filepath.Dir(to))
+}
+
+func syncFolder(path string) error {
+	folder, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer folder.Close()
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
 	if err := folder.Sync(); !errors.Is(err, syscall.EINVAL) { // some shared file systems cannot sync folders
 		return err
 	}

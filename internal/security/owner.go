@@ -21,15 +21,18 @@ const (
 // setAccess prepares f to become the file at path. Whoever could read the old file can read the new one, so a command
 // run as root does not lock the service out. A new file gets the given mode.
 func setAccess(f *os.File, path string, mode fs.FileMode) error {
-	var old unix.Stat_t
+	var old, made unix.Stat_t
 	if unix.Stat(path, &old) != nil {
-		if filepath.Base(path) != caKeyFile { // no node needs that key
+		if filepath.Base(path) != caKeyFile { // a node gets that key only from InstallCA
 			giveToService(f.Name())
 		}
 		return f.Chmod(mode)
 	}
-	if err := f.Chown(int(old.Uid), int(old.Gid)); err != nil {
-		return err
+	// The service's sandbox forbids chown, even one that changes nothing.
+	if unix.Fstat(int(f.Fd()), &made) != nil || made.Uid != old.Uid || made.Gid != old.Gid {
+		if err := f.Chown(int(old.Uid), int(old.Gid)); err != nil {
+			return err
+		}
 	}
 	if filepath.Ext(path) == ".key" {
 		old.Mode &^= 0o007

@@ -125,7 +125,11 @@ func describeFile(file []byte) string {
 
 func encodeCertificates(list []*x509.Certificate) (text []byte) {
 	for _, c := range list {
-		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
+		text = append(text, encodeCertificate(c.Raw)...)
 	}
 	return text
+}
+
+func encodeCertificate(der []byte) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }

@@ -1,7 +1,6 @@
 package security
 
 import (
-	"bytes"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -14,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
@@ -25,12 +25,13 @@ import (
 
 // A Token is an entry of the token file: the hash of a secret, and the permissions that the secret grants.
 type Token struct {
-	Name    string   `yaml:"-"` // the entry's key in the YAML mapping
-	SHA256  digest   `yaml:"sha256"`
-	Read    Prefixes `yaml:"read,flow,omitempty"`
-	Write   Prefixes `yaml:"write,flow,omitempty"`
-	Metrics bool     `yaml:"metrics,omitempty"`
-	Admin   bool     `yaml:"admin,omitempty"`
+	Name    string    `yaml:"-"` // the entry's key in the YAML mapping
+	SHA256  digest    `yaml:"sha256"`
+	Expires time.Time `yaml:"expires,omitempty"` // zero means never; only the cluster's tokens have an end
+	Read    Prefixes  `yaml:"read,flow,omitempty"`
+	Write   Prefixes  `yaml:"write,flow,omitempty"`
+	Metrics bool      `yaml:"metrics,omitempty"`
+	Admin   bool      `yaml:"admin,omitempty"`
 }
 
 // Prefixes are prefixes of keys; "" matches all keys.
@@ -64,7 +65,7 @@ func (p *Prefixes) UnmarshalYAML(n *yaml.Node) error {
 // A digest is the SHA-256 of a secret. The token file stores it in hexadecimal.
 type digest [sha256.Size]byte
 
-func (d digest) MarshalYAML() (any, error) { return hex.EncodeToString(d[:]), nil }
+func (d digest) MarshalYAML() (any, error) { return d.String(), nil }
 
 func (d *digest) UnmarshalYAML(n *yaml.Node) error {
 	b, err := hex.DecodeString(n.Value)
@@ -75,29 +76,46 @@ func (d *digest) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
+func (d digest) String() string { return hex.EncodeToString(d[:]) }
+
+var tokenName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`)
+
+// NewSecret gives t the hash of a new secret. It returns the token that the client must send.
+func (t *Token) NewSecret() string {
+	random := make([]byte, secretDigits/2)
+	rand.Read(random) // never fails
+	secret := hex.EncodeToString(random)
+	t.SHA256 = sha256.Sum256([]byte(secret))
+	return TokenPrefix + t.Name + "_" + secret
+}
+
+// Ended reports whether the token's lifetime is over.
+func (t *Token) Ended(now time.Time) bool { return !t.Expires.IsZero() && !now.Before(t.Expires) }
+
 // Validate returns an error if the token's name or permissions are invalid.
 func (t *Token) Validate() error {
 	switch {
-	case !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(t.Name):
+	case !tokenName.MatchString(t.Name):
 		return fmt.Errorf("the name %.70q is invalid: a token name is 1 to 63 characters from A-Z a-z 0-9 . _ -", t.Name)
 	case len(t.Read)+len(t.Write) == 0 && !t.Metrics && !t.Admin:
 		return fmt.Errorf("the token %s has no permissions: give it read, write, metrics or admin", t.Name)
 	}
-	return t.checkPrefixes(func(prefix string) bool { return strings.HasPrefix(prefix, "/") })
-}
-
-// Advice returns what is most likely a mistake in a valid token: a star, which matches only a star.
-func (t *Token) Advice() error {
-	return t.checkPrefixes(func(string) bool { return true })
-}
-
-func (t *Token) checkPrefixes(counts func(prefix string) bool) error {
 	for _, prefix := range slices.Concat(t.Read, t.Write) {
-		if advice := rules.CheckPrefix(prefix); advice != nil && counts(prefix) {
-			return fmt.Errorf("the token %s has the prefix %.64q, but %w", t.Name, prefix, advice)
+		if strings.HasPrefix(prefix, "/") {
+			return fmt.Errorf("the token %s has the prefix %.64q, but %w", t.Name, prefix, rules.CheckPrefix(prefix))
 		}
 	}
 	return nil
+}
+
+// Advice returns what may be a mistake in the prefixes of a valid token, such as a star, which matches only a star.
+func (t *Token) Advice() (advice []string) {
+	for _, prefix := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.Read, t.Write)))) {
+		if doubt := rules.DoubtFolder(prefix); doubt != "" {
+			advice = append(advice, fmt.Sprintf("the token %s has the prefix %.64q, but %s", t.Name, prefix, strings.Replace(doubt, fmt.Sprintf("%.64q ", prefix), "it ", 1)))
+		}
+	}
+	return advice
 }
 
 // A tokenFile is a snapshot of the token file. If the file could not be read, the problem field holds the reason.
@@ -143,27 +161,59 @@ func (tf tokenFile) parse() (map[string]*Token, error) {
 	if strings.HasPrefix(CleanToken(text), TokenPrefix) && !strings.Contains(text, ":") {
 		return nil, tf.errorf("it holds a client's token, but a node needs the file of hashes that 'estorajed token' writes")
 	}
-	decoder := yaml.NewDecoder(strings.NewReader(text))
-	decoder.KnownFields(true)
-	if err := decoder.Decode(&tokens); err != nil && err != io.EOF {
-		return nil, tf.errorf("%s%s", formatYAMLError(err), indentHint(text))
+	if err := DecodeYAML([]byte(tf.text), &tokens, "sha256, read, write, metrics or admin"); err != nil {
+		return nil, tf.errorf("%w", err)
 	}
-	if err := decoder.Decode(new(yaml.Node)); err != io.EOF {
-		return nil, tf.errorf("it has a second document, or invalid YAML after the first document")
+	if err := CheckTokens(tokens, []byte(tf.text)); err != nil {
+		return nil, tf.errorf("%w", err)
 	}
 	for name, t := range tokens {
-		if t == nil || t.SHA256 == (digest{}) {
-			return nil, tf.errorf("the token %.70q has no sha256", name)
-		}
-		t.Name = name
-		if !utf8.ValidString(tf.text) && strings.ContainsRune(strings.Join(slices.Concat(t.Read, t.Write), ""), utf8.RuneError) {
-			return nil, tf.errorf("the token %.70q has a prefix that is not UTF-8: save the file as UTF-8", name)
-		}
-		if err := t.Validate(); err != nil {
-			return nil, tf.errorf("%w", err)
+		if !t.Expires.IsZero() {
+			return nil, tf.errorf("the token %s has 'expires', which only the tokens in the cluster's policy can have", name)
 		}
 	}
 	return tokens, nil
+}
+
+// DecodeYAML decodes a file of one document, however an editor has saved it. fields names what it may hold.
+func DecodeYAML(file []byte, into any, fields string) error {
+	text := textfile.Decode(file)
+	decoder := yaml.NewDecoder(strings.NewReader(text))
+	decoder.KnownFields(true)
+	if err := decoder.Decode(into); err != nil && err != io.EOF {
+		return fmt.Errorf("%.1000s%s", formatYAMLError(err, fields), indentHint(text))
+	}
+	if err := decoder.Decode(new(yaml.Node)); err != io.EOF {
+		return errors.New("it has a second document, or invalid YAML after the first document")
+	}
+	return nil
+}
+
+// CheckTokens gives the tokens that were decoded from a file their names, and validates them.
+func CheckTokens(tokens map[string]*Token, file []byte) error {
+	isUTF8 := utf8.Valid(file)
+	for name, t := range tokens {
+		if t == nil || t.SHA256 == (digest{}) {
+			return fmt.Errorf("the token %.70q has no sha256%s", name, indentHint(textfile.Decode(file)))
+		}
+		t.Name = name
+		if !isUTF8 && strings.ContainsRune(strings.Join(slices.Concat(t.Read, t.Write), ""), utf8.RuneError) {
+			return fmt.Errorf("the token %.70q has a prefix that is not UTF-8: save the file as UTF-8", name)
+		}
+		if err := t.Validate(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// EncodeYAML encodes tokens, or a value that holds some.
+func EncodeYAML(v any) string {
+	var text strings.Builder
+	encoder := yaml.NewEncoder(&text)
+	encoder.SetIndent(2)
+	_ = encoder.Encode(v) // strings, times and booleans can always be encoded
+	return text.String()
 }
 
 func (tf tokenFile) errorf(format string, args ...any) error {
@@ -171,14 +221,14 @@ func (tf tokenFile) errorf(format string, args ...any) error {
 }
 
 // formatYAMLError formats a YAML error as one line, and rewords unknown-field errors so that they name no Go types.
-func formatYAMLError(err error) string {
+func formatYAMLError(err error, fields string) string {
 	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "yaml: "), "unmarshal errors:")
-	text = regexp.MustCompile(`field (.*) not found in type \S+`).ReplaceAllString(text, "$1 is unknown: use sha256, read, write, metrics or admin")
+	text = regexp.MustCompile(`field (.*) not found in type \S+`).ReplaceAllString(text, "$1 is unknown: use "+fields)
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// indentHint names the first line that is indented with something other than spaces. YAML's own error names neither
-// the character nor, in most cases, the right line.
+// indentHint names the first line that is indented with something other than spaces, or has no plain space after
+// its colon. YAML's own error names neither the character nor, in most cases, the right line.
 func indentHint(text string) string {
 	for i, line := range strings.Split(text, "\n") {
 		rest := strings.TrimLeft(line, " ")
@@ -188,6 +238,8 @@ func indentHint(text string) string {
 			return fmt.Sprintf("; line %d is indented with a tab: use spaces", i+1)
 		case !strings.HasPrefix(rest, content):
 			return fmt.Sprintf("; line %d is indented with %U, an unusual space: use plain spaces", i+1, []rune(rest)[0])
+		case content[0] != '#' && strings.Contains(content, ":\u00a0"):
+			return fmt.Sprintf("; line %d has a no-break space (U+00A0) after its colon: use a plain space", i+1)
 		}
 	}
 	return ""
@@ -224,16 +276,7 @@ func AddToken(path string, t Token) (token string, err error) {
 	if existing[t.Name] != nil {
 		return "", old.errorf("it already has a token named %s: choose another name, or remove that entry", t.Name)
 	}
-	random := make([]byte, secretDigits/2)
-	rand.Read(random) // never fails
-	secret := hex.EncodeToString(random)
-	t.SHA256 = sha256.Sum256([]byte(secret))
-	var entry bytes.Buffer
-	encoder := yaml.NewEncoder(&entry)
-	encoder.SetIndent(2)
-	if err := encoder.Encode(map[string]Token{t.Name: t}); err != nil {
-		return "", err
-	}
+	token = t.NewSecret()
 	updated := old
 	if strings.Contains(old.text, "\x00") { // UTF-16 becomes UTF-8, like the new entry
 		updated.text = textfile.Decode([]byte(old.text))
@@ -241,12 +284,12 @@ func AddToken(path string, t Token) (token string, err error) {
 	if updated.text != "" && !strings.HasSuffix(updated.text, "\n") {
 		updated.text += "\n"
 	}
-	updated.text += entry.String()
+	updated.text += EncodeYAML(map[string]Token{t.Name: t})
 	if all, err := updated.parse(); err != nil || len(all) != len(existing)+1 {
 		return "", old.errorf("no entry can be appended: remove any enclosing {}, and begin each entry with 'NAME:' at the start of a line")
 	}
-	if err := writeFileAtomic(path, []byte(updated.text), 0o600); err != nil {
+	if err := WriteFile(path, []byte(updated.text), 0o600); err != nil {
 		return "", updated.errorf("it cannot be written: %w; no token was issued", err)
 	}
-	return TokenPrefix + t.Name + "_" + secret, nil
+	return token, nil
 }

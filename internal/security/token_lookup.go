@@ -1,6 +1,7 @@
 package security
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -8,6 +9,7 @@ import (
 	"encoding/hex"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode"
@@ -23,23 +25,51 @@ const TokenPrefix = "esto_"
 // tokenPollInterval is the interval at which Watch polls the token file.
 const tokenPollInterval = time.Second
 
-// Tokens holds the entries from the latest valid version of a token file. Its methods may run concurrently.
+// Tokens holds the tokens that a node accepts: those of the cluster, or else those of the latest valid version of its
+// token file. The zero value has no file. Its methods may run concurrently.
 type Tokens struct {
+	// Node is the node's own token, which has all rights; may be nil. It and Now are set before the first request.
+	Node *Token
+	Now  func() time.Time // decides whether a token has ended
+
 	path       string
 	lastParsed tokenFile // the last version parsed, valid or not; only OpenTokens and Watch use it
-	current    atomic.Pointer[tokenSet]
+	current    atomic.Pointer[TokenSet]
 	refused    atomic.Bool
+
+	held     atomic.Pointer[TokenSet] // the cluster's; nil if it holds none
+	lastUsed sync.Map                 // digest → time.Time, for tokens that have an end
 }
 
-// A tokenSet holds one parsed version of the token file.
-type tokenSet struct {
-	tokens map[string]*Token
-	digest string // hash of the file's contents; equal on nodes that have the same file
+// A TokenSet is one version of the token file, or of the cluster's tokens. It is never modified.
+type TokenSet struct {
+	Tokens map[string]*Token
+	Digest string // equal on nodes that have the same version
+	Open   bool   // clients need no token
 }
 
-// OpenTokens reads the token file. Errors are one-line messages for the user.
+// Hold replaces the file's tokens by the cluster's. With nil, the file counts again.
+func (t *Tokens) Hold(set *TokenSet) { t.held.Store(set) }
+
+// OfFile returns the tokens of the file, or nil if there is no file.
+func (t *Tokens) OfFile() *TokenSet { return t.current.Load() }
+
+var noTokens = TokenSet{Open: true}
+
+func (t *Tokens) inUse() *TokenSet {
+	if t == nil {
+		return &noTokens
+	}
+	return cmp.Or(t.held.Load(), t.current.Load(), &noTokens)
+}
+
+// Required reports whether clients need a token. t may be nil.
+func (t *Tokens) Required() bool { return !t.inUse().Open }
+
+// OpenTokens reads the token file. Errors are one-line messages for the user. After one, the result accepts no token.
 func OpenTokens(path string) (*Tokens, error) {
 	t := &Tokens{path: path, lastParsed: readTokenFile(path)}
+	t.current.Store(&TokenSet{Digest: "none"})
 	return t, t.reload()
 }
 
@@ -52,7 +82,7 @@ func (t *Tokens) reload() error {
 	t.refused.Store(err != nil)
 	if err == nil {
 		sum := sha256.Sum256([]byte(t.lastParsed.text))
-		t.current.Store(&tokenSet{tokens, hex.EncodeToString(sum[:8])})
+		t.current.Store(&TokenSet{Tokens: tokens, Digest: hex.EncodeToString(sum[:8])})
 	}
 	return err
 }
@@ -72,21 +102,21 @@ func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) 
 	}
 }
 
-// Count returns how many tokens are valid.
+// Count returns how many tokens the file has.
 func (t *Tokens) Count() int {
 	if set := t.current.Load(); set != nil {
-		return len(set.tokens)
+		return len(set.Tokens)
 	}
 	return 0
 }
 
-// Digest returns a hash of the token file in use, so that the files of different nodes can be compared. It returns ""
-// if there is no token file.
+// Digest returns a hash of the tokens in use, so that those of different nodes can be compared. It returns "" if
+// clients need no token.
 func (t *Tokens) Digest() string {
-	if t == nil {
-		return ""
+	if set := t.inUse(); !set.Open {
+		return set.Digest
 	}
-	return t.current.Load().digest
+	return ""
 }
 
 // Advice returns that of each token in use; see Token.Advice. t may be nil.
@@ -94,10 +124,8 @@ func (t *Tokens) Advice() (advice []string) {
 	if t == nil || t.Count() == 0 {
 		return nil
 	}
-	for _, token := range t.current.Load().tokens {
-		if err := token.Advice(); err != nil {
-			advice = append(advice, err.Error())
-		}
+	for _, token := range t.current.Load().Tokens {
+		advice = append(advice, token.Advice()...)
 	}
 	slices.Sort(advice)
 	return advice
@@ -106,13 +134,47 @@ func (t *Tokens) Advice() (advice []string) {
 // Refused reports whether the newest version of the file was rejected.
 func (t *Tokens) Refused() bool { return t != nil && t.refused.Load() }
 
-// Find returns the token file's entry for a client's token, or nil if the token is not valid. It compares the secret in
-// constant time.
+// Find returns the entry for a client's token, or nil if the token is not valid. It compares the secret in constant
+// time. t may be nil.
 func (t *Tokens) Find(token string) *Token {
+	entry := t.find(token)
+	if entry != nil && !entry.Expires.IsZero() {
+		now := t.Now()
+		if entry.Ended(now) {
+			return nil
+		}
+		if last, used := t.lastUsed.Load(entry.SHA256); !used || now.Sub(last.(time.Time)).Abs() > time.Minute {
+			t.lastUsed.Store(entry.SHA256, now)
+		}
+	}
+	return entry
+}
+
+// EndOf returns when a token ends that Find would accept but for its end, or else the zero time.
+func (t *Tokens) EndOf(token string) time.Time { return cmp.Or(t.find(token), &Token{}).Expires }
+
+// inUseFor is how long a token counts as in use after a request.
+const inUseFor = 24 * time.Hour
+
+// Ending returns the tokens that have an end, and are in use at this node.
+func (t *Tokens) Ending() (list []*Token) {
+	for _, token := range t.inUse().Tokens {
+		if last, used := t.lastUsed.Load(token.SHA256); used && t.Now().Sub(last.(time.Time)) < inUseFor {
+			list = append(list, token)
+		}
+	}
+	return list
+}
+
+func (t *Tokens) find(token string) *Token {
 	rest, prefixed := strings.CutPrefix(token, TokenPrefix)
 	sep := max(0, strings.LastIndexByte(rest, '_'))
-	entry, known := t.current.Load().tokens[rest[:sep]]
-	if !known {
+	entry, known := t.inUse().Tokens[rest[:sep]]
+	switch {
+	case known:
+	case t != nil && t.Node != nil && t.Node.Name == rest[:sep]:
+		entry, known = t.Node, true
+	default:
 		entry = &Token{}
 	}
 	secret := rest[min(sep+1, len(rest)):]

@@ -135,6 +135,9 @@ func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
 		}
 	}
 	s.lastBatchAt = time.Now()
+	if b.header.At.Offset == 0 {
+		s.firstBatchAt = s.lastBatchAt
+	}
 	if s.m.hasRoom() { // entries may have used less journal space than they reserved
 		s.wakeWriters()
 	}

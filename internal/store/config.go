@@ -35,7 +35,7 @@ type Config struct {
 	SegmentBytes   int64
 	SegmentEntries int64         // a checkpoint also begins when a segment holds this many entries
 	BatchBytes     int64         // size limit of a journal batch; the last entry may exceed it
-	CacheBytes     int64         // size of the cache of small values, and twice that of versions; negative disables both
+	CacheBytes     int64         // size of the cache of small values; that of versions has up to half; negative disables both
 	FileWriters    int           // number of goroutines that write key files
 	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 
@@ -54,6 +54,7 @@ const (
 	defaultSegmentEntries = 64 << 10
 	defaultBatchBytes     = 1 << 20
 	defaultCacheBytes     = 32 << 20
+	headsBytesMax         = 32 << 20
 	defaultFileWriters    = 2
 	defaultIdleCheckpoint = 5 * time.Second
 )
@@ -102,7 +103,7 @@ type Events struct {
 	// Durable: a call such as Put wrote a journal entry, and that entry is now durable. The callback receives the
 	// number of the entry's batch, and how long the entry waited for that batch to start.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
-	// Replaced: Put has stored a record. Only Key, Kind and Length are set, and the Version of the new record.
+	// Replaced: Put has stored a record. Only Key, Kind and Length are set, and the new record's Version and Type.
 	Replaced func(old, stored inventory.Summary)
 	// WrittenBack: a background write of a key file has succeeded or failed.
 	WrittenBack func(bytes int64, took time.Duration, err error)

@@ -53,7 +53,7 @@ func (s *Store) viewIndex(observe func(l *liveIndex)) (*liveIndex, index.View, e
 			return nil, index.View{}, register.ErrStopped
 		}
 		if errors.Is(delay, register.ErrFull) {
-			return nil, index.View{}, fmt.Errorf("%w, but its disk is too full for that: make room", inventory.ErrIndexBuilding)
+			return nil, index.View{}, fmt.Errorf("%w, but its disk is too full for that: free disk space", inventory.ErrIndexBuilding)
 		}
 		return nil, index.View{}, inventory.ErrIndexBuilding
 	}

@@ -86,14 +86,14 @@ func TestDiscardWaitsForFileBeingWritten(t *testing.T) {
 		poll.UntilTrue(t, waitTimeout, "the removal of the folder overlaps the file write", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
-			return s.m.failed != nil || len(s.m.sweeps) == 0 || s.m.filesInFlight == 1
+			return s.m.failed != nil || len(s.m.cleanups) == 0 || s.m.filesInFlight == 1
 		})
 	})
 	s.mustPut(k, 1, []byte("v"))
 	poll.UntilTrue(t, waitTimeout, "the discarded folder is removed", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		return len(s.m.slots) == 0 && len(s.m.sweeps) == 0
+		return len(s.m.slots) == 0 && len(s.m.cleanups) == 0
 	})
 	if err := s.Status().Failed; err != nil {
 		t.Errorf("the store failed: %v", err)

@@ -16,7 +16,7 @@ import (
 
 // A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Callers
 // report events to the machine (submit, batchDone, fileDone, stepDone, ...), and ask it for work (nextBatch, nextFile,
-// nextStep, nextSweep). A caller that takes work must report its completion. The machine is not safe for concurrent
+// nextStep, nextCleanup). A caller that takes work must report its completion. The machine is not safe for concurrent
 // use: the store's lock guards it.
 type machine struct {
 	limits limits
@@ -36,9 +36,9 @@ type machine struct {
 	durable     journal.Position // the end of the synced part of the journal
 	lsn         atomic.Uint64    // see Store.LSN
 
-	writebackQueue []key.Key  // keys with a durable record whose key file is still to be written, oldest first
-	filesInFlight  int        // number of key files being written
-	sweeps         []sweepJob // obsolete files and folders to remove
+	writebackQueue []key.Key    // keys with a durable record whose key file is still to be written, oldest first
+	filesInFlight  int          // number of key files being written
+	cleanups       []cleanupJob // obsolete files and folders to remove
 
 	segments []*segment // journal files not dropped yet, oldest first; batches go to the last
 	// sealed is true while the last segment dates from before the restart. No batch may be appended to such a segment.
@@ -225,7 +225,7 @@ func (m *machine) supersede(s *slot, old *item) {
 	m.segmentOf(old).unwritten--
 	m.unwrittenBytes -= int64(len(old.Rec.Value.Inline))
 	if old.Kind == journal.Staged && s.writing != old {
-		m.sweeps = append(m.sweeps, sweepJob{file: stagePath(old.Rec.Value.Stage)})
+		m.cleanups = append(m.cleanups, cleanupJob{file: stagePath(old.Rec.Value.Stage)})
 	}
 }
 
@@ -244,7 +244,7 @@ func (m *machine) discard(part int, gen uint32) {
 	if gen <= p.gen {
 		return
 	}
-	m.sweeps = append(m.sweeps, sweepJob{folder: folderName(part, p.gen)})
+	m.cleanups = append(m.cleanups, cleanupJob{folder: folderName(part, p.gen)})
 	*p = partition{gen: gen}
 	m.state.trust.discard(part)
 	m.index.discard(part)
@@ -356,7 +356,7 @@ func (m *machine) isDrained() bool {
 	if m.inFlight == nil && (m.failed != nil || m.sealed && len(m.slots) == 0 && len(m.queue) == 0) {
 		return true
 	}
-	return m.idle() && len(m.slots) == 0 && m.entries == 0 && len(m.sweeps) == 0
+	return m.idle() && len(m.slots) == 0 && m.entries == 0 && len(m.cleanups) == 0
 }
 
 func (m *machine) fail(err error) {

@@ -61,7 +61,7 @@ var mutants = []mutant{
 	{"discard is not written to the journal", "journal/entry.go", "b = append(b, byte(e.Kind))\n\tif e.Kind == Ceiling {", "if e.Kind == Discard {\n\t\treturn binary.LittleEndian.AppendUint64(append(b, byte(Ceiling)), 0)\n\t}\n\tb = append(b, byte(e.Kind))\n\tif e.Kind == Ceiling {", ""},
 	{"staging cleared before the replay", "recover.go", "if err := journal.Trim(parsed); err != nil {", "if err := s.clearStaging(&stats); err != nil {\n\t\treturn stats, err\n\t}\n\tif err := journal.Trim(parsed); err != nil {", ""},
 	{"staged value not synced", "stage.go", "if err := s.syncFile(st.file, name); err != nil {\n\t\treturn err\n\t}", "", ""},
-	{"staging folder not synced", "stage.go", "if err := s.syncDir(stagingDir); err != nil {\n\t\treturn err\n\t}", "", ""},
+	{"staging folder not synced", "stage.go", "if err := s.stagingSyncs.do(func() error { return s.syncDir(stagingDir) }); err != nil {\n\t\treturn err\n\t}", "", ""},
 	{"recovery serves journal entries without syncing them", "recover.go", "if err := f.Sync(); err != nil {", "if err := error(nil); err != nil {", ""},
 	{"torn batch treated as complete", "journal/batch.go", "le.Uint32(b[4:]) != crc32.Update(salt, castagnoli, b[8:length])", "false", ""},
 	{"segment used before its directory entry is durable", "checkpoint.go", "err = s.syncDir(journal.Dir)", "err = nil", ""},

@@ -1,9 +1,11 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -56,4 +58,42 @@ func TestSlowKeyFilesSlowWritesDownWithoutStoppingThem(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A trickle of writes neither fills a segment nor leaves the journal idle.
+func TestRemovedValueLeavesAllFilesWithinAMinute(t *testing.T) {
+	for _, length := range []int{100, register.InlineMax - 1, 3 * register.InlineMax} {
+		for _, how := range []string{"deleted", "emptied"} {
+			t.Run(fmt.Sprint(length, " bytes ", how), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					disk, secret := newSimDisk(t), []byte("top secret")
+					s, ballot := startStore(t, Config{FS: disk, SegmentBytes: 1 << 20}), uint64(2)
+					s.mustPut("k", 1, bytes.Repeat(secret, length/len(secret)))
+					if how == "emptied" {
+						s.mustPut("k", 2, nil)
+					} else if err := s.remove("k", 2); err != nil {
+						t.Fatal(err)
+					}
+					for tick := time.Tick(time.Second); ballot < 60; <-tick {
+						ballot++
+						s.mustPut("trickle", ballot, []byte("v"))
+					}
+					if files := filesWith(disk, ".", secret); files != nil {
+						t.Errorf("the value is still in %q", files)
+					}
+				})
+			})
+		}
+	}
+}
+
+// filesWith returns the files at or below a path that contain text.
+func filesWith(d *disktest.Disk, name string, text []byte) (files []string) {
+	if bytes.Contains(d.Bytes(name), text) {
+		return []string{name}
+	}
+	for _, child := range d.Names(name) {
+		files = append(files, filesWith(d, path.Clean(child), text)...)
+	}
+	return files
 }

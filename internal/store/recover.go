@@ -203,7 +203,7 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 	if err := s.clearStaging(stats); err != nil {
 		return err
 	}
-	return s.sweepOldFolders()
+	return s.queueOldFolders()
 }
 
 // recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. The
@@ -246,19 +246,19 @@ func (s *Store) clearStaging(stats *Recovered) error {
 	return nil
 }
 
-// sweepOldFolders queues the removal of the folders left by discarded partitions.
-func (s *Store) sweepOldFolders() error {
+// queueOldFolders queues the removal of the folders left by discarded partitions.
+func (s *Store) queueOldFolders() error {
 	names, err := listPartitionFolders(s.fs)
 	if err != nil {
 		return err
 	}
-	s.m.sweeps = nil // the loop below finds the obsolete folders again
+	s.m.cleanups = nil // the loop below finds the obsolete folders again
 	s.dirty.add(keysDir)
 	for _, name := range names {
 		s.dirty.add(keysDir + "/" + name) // a killed process may have left unsynced files in it
 		part, gen, ok := parseFolder(name)
 		if ok && part < len(s.m.state.parts) && gen < s.m.state.parts[part].gen {
-			s.m.sweeps = append(s.m.sweeps, sweepJob{folder: keysDir + "/" + name})
+			s.m.cleanups = append(s.m.cleanups, cleanupJob{folder: keysDir + "/" + name})
 		}
 	}
 	return nil

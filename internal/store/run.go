@@ -16,6 +16,8 @@ const (
 	retryPause           = 500 * time.Millisecond // pause before a retryable operation is tried again
 	housekeepingInterval = time.Second            // interval between rounds of housekeeping
 	drainTimeout         = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
+	// The journal holds the bytes of values that were deleted or replaced since. They must be gone within a minute.
+	segmentAgeMax = 30 * time.Second
 )
 
 // Run serves writes until ctx ends. It then refuses new ones, brings all key files up to date, runs a checkpoint to
@@ -133,13 +135,14 @@ func (s *Store) failQueued(cause error) {
 	}
 }
 
-// housekeeping periodically checks the free space, and starts a checkpoint when the journal is idle. It also removes
-// large values that were uploaded (staged) but never used by a record.
+// housekeeping periodically checks the free space, and starts a checkpoint when the journal is idle or old. It also
+// removes large values that were uploaded (staged) but never used by a record.
 func (s *Store) housekeeping(ctx context.Context) {
 	full := false
 	for range sleep.Every(ctx, housekeepingInterval) {
 		s.mu.Lock()
-		if s.m.idle() && time.Since(s.lastBatchAt) > s.cfg.IdleCheckpoint {
+		isOld := s.m.checkpoint.phase == phaseIdle && time.Since(s.firstBatchAt) > segmentAgeMax
+		if isOld || s.m.idle() && time.Since(s.lastBatchAt) > s.cfg.IdleCheckpoint {
 			s.m.requestCheckpoint()
 		}
 		s.mu.Unlock()

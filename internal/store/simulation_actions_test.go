@@ -48,7 +48,7 @@ func (w *simWorld) randomAction() {
 	case n < 80:
 		w.stepCheckpoint()
 	case n < 83:
-		w.stepped.Sweep()
+		w.stepped.CleanUp()
 	case n < 95:
 		w.read(w.keys[w.rng.IntN(len(w.keys))])
 	case n < 97:

@@ -193,9 +193,9 @@ func (sd *Stepped) NextCheckpointStep() (run func() (done bool), ok bool) {
 // RequestCheckpoint requests a checkpoint even if the journal is not full.
 func (sd *Stepped) RequestCheckpoint() { sd.s.m.requestCheckpoint() }
 
-// Sweep removes one obsolete file or folder. It returns false if there was none.
-func (sd *Stepped) Sweep() bool {
-	more, _ := sd.s.sweepNext()
+// CleanUp removes one obsolete file or folder. It returns false if there was none.
+func (sd *Stepped) CleanUp() bool {
+	more, _ := sd.s.cleanUpNext()
 	sd.deliverResults()
 	return more
 }

@@ -257,7 +257,7 @@ func (w *simWorld) drainAndCheck() {
 		w.stepJournal()
 		w.stepWriteback()
 		w.stepCheckpoint()
-		w.stepped.Sweep()
+		w.stepped.CleanUp()
 		w.collectResults()
 	}
 	if w.s.m.failed != nil {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -110,6 +112,10 @@ func (s *Store) stageFile(ctx context.Context, id register.Stamp, body io.Reader
 	return register.Value{Length: v.length, Sum: v.sum, Stage: id}, nil
 }
 
+// stageWriteSize limits one write. For longer ones, Linux takes large runs of free memory, which a virtual machine may
+// first have to get back from its host. That can cost five times as much as the write.
+const stageWriteSize = 32 << 10
+
 // writeBlocks writes a body to f, block by block.
 func (s *Store) writeBlocks(ctx context.Context, f vfs.File, body io.Reader) (*stagedValue, error) {
 	v := &stagedValue{file: f}
@@ -131,12 +137,14 @@ func (s *Store) writeBlocks(ctx context.Context, f vfs.File, body io.Reader) (*s
 		if err := s.space.reserve(int64(n), 0); err != nil {
 			return nil, s.space.noteRefusal(v.length+int64(n), err)
 		}
-		if _, err := f.WriteAt(buf[:n], v.length); err != nil {
-			return nil, err
+		for part := range slices.Chunk(buf[:n], stageWriteSize) {
+			if _, err := f.WriteAt(part, v.length); err != nil {
+				return nil, err
+			}
+			v.length += int64(len(part))
 		}
 		v.blockSums = append(v.blockSums, keyfile.Checksum(buf[:n]))
 		sum.Write(buf[:n])
-		v.length += int64(n)
 	}
 	v.sum = sum.Sum64()
 	return v, nil
@@ -228,10 +236,33 @@ func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, n
 	if err := s.fs.Rename(upload, name); err != nil {
 		return err
 	}
-	if err := s.syncDir(stagingDir); err != nil {
+	if err := s.stagingSyncs.do(func() error { return s.syncDir(stagingDir) }); err != nil {
 		return err
 	}
 	return st.file.Close()
+}
+
+// A sharedSync lets concurrent writers share the syncs of a folder.
+type sharedSync struct {
+	turn      chan struct{} // held during a sync; guards succeeded
+	begun     atomic.Uint64 // number of the latest sync
+	succeeded uint64        // number of the latest one that has succeeded
+}
+
+// do returns nil once a sync has succeeded that began after this call.
+func (g *sharedSync) do(sync func() error) error {
+	tooEarly := g.begun.Load()
+	g.turn <- struct{}{}
+	defer func() { <-g.turn }()
+	if g.succeeded > tooEarly {
+		return nil
+	}
+	n := g.begun.Add(1)
+	err := sync()
+	if err == nil {
+		g.succeeded = n
+	}
+	return err
 }
 
 // reuseBytes handles a record that is proposed again without its value. It takes the bytes from the key's current

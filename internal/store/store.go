@@ -72,6 +72,7 @@ type Store struct {
 	space           *space
 	dirty           dirtyFolders // used only if Config.SyncEach is set
 	blocks          blockPool
+	stagingSyncs    sharedSync
 	evictions       atomic.Int64 // number of cache evictions
 	resultChans     sync.Pool    // result channels (chan error) that Store.write reuses
 	caseInsensitive bool         // the file system is case-insensitive; set by Open, then constant
@@ -109,6 +110,7 @@ type Store struct {
 	writersWaiting   bool          // true while a writer waits for journalRoom
 	stopped          bool
 	lastBatchAt      time.Time // when the last batch became durable
+	firstBatchAt     time.Time // when the first batch of a segment last became durable
 	lastCheckpointAt time.Time // when the last checkpoint was saved
 	indexDelayedAt   time.Time // when Events.IndexDelayed was last called
 }
@@ -124,8 +126,9 @@ func Open(cfg Config) (*Store, error) {
 		journalWork: make(chan struct{}, 1), fileWork: make(chan struct{}, 1), checkpointWork: make(chan struct{}, 1), markWork: make(chan struct{}, 1),
 	}
 	s.resultChans.New = func() any { return make(chan error, 1) }
+	s.stagingSyncs.turn = make(chan struct{}, 1)
 	s.m = newMachine(s.limits(), snapshot{})
-	s.cache, s.heads = newCache(cfg.CacheBytes, &s.evictions), newCache(cfg.CacheBytes>>1, new(atomic.Int64))
+	s.cache, s.heads = newCache(cfg.CacheBytes, &s.evictions), newCache(min(cfg.CacheBytes>>1, headsBytesMax), new(atomic.Int64))
 	s.dirty.enabled = cfg.SyncEach
 	start := time.Now()
 	stats, err := s.load()

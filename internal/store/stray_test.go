@@ -50,11 +50,11 @@ func TestStrayFilesAreIgnoredAndLeftInPlace(t *testing.T) {
 				}
 				s.stop()
 
-				if more, err := s.sweep(sweepJob{folder: folder}); more || err != nil { // as after a discard
-					t.Errorf("sweep returned %v, %v; want it to finish", more, err)
+				if more, err := s.cleanUp(cleanupJob{folder: folder}); more || err != nil { // as after a discard
+					t.Errorf("cleanUp returned %v, %v; want it to finish", more, err)
 				}
 				if _, err := os.Stat(filepath.Join(dir, folder, s.fileName("Foo"))); !os.IsNotExist(err) {
-					t.Errorf("stat of the key file after the sweep returned %v; want no such file", err)
+					t.Errorf("stat of the key file after the cleanup returned %v; want no such file", err)
 				}
 				for _, name := range strays {
 					if _, err := os.Stat(name); err != nil {

@@ -31,7 +31,7 @@ func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.R
 		return &register.NotWrittenError{Cause: err}
 	}
 	if err = s.write(ctx, it); err == nil && s.cfg.Events.Replaced != nil {
-		s.cfg.Events.Replaced(inventory.Summary{Key: k, Kind: it.Prior.Kind, Length: it.Prior.Length}, inventory.Summary{Key: k, Kind: rec.Kind, Length: rec.Value.Length, Version: rec.Version})
+		s.cfg.Events.Replaced(inventory.Summary{Key: k, Kind: it.Prior.Kind, Length: it.Prior.Length}, inventory.Summary{Key: k, Kind: rec.Kind, Length: rec.Value.Length, Version: rec.Version, Type: rec.MediaType()})
 	}
 	return err
 }
@@ -165,7 +165,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	}
 	if !s.m.hasRoom() || s.stallErr == nil && it.HasKey() && s.m.outrunsCheckpoint() {
 		if s.stallErr != nil {
-			return nil, diskError("the journal is waiting for room on the disk", s.stallErr)
+			return nil, diskError("the journal is waiting for disk space", s.stallErr)
 		}
 		s.writersWaiting = true
 		return s.journalRoom, nil

@@ -21,7 +21,7 @@ type fileJob struct {
 	folder string
 }
 
-// writeNextFile writes one key file. If none is due, it removes obsolete files instead (see sweepJob). It returns
+// writeNextFile writes one key file. If none is due, it removes obsolete files instead (see cleanupJob). It returns
 // whether to call it again, and how long to pause first.
 func (s *Store) writeNextFile() (bool, time.Duration) {
 	s.mu.Lock()
@@ -32,7 +32,7 @@ func (s *Store) writeNextFile() (bool, time.Duration) {
 	}
 	s.mu.Unlock()
 	if !due {
-		return s.sweepNext()
+		return s.cleanUpNext()
 	}
 	notify(s.fileWork) // another worker may take the next file
 	start := time.Now()
@@ -183,11 +183,11 @@ func (m *machine) fileDone(job fileJob, ok bool) {
 	}
 	if job.item.Kind == journal.Staged && s.durable != job.item {
 		// The staged file is obsolete, if it is still there.
-		m.sweeps = append(m.sweeps, sweepJob{file: stagePath(job.item.Rec.Value.Stage)})
+		m.cleanups = append(m.cleanups, cleanupJob{file: stagePath(job.item.Rec.Value.Stage)})
 	}
 	if job.item.Gen < m.state.parts[job.item.Part].gen {
 		// The partition was discarded while the job ran. The job may have recreated the discarded folder.
-		m.sweeps = append(m.sweeps, sweepJob{folder: job.folder})
+		m.cleanups = append(m.cleanups, cleanupJob{folder: job.folder})
 	}
 	m.releaseSlot(job.key, s)
 }
@@ -199,57 +199,57 @@ func (m *machine) enqueueFile(k key.Key, s *slot) {
 	}
 }
 
-// A sweepJob removes something obsolete: the staged (temporary) file of a large value, or the folder of a discarded
+// A cleanupJob removes something obsolete: the staged (temporary) file of a large value, or the folder of a discarded
 // partition. The job is not urgent. If the process ends first, the next start finds the leftovers.
-type sweepJob struct {
+type cleanupJob struct {
 	file   string
 	folder string
 }
 
-func (s *Store) sweepNext() (bool, time.Duration) {
+func (s *Store) cleanUpNext() (bool, time.Duration) {
 	s.mu.Lock()
-	job, ok := s.m.nextSweep()
+	job, ok := s.m.nextCleanup()
 	s.mu.Unlock()
 	if !ok {
 		return false, 0
 	}
-	more, err := s.sweep(job)
+	more, err := s.cleanUp(job)
 	switch {
 	case err == nil && more:
 		s.mu.Lock()
-		s.m.requeueSweep(job)
+		s.m.requeueCleanup(job)
 		s.mu.Unlock()
 		return true, 0
 	case err == nil:
 		return true, 0
 	case retryable(err) || errors.Is(err, syscall.ENOTEMPTY): // a file was being written there
 		s.mu.Lock()
-		s.m.requeueSweep(job)
+		s.m.requeueCleanup(job)
 		s.mu.Unlock()
-		return false, 0 // the sweep is retried when a worker is next woken
+		return false, 0 // the cleanup is retried when a worker is next woken
 	}
 	_ = s.fail(fmt.Errorf("remove obsolete files: %w", err))
 	return false, 0
 }
 
-func (m *machine) nextSweep() (sweepJob, bool) {
-	if len(m.sweeps) == 0 || m.failed != nil {
-		return sweepJob{}, false
+func (m *machine) nextCleanup() (cleanupJob, bool) {
+	if len(m.cleanups) == 0 || m.failed != nil {
+		return cleanupJob{}, false
 	}
-	job := m.sweeps[0]
-	m.sweeps = m.sweeps[1:]
+	job := m.cleanups[0]
+	m.cleanups = m.cleanups[1:]
 	return job, true
 }
 
-// requeueSweep puts an unfinished sweep at the end of the queue.
-func (m *machine) requeueSweep(job sweepJob) { m.sweeps = append(m.sweeps, job) }
+// requeueCleanup puts an unfinished cleanup at the end of the queue.
+func (m *machine) requeueCleanup(job cleanupJob) { m.cleanups = append(m.cleanups, job) }
 
-// sweepBatchSize is the number of files that a sweep removes before it yields to writeback.
-const sweepBatchSize = 256
+// cleanupBatchSize is the number of files that a cleanup removes before it yields to writeback.
+const cleanupBatchSize = 256
 
-// sweep carries out a sweepJob, or a part of it. If a folder has files that the store did not create, sweep keeps those
+// cleanUp carries out a cleanupJob, or a part of it. If a folder has files that the store did not create, it keeps those
 // files and the folder.
-func (s *Store) sweep(job sweepJob) (more bool, err error) {
+func (s *Store) cleanUp(job cleanupJob) (more bool, err error) {
 	if job.file != "" {
 		return false, s.removeFile(job.file)
 	}
@@ -261,15 +261,15 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 				hasStrays = hasStrays || dir+"/"+name != job.folder+"/"+deletedDir
 				return nil
 			}
-			if names = append(names, name); len(names) == sweepBatchSize {
-				return errSweepLimit
+			if names = append(names, name); len(names) == cleanupBatchSize {
+				return errCleanupLimit
 			}
 			return nil
 		})
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err != nil && !errors.Is(err, errSweepLimit) {
+		if err != nil && !errors.Is(err, errCleanupLimit) {
 			return false, err
 		}
 		for _, name := range names {
@@ -277,7 +277,7 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 				return false, err
 			}
 		}
-		if len(names) == sweepBatchSize {
+		if len(names) == cleanupBatchSize {
 			return true, nil
 		}
 		if hasStrays {
@@ -290,4 +290,4 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 	return false, nil
 }
 
-var errSweepLimit = errors.New("the sweep reached its file limit")
+var errCleanupLimit = errors.New("the cleanup reached its file limit")

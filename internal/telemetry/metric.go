@@ -3,6 +3,8 @@ package telemetry
 import (
 	"fmt"
 	"slices"
+
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // Namespace is the prefix of all our metrics' names.
@@ -27,8 +29,8 @@ type Metric struct {
 	// Lazy, if set, reports whether a series is hidden until its first observation. It applies to histograms only.
 	Lazy func(indexes []int) bool
 
-	// Target points to the variable that NewMetrics initializes for this metric. Its type is *Counters, *Gauges,
-	// *Histograms, *ScrapedCounter or *ScrapedGauge.
+	// Target points to the variable that NewMetrics initializes for this metric. Its type is *Counters, *Gauges or
+	// *Histograms. For a metric that is read at each scrape, Target is a Scraped.
 	Target any
 }
 
@@ -37,8 +39,12 @@ func (m *Metric) FullName() string { return Namespace + m.Name }
 
 // Type is counter, gauge or histogram.
 func (m *Metric) Type() string {
-	switch m.Target.(type) {
-	case *Counters, *ScrapedCounter:
+	switch target := m.Target.(type) {
+	case Scraped:
+		if target.kind == prometheus.CounterValue {
+			return "counter"
+		}
+	case *Counters:
 		return "counter"
 	case *Histograms:
 		return "histogram"
@@ -109,7 +115,7 @@ func (m *Metric) SeriesCount() int {
 // labels.
 //
 // The values of the labels "peer" and "prefix" are few, but known only at run time. So their Values field is nil. Only
-// ScrapedCounter and ScrapedGauge metrics use such an open label, and it comes first.
+// Scraped metrics use such an open label, and it comes first.
 type Label struct {
 	Name   string
 	Values []string

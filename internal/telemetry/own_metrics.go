@@ -11,14 +11,16 @@ func (m *Metrics) table() []Metric {
 			Use:  "If the count of failed or dropped spans grows, the collector is unreachable or too slow. Requests are not affected.",
 		},
 		{
-			Name: "telemetry_span_queue_length", Unit: "spans", Target: &m.SpanQueue,
-			Help: "Spans that wait to be exported.",
-			Use:  "New spans are dropped when the queue length reaches telemetry_span_queue_capacity.",
+			Name: "telemetry_span_queue_length", Unit: "spans",
+			Help:   "Spans that wait to be exported.",
+			Use:    "New spans are dropped when the queue length reaches telemetry_span_queue_capacity.",
+			Target: GaugeOf(func(s *Tracer) float64 { return float64(s.queue.length()) }),
 		},
 		{
-			Name: "telemetry_span_queue_capacity", Unit: "spans", Target: &m.SpanQueueLimit,
-			Help: "Maximum number of queued spans; 0 if trace export is off.",
-			Use:  "Compare with telemetry_span_queue_length.",
+			Name: "telemetry_span_queue_capacity", Unit: "spans",
+			Help:   "Maximum number of queued spans; 0 if trace export is off.",
+			Use:    "Compare with telemetry_span_queue_length.",
+			Target: GaugeOf(func(s *Tracer) float64 { return float64(s.queue.capacity()) }),
 		},
 		{
 			Name: "telemetry_export_duration_seconds", Unit: "seconds", Buckets: DurationBuckets(), Target: &m.ExportDuration,
@@ -26,9 +28,10 @@ func (m *Metrics) table() []Metric {
 			Use:  "High values mean that the collector is slow or hard to reach.",
 		},
 		{
-			Name: "telemetry_last_export_success_timestamp_seconds", Unit: "seconds", Target: &m.ExportSuccess,
-			Help: "When spans were last exported, in seconds since 1970; 0 before the first successful export.",
-			Use:  "If it stops advancing while telemetry_spans_total grows, traces are being lost.",
+			Name: "telemetry_last_export_success_timestamp_seconds", Unit: "seconds",
+			Help:   "When spans were last exported, in seconds since 1970; 0 before the first successful export.",
+			Use:    "If it stops advancing while telemetry_spans_total grows, traces are being lost.",
+			Target: GaugeOf(func(s *Tracer) float64 { return s.queue.lastSuccess() }),
 		},
 		{
 			Name: "log_messages_total", Unit: "messages", Labels: []Label{Levels}, Target: &m.LogMessages,

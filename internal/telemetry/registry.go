@@ -28,10 +28,7 @@ var omittedRuntimeMetrics = regexp.MustCompile(`^/gc/heap/.*-by-size:|^/sched/pa
 // can live in one process.
 type Metrics struct {
 	Spans          Counters // labelled by result
-	SpanQueue      ScrapedGauge
-	SpanQueueLimit ScrapedGauge
 	ExportDuration Histograms
-	ExportSuccess  ScrapedGauge
 	LogMessages    Counters // labelled by level
 
 	registry *prometheus.Registry
@@ -54,18 +51,19 @@ func NewMetrics(table []Metric) *Metrics {
 	table = slices.Concat(table, m.table())
 	s := scrapeCollector{metrics: m}
 	for i := range table {
-		if desc := m.register(&table[i]); desc != nil {
-			s.descs = append(s.descs, desc)
+		row := &table[i]
+		if target, ok := row.Target.(Scraped); ok {
+			s.rows = append(s.rows, scrapedRow{target, row, prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)})
+		} else {
+			m.register(row)
 		}
 	}
 	m.registry.MustRegister(s)
 	return m
 }
 
-// register registers one metric and stores its series in row.Target. For a ScrapedCounter or ScrapedGauge, it only
-// returns the metric's descriptor. The caller then registers all such descriptors as one collector. For the other
-// types, register returns nil.
-func (m *Metrics) register(row *Metric) *prometheus.Desc {
+// register registers one metric and stores its series in row.Target.
+func (m *Metrics) register(row *Metric) {
 	switch into := row.Target.(type) {
 	case *Counters:
 		vec := prometheus.NewCounterVec(prometheus.CounterOpts{Name: row.FullName(), Help: row.Help}, row.labelNames())
@@ -79,14 +77,7 @@ func (m *Metrics) register(row *Metric) *prometheus.Desc {
 		vec := newHistogramVec(row)
 		into.fill(row, func(labels []string, hideUnused bool) *Histogram { return newHistogram(vec, labels, hideUnused) })
 		m.registry.MustRegister(vec)
-	case *ScrapedCounter:
-		into.describe(row, prometheus.CounterValue)
-		return into.desc
-	case *ScrapedGauge:
-		into.describe(row, prometheus.GaugeValue)
-		return into.desc
 	}
-	return nil
 }
 
 // OnScrape registers a function that each scrape calls. Together, these functions must report each series at most once
@@ -132,12 +123,12 @@ func (m *Metrics) Handler() http.Handler {
 // scrapeCollector is the collector of all metrics whose values come from OnScrape functions.
 type scrapeCollector struct {
 	metrics *Metrics
-	descs   []*prometheus.Desc
+	rows    []scrapedRow
 }
 
 func (s scrapeCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range s.descs {
-		ch <- d
+	for _, row := range s.rows {
+		ch <- row.desc
 	}
 }
 
@@ -146,7 +137,7 @@ func (s scrapeCollector) Collect(ch chan<- prometheus.Metric) {
 	scrapeFuncs := slices.Clone(s.metrics.scrapeFuncs)
 	s.metrics.mu.Unlock()
 	for _, fn := range scrapeFuncs {
-		fn(&Scrape{ch})
+		fn(&Scrape{s.rows, ch})
 	}
 }
 

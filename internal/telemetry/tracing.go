@@ -77,11 +77,7 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 			return nil, err
 		}
 	}
-	m.OnScrape(func(s *Scrape) {
-		s.Gauge(m.SpanQueue, float64(t.queue.length()))
-		s.Gauge(m.SpanQueueLimit, float64(t.queue.capacity()))
-		s.Gauge(m.ExportSuccess, t.queue.lastSuccess())
-	})
+	m.OnScrape(func(s *Scrape) { s.Report(t) })
 	return t, nil
 }
 

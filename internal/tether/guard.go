@@ -53,10 +53,13 @@ func Guard(args, environ []string, stderr io.Writer) error {
 			orders <- o
 		}
 	}()
-	g := guard{grace: grace, deadline: time.Duration((<-orders).number), code: codeCutShort}
+	g := guard{grace: grace, deadline: time.Duration((<-orders).number), code: codeCutShort, callerGroup: syscall.Getpgrp()}
 	if now() < g.deadline-grace {
 		if err := g.start(args[2:], environ); err == nil {
 			g.watch(orders)
+			if g.leftovers > 0 {
+				fmt.Fprintf(stderr, "estorajed: warning: ended the processes that the command had left running (%d); they must not outlast the lock\n", g.leftovers)
+			}
 		} else {
 			fmt.Fprintln(stderr, "estorajed:", err)
 			if g.code = codeCannotRun; errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) {
@@ -73,12 +76,20 @@ type guard struct {
 	pid             int // of the command; 0 once it has ended
 	code            int
 	deadline, grace time.Duration
-	ending          bool // the deadline can no longer be extended
-	terminated      bool // SIGTERM was sent
+	ending          bool           // the deadline can no longer be extended
+	terminated      bool           // SIGTERM was sent
+	leftovers       int            // processes that outlived the command, and had to be ended
+	own             chan os.Signal // the signals that the guard itself gets
+	callerGroup     int
+	signals         sieve
 }
 
 func (g *guard) start(args, environ []string) error {
-	catchSignals() // only those that the caller passes on count
+	g.own = catchSignals()
+	// Go hides an inherited "ignore" of SIGQUIT. A shell ignores both for a background job.
+	if interruptIgnored {
+		signal.Ignore(unix.SIGINT, unix.SIGQUIT)
+	}
 	// This program ignores SIGPIPE, and the command would inherit that. A handler is not inherited.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGPIPE)
 	adoptOrphans()
@@ -87,10 +98,14 @@ func (g *guard) start(args, environ []string) error {
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = environ, os.Stdin, os.Stdout, os.Stderr
 	cmd.SysProcAttr = endWithParent()
-	cmd.SysProcAttr.Setpgid = noTerminal != nil
+	if noTerminal != nil { // leave at once, so that a signal to the caller's group or session reaches neither process
+		_, _ = unix.Setsid()
+		cmd.SysProcAttr.Setpgid = true
+	}
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+	signal.Notify(g.own, unix.SIGINT, unix.SIGQUIT) // again, if they were ignored for the command
 	if g.pid = cmd.Process.Pid; cmd.SysProcAttr.Setpgid {
 		g.group = g.pid
 	}
@@ -109,16 +124,21 @@ func (g *guard) watch(orders <-chan order) {
 		}
 		switch left := g.deadline - now(); {
 		case left <= 0:
-			g.ending, g.terminated = true, true
-			g.signal(unix.SIGKILL)
+			g.terminate(unix.SIGKILL)
 		case left <= g.grace && !g.terminated:
-			g.ending, g.terminated = true, true
-			g.signal(unix.SIGTERM)
+			g.terminate(unix.SIGTERM)
 			g.signal(unix.SIGCONT) // a stopped process cannot clean up
+		}
+		for _, d := range g.signals.sift(g.peers(), now()) {
+			if g.pid != 0 {
+				g.forward(d)
+			}
 		}
 		select {
 		case <-ticks:
 		case <-children:
+		case s := <-g.own:
+			g.signals.add(s.(syscall.Signal), atGuard, now())
 		case o, open := <-orders:
 			switch {
 			case !open:
@@ -126,11 +146,29 @@ func (g *guard) watch(orders <-chan order) {
 				g.endAfter(0)
 			case o.word == orderDeadline && !g.ending:
 				g.deadline = time.Duration(o.number)
-			case o.word == orderSignal && g.pid != 0:
-				g.forward(syscall.Signal(o.number))
+			case o.word == orderSignal:
+				g.signals.add(syscall.Signal(o.number), atCaller, now())
+			case o.word == orderSeen:
+				g.signals.add(syscall.Signal(o.number), atWitness, now())
 			}
 		}
 	}
+}
+
+func (g *guard) terminate(s syscall.Signal) {
+	if n := g.signal(s); !g.terminated && g.pid == 0 {
+		g.leftovers = n
+	}
+	g.ending, g.terminated = true, true
+}
+
+// peers returns the processes that get a signal if the command does. Outside the caller's group, only a signal to all
+// processes reaches the command. The guard alone does not show that, since killall finds it too.
+func (g *guard) peers() receiver {
+	if group, _ := unix.Getpgid(g.pid); group == g.callerGroup {
+		return atWitness
+	}
+	return atWitness | atGuard
 }
 
 // ended notes the end of a child.
@@ -153,11 +191,10 @@ func (g *guard) endAfter(d time.Duration) {
 	g.ending, g.deadline = true, min(g.deadline, now()+d+g.grace)
 }
 
-// forward passes a signal on. A request to end goes to the command's own group, if it has one: a shell would not act on
-// it before its child has ended.
-func (g *guard) forward(s syscall.Signal) {
-	if g.group != 0 && (s == unix.SIGINT || s == unix.SIGQUIT || s == unix.SIGTERM) && unix.Kill(-g.group, s) == nil {
-		return
+// forward passes a signal on as it was sent: to the command alone, or to its group. A script may pass its signals on to
+// its children, which must not get them twice.
+func (g *guard) forward(d *delivery) {
+	if g.group == 0 || d.receivers&atWitness == 0 || unix.Kill(-g.group, d.signal) != nil {
+		_ = unix.Kill(g.pid, d.signal) // it may have just ended
 	}
-	_ = unix.Kill(g.pid, s) // it may have just ended
 }

@@ -5,7 +5,12 @@
 // is killed, the caller ends the command.
 //
 // On a terminal, the command stays in the caller's process group. So the keyboard, pipelines and job control work as
-// they would without the caller. Elsewhere it gets a group of its own, so that it gets each signal once.
+// they would without the caller. Elsewhere it gets a group of its own.
+//
+// The command must get each signal once: many programs take a second one as "skip the cleanup". But a signal does not
+// tell who else got it. So a third process, the witness, stays in the caller's group and reports its signals. What it
+// gets went to the whole group. What the guard gets as well went to every process, as when systemd stops a unit. The
+// guard passes on only what has missed the command.
 package tether
 
 import (
@@ -28,7 +33,8 @@ const GuardCommand = "guard-command"
 // The caller sends the guard lines of a word and a number. The guard answers once, with the command's exit code.
 const (
 	orderDeadline = "deadline" // nanoseconds on the clock of now
-	orderSignal   = "signal"
+	orderSignal   = "signal"   // the caller got this signal
+	orderSeen     = "seen"     // the witness got this signal
 	orderEnd      = "end"
 	codeCutShort  = -1
 )
@@ -51,32 +57,50 @@ type Command struct {
 	guard   *exec.Cmd
 	socket  *os.File
 	signals chan os.Signal
+	witness io.Reader // nil if there is none
+	dismiss func()    // ends the witness
 	// Interrupted is set by Wait if Ctrl-C has killed the command.
 	Interrupted bool
 }
 
 // Start starts the command. From now on, the signals that this process gets are meant for the command.
 func Start(config Config) (*Command, error) {
+	c := &Command{signals: catchSignals()}
+	c.witness, c.dismiss = startWitness(config.Args, config.Env) // first, so that it does not inherit the guard's socket
+	if interruptIgnored {                                        // the guard and the command inherit that, but the command may set a handler
+		signal.Ignore(unix.SIGINT)
+		defer signal.Notify(c.signals, unix.SIGINT)
+	}
+	if err := c.startGuard(config); err != nil {
+		signal.Stop(c.signals)
+		c.dismiss()
+		return nil, err
+	}
+	if c.witness != nil {
+		go io.Copy(c.socket, c.witness)
+	}
+	return c, nil
+}
+
+func (c *Command) startGuard(config Config) error {
 	// The guard inherits its end under the same number, so that the command gets all of the caller's descriptors.
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM, 0)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer unix.Close(ends[1])
 	unix.CloseOnExec(ends[0])
-	c := &Command{socket: os.NewFile(uintptr(ends[0]), "guard"), signals: catchSignals()}
+	c.socket = os.NewFile(uintptr(ends[0]), "guard")
 	c.guard = &exec.Cmd{
 		Path: config.Self, Args: append([]string{os.Args[0], GuardCommand, strconv.Itoa(ends[1]), config.Grace.String()}, config.Args...),
 		Env: config.Env, Stdin: config.Stdin, Stdout: config.Stdout, Stderr: config.Stderr,
 	}
 	c.Extend(config.Deadline)
 	adoptOrphans()
-	if err := c.guard.Start(); err != nil {
-		signal.Stop(c.signals)
+	if err = c.guard.Start(); err != nil {
 		c.socket.Close()
-		return nil, err
 	}
-	return c, nil
+	return err
 }
 
 // Extend moves the deadline. It has no effect once the command is being ended.
@@ -93,6 +117,7 @@ func (c *Command) End() { fmt.Fprintln(c.socket, orderEnd, 0) }
 func (c *Command) Wait() (code int, err error) {
 	defer c.socket.Close()
 	defer signal.Stop(c.signals)
+	defer c.dismiss()
 	answered := make(chan error)
 	go func() {
 		_, err := fmt.Fscanln(c.socket, &code)
@@ -101,9 +126,8 @@ func (c *Command) Wait() (code int, err error) {
 	for typed := false; ; {
 		select {
 		case s := <-c.signals:
-			if (s == unix.SIGINT || s == unix.SIGQUIT) && inForeground() {
-				typed = true // the command has it from the terminal; many programs take a second one as "skip the cleanup"
-			} else {
+			mayBeTyped := (s == unix.SIGINT || s == unix.SIGQUIT) && inForeground()
+			if typed = typed || mayBeTyped; c.witness != nil || !mayBeTyped {
 				fmt.Fprintln(c.socket, orderSignal, int(s.(syscall.Signal)))
 			}
 		case err := <-answered:
@@ -119,18 +143,6 @@ func (c *Command) Wait() (code int, err error) {
 			return code, nil
 		}
 	}
-}
-
-// catchSignals catches the signals that are passed on. Those that are ignored, as under nohup, stay so for the command.
-func catchSignals() chan os.Signal {
-	list := []os.Signal{unix.SIGHUP, unix.SIGINT, unix.SIGQUIT, unix.SIGTERM, unix.SIGUSR1, unix.SIGUSR2}
-	signals := make(chan os.Signal, len(list))
-	for _, s := range list {
-		if !signal.Ignored(s) {
-			signal.Notify(signals, s)
-		}
-	}
-	return signals
 }
 
 // foregroundGroup returns the process group that has this process's terminal. It fails if there is no terminal.

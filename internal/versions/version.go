@@ -1,51 +1,61 @@
 package versions
 
 import (
-	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 )
 
 // The metadata of a value that was written under a rule.
 const (
-	writerField  = "writer"  // the name of the token
-	followsField = "follows" // the version that it replaced, or apitypes.FollowsNothing; empty if that is unknown
-	sinceField   = "since"   // the version that it had before its renewals
-	leaseField   = "lease"   // set for the lease of a lock
+	writerField   = "writer"   // the name of the token
+	followsField  = "follows"  // the version that it replaced, or apitypes.FollowsNothing; empty if that is unknown
+	restoresField = "restores" // the version that a restore took it from
+	leaseField    = "lease"    // set for the lease of a lock
+	sinceField    = "since"    // the version that it had before its renewals
+	// sinceDateField has the date of that version, a space, and the version. An earlier release may change only sinceField.
+	sinceDateField = "since-date"
 )
 
-var historyFields = []string{writerField, followsField, sinceField, leaseField}
+var historyFields = []string{writerField, followsField, restoresField, leaseField, sinceField, sinceDateField}
 
 // Of a record's metadata, the index has only the type. So a copy's type is a query string with all that a list shows:
-// the fields above, and these. A list of versions then reads no key.
+// most of the fields above, and these.
 const (
 	typeParameter       = "type"
 	replacedByParameter = "by"
 	deletedParameter    = "deleted"
+	writtenParameter    = "written"
+	replacedParameter   = "replaced"
+	expiresParameter    = "expires"
+	ownTTLParameter     = "own-ttl"
 )
 
 // A Version describes a value that a key has, or had.
 type Version struct {
-	Key                   key.Key
-	Stamp                 register.Stamp // clients see it as the ETag
-	Written               time.Time
-	Size                  int64
-	Lease                 bool
-	Type, Writer, Follows string
+	Key                             key.Key
+	Stamp                           register.Stamp // clients see it as the ETag
+	Since                           register.Stamp // the version before its renewals; zero if there were none
+	Written                         register.Date  // of the first of those; zero if a release before 0.5 did not note it
+	Expires                         register.Deadline
+	Size                            int64
+	Lease, OwnTTL                   bool
+	Type, Writer, Follows, Restores string
 
-	// The last attempt to replace it sets these. With racing writers, that may not be the attempt that has won.
-	Replaced   time.Time
+	// Only an earlier version has these. If the write that replaces it has failed, they tell of that attempt.
+	Replaced   register.Date // zero like Written
 	ReplacedBy string
 	Deleted    bool
+	Copied     register.Stamp // the version of the copy
 	KeptUntil  register.Deadline
+	Destroyed  bool // only this description is left
+	Damaged    bool // only Key and Stamp are known
 }
 
 // CopyOf returns the hidden key that holds an earlier version of k.
@@ -53,73 +63,83 @@ func CopyOf(k key.Key, version register.Stamp) key.Key {
 	return k.Version(fmt.Sprintf("%016x%08x", uint64(version.Time), uint32(version.Node)))
 }
 
-// Query returns the list of the copies of the keys that q selects. Its After names a key, or continues after a Cursor.
-func Query(q listing.Query) listing.Query {
-	copies := listing.Query{Prefix: key.VersionsOf(q.Prefix), After: key.VersionsOf(q.After), Limit: q.Limit, Hidden: true}
-	for _, prefix := range q.Within {
-		copies.Within = append(copies.Within, key.VersionsOf(prefix))
-	}
-	return copies
-}
-
-// Cursor returns the After of the list that continues behind v.
-func (v Version) Cursor() string {
-	return strings.TrimPrefix(string(CopyOf(v.Key, v.Stamp)), key.VersionsOf(""))
+// amendmentOf returns the hidden key that corrects a copy's description. It sorts just before the copy. Release 0.4
+// cannot parse its name, and so does not list it.
+func amendmentOf(k key.Key, version register.Stamp) key.Key {
+	return k.Version(fmt.Sprintf("%016x-%07x", uint64(version.Time), uint32(version.Node)))
 }
 
 // Current describes the value that k has.
 func Current(k key.Key, r *register.Record) Version {
-	return describe(k, r.Version, r.Value.Length, r.MediaType(), r.Field)
+	v := describe(k, r.Version, r.Value.Length, r.Field)
+	v.Type, v.Written, v.Expires, v.OwnTTL = r.MediaType(), r.Written(), r.Deadline(), r.Deadline() != 0 && !r.RuleLifetime().ByRule
+	if !v.Since.IsZero() {
+		date, _ := strings.CutSuffix(r.Field(sinceDateField), " "+v.Since.String())
+		v.Written = register.Date(number(date))
+	}
+	return v
 }
 
-func describe(k key.Key, stamp register.Stamp, size int64, mediaType string, field func(name string) string) Version {
+func describe(k key.Key, stamp register.Stamp, size int64, field func(name string) string) Version {
 	since, _ := register.ParseStamp(field(sinceField)) // it is zero without the field
 	return Version{
-		Key: k, Stamp: stamp, Written: cmp.Or(since, stamp).Time.Wall(), Size: size, Type: mediaType,
-		Writer: field(writerField), Follows: field(followsField), Lease: field(leaseField) != "",
+		Key: k, Stamp: stamp, Since: since, Size: size,
+		Writer: field(writerField), Follows: field(followsField), Restores: field(restoresField), Lease: field(leaseField) != "",
 	}
 }
 
-// Earlier describes the value that a copy holds. ok is false for any other key.
-func Earlier(copied *inventory.Summary) (v Version, ok bool) {
-	owner, id := copied.Key.Owner()
-	if id == "" {
-		return v, false
-	}
-	stamp, err := register.ParseStamp(id[:16] + "-" + id[16:])
-	facts, _ := url.ParseQuery(copied.Type) // a damaged copy has none
-	v = describe(owner, stamp, copied.Length, facts.Get(typeParameter), facts.Get)
-	v.ReplacedBy, v.Deleted, v.KeptUntil = facts.Get(replacedByParameter), facts.Has(deletedParameter), copied.Deadline
-	if !copied.Version.IsZero() {
-		v.Replaced = copied.Version.Time.Wall()
-	}
-	return v, err == nil
+// earlier describes the version that a copy or a marker tells of.
+func earlier(k key.Key, stamp register.Stamp, stored *inventory.Summary) Version {
+	facts, _ := url.ParseQuery(stored.Type) // a damaged copy has none
+	v := describe(k, stamp, stored.Length, facts.Get)
+	v.Type, v.ReplacedBy, v.Deleted, v.OwnTTL = facts.Get(typeParameter), facts.Get(replacedByParameter), facts.Has(deletedParameter), facts.Has(ownTTLParameter)
+	v.Written, v.Replaced = register.Date(number(facts.Get(writtenParameter))), register.Date(number(facts.Get(replacedParameter)))
+	v.Expires = register.Deadline(number(facts.Get(expiresParameter)))
+	v.Copied, v.KeptUntil, v.Destroyed = stored.Version, stored.Deadline, stored.IsMarker()
+	return v
 }
 
-// copyMetadata returns the metadata for the copy of a value that change is about to replace.
-func copyMetadata(r *register.Record, change *register.Change) []register.Field {
-	facts := url.Values{typeParameter: {r.MediaType()}, replacedByParameter: {change.Writer}}
-	for _, name := range historyFields {
-		facts.Set(name, r.Field(name))
-	}
-	if change.Kind == register.Tombstone {
-		facts.Set(deletedParameter, "")
-	}
-	return withField(register.WithoutDeadline(r.Metadata), register.ContentType, facts.Encode())
+func number(text string) int64 {
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return max(n, 0)
 }
 
-// Original returns the record of a copy as the key itself had it, but with the copy's deadline.
-func Original(copied register.Record, version register.Stamp) register.Record {
-	facts, _ := url.ParseQuery(copied.MediaType()) // copyMetadata has encoded it
-	copied.Version, copied.Metadata = version, withField(copied.Metadata, register.ContentType, facts.Get(typeParameter))
+// encode returns the type from which earlier reads v.
+func (v *Version) encode() string {
+	facts := url.Values{}
+	set := func(name string, isSet bool, value any) {
+		if isSet {
+			facts.Set(name, fmt.Sprint(value))
+		}
+	}
+	for name, text := range map[string]string{
+		typeParameter: v.Type, replacedByParameter: v.ReplacedBy, writerField: v.Writer, followsField: v.Follows, restoresField: v.Restores,
+	} {
+		set(name, text != "", text)
+	}
+	for name, n := range map[string]int64{writtenParameter: int64(v.Written), replacedParameter: int64(v.Replaced), expiresParameter: int64(v.Expires)} {
+		set(name, n != 0, n)
+	}
+	for name, isSet := range map[string]bool{leaseField: v.Lease, deletedParameter: v.Deleted, ownTTLParameter: v.OwnTTL} {
+		set(name, isSet, true)
+	}
+	set(sinceField, !v.Since.IsZero(), v.Since)
+	return facts.Encode()
+}
+
+// Original returns the record of a copy as the key itself had it, but with the copy's deadline. For a marker, it
+// returns no record.
+func Original(copyKey key.Key, copied register.Record, version register.Stamp) register.Record {
+	v := earlier("", version, new(inventory.SummaryOf(copyKey, &copied)))
+	if v.Destroyed || !copied.Present() {
+		return register.Record{}
+	}
+	copied.Version, copied.History, copied.Metadata = version, nil, register.WithField(copied.Metadata, register.ContentType, v.Type)
+	copied.SetWritten(v.Written)
 	return copied
 }
 
-// withField returns a copy of metadata in which a field has this value. An empty value removes the field.
-func withField(metadata []register.Field, name, value string) []register.Field {
-	metadata = slices.DeleteFunc(slices.Clone(metadata), func(f register.Field) bool { return f.Name == name })
-	if value == "" {
-		return metadata
-	}
-	return append(metadata, register.Field{Name: name, Value: value})
+// WithoutHistory returns a copy of a value's metadata that says nothing of how the value came to be.
+func WithoutHistory(metadata []register.Field) []register.Field {
+	return slices.DeleteFunc(slices.Clone(metadata), func(f register.Field) bool { return slices.Contains(historyFields, f.Name) })
 }

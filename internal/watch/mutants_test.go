@@ -51,7 +51,7 @@ var (
 		{"a poll trusts the silence of a failing feed", "TestPollThatReadsThroughAnotherNodeLearnsOfALostMajority", change("watch/follow.go", "setFailing(1)", "setFailing(0)")},
 		{"a forgotten key counts as absent", "TestStreamDeletesAKeyThatItHasForgotten", change("watch/stream.go", "(remembered || !s.forgotten)", "(remembered || true)")},
 		{"a stream shows keys beyond its token", "TestStreamShowsWhatIsThereAndThenEachChangeOnce", change("watch/stream.go", "q.Ranges()", "[]string{q.Prefix}")},
-		{"a revoked token keeps waiting", "TestRevokedTokenLearnsNothingMore", change("api/authorize.go", `return x.unauthorized(invalidTokenChallenge, "this token has been revoked")`, "return nil")},
+		{"a revoked token keeps waiting", "TestRevokedTokenLearnsNothingMore", change("api/authorize.go", `return x.unauthorized(invalidTokenChallenge, "this token has been revoked, or has expired")`, "return nil")},
 	}
 )
 

@@ -21,13 +21,7 @@ estorajed ($version) stable; urgency=medium
  -- estorajed developers <estorajed@users.noreply.github.com>  $(commit_time 'format-local:%a, %d %b %Y %H:%M:%S +0000')
 END
 
-# Collect the licenses of Go and of all dependencies. Most of them must be distributed with the program.
-modules=$(GOOS=linux GOARCH=$1 go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/estorajed | sort -u)
-echo "Go $(go env GOVERSION GOROOT | xargs)
-$modules" | while read -r module release folder; do
-	printf '==== %s %s\n\n' "$module" "$release"
-	cat "$folder"/LICEN[CS]E* "$folder"/NOTICE* 2>/dev/null || true # some modules have no NOTICE file
-	echo
-done | gzip -9n >bin/deb/modules.gz
+packaging/licenses.sh linux "$1" >bin/deb/modules
+gzip -9nf bin/deb/modules
 
 bin/nfpm package --config packaging/deb/nfpm.yaml --packager deb --target "$3/estorajed_${version}_$ARCH.deb"

@@ -2,8 +2,8 @@
 
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
-	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -allow-origin -allow-host -max-value-size -partitions -scrub-period -repair-rate -expire -quota -keep -audit -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
-	local i next='health status explain ls du watch export import verify delete expire versions restore destroy plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version'
+	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -allow-origin -allow-host -max-value-size -cache-size -partitions -scrub-period -repair-rate -expire -quota -keep -audit -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
+	local i next='get put ls stat cp rm health status explain du watch export import verify delete expire versions restore destroy init join invite print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
@@ -24,42 +24,57 @@ _estorajed() {
 	-add) [[ $joined ]] && words='true false' ;;
 	-drain-on-stop) [[ $joined ]] && words='true false' ;;
 	-cacert) compopt -o default; return ;;
+	-token-from) compopt -o default; return ;;
 	-to) compopt -o dirnames; return ;;
-	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -max-value-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -keep | -audit | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -url | -prefix | -key | -except | -into | -links | -at | -read | -write | -ttl | -wait) return ;;
+	-name | -host | -port | -bind | -drain-delay | -stall-timeout | -allow-origin | -allow-host | -max-value-size | -cache-size | -partitions | -scrub-period | -repair-rate | -expire | -quota | -keep | -audit | -public | -trace-sample | -otlp-endpoint | -initialCluster | -peer-port | -admin-port | -etcd-client-port | -etcd-peer-port | -replicas | -max-voters | -zone | -weight | -replace-after | -if-match | -url | -ttl | -type | -prefix | -key | -except | -into | -links | -code-page | -at | -read | -write | -like | -drop | -wait | -conflict-exit-code) return ;;
 	esac
 	# Flags may stand before the command.
 	for ((i = 1; i < COMP_CWORD; i++)); do
 		case ${COMP_WORDS[i]} in
-		health) flags+=' -url -cacert' next='' ;;
-		status) flags+=' -watch -json -url -cacert' next='' ;;
-		explain) flags+=' -json -url -cacert' next='' ;;
-		ls) flags+=' -l -r -url -cacert' next='' ;;
-		du) flags+=' -bytes -url -cacert' next='' ;;
-		watch) flags+=' -json -url -cacert' next='' ;;
-		export) flags+=' -prefix -key -except -to -url -cacert' next='' ;;
-		import) flags+=' -overwrite -dry-run -prefix -key -except -into -edited -links -expired -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
-		verify) flags+=' -offline -prefix -key -except -into -edited -links -expired -url -cacert' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
-		delete) flags+=' -prefix -all -yes -url -cacert' next='' ;;
-		expire) flags+=' -prefix -all -own-ttl -yes -url -cacert' next='' ;;
-		versions) flags+=' -prefix -url -cacert' next='' ;;
-		restore) flags+=' -prefix -all -at -yes -url -cacert' next='' ;;
-		destroy) flags+=' -prefix -all -yes -url -cacert' next='' ;;
-		plan) flags+=' -wait -url -cacert' next='stop drain undrain remove weight' ;;
-		drain) flags+=' -url -cacert' next='' ;;
-		undrain) flags+=' -url -cacert' next='' ;;
-		remove) flags+=' -url -cacert' next='' ;;
-		weight) flags+=' -url -cacert' next='' ;;
-		pause) flags+=' -url -cacert' next='' ;;
-		cancel) flags+=' -url -cacert' next='' ;;
-		resume) flags+=' -url -cacert' next='' ;;
-		forget) flags+=' -yes -url -cacert' next='' ;;
+		get) flags+=' -if-match -escaped -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
+		put) flags+=' -ttl -type -if-absent -if-match -json -escaped -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
+		ls) flags+=' -l -r -url -cacert -token-from' next='' ;;
+		stat) flags+=' -json -escaped -url -cacert -token-from' next='' ;;
+		cp) flags+=' -overwrite -if-match -ttl -type -escaped -url -cacert -token-from' next='' ;;
+		rm) flags+=' -f -if-match -escaped -url -cacert -token-from' next='' ;;
+		health) flags+=' -url -cacert -token-from' next='' ;;
+		status) flags+=' -watch -json -url -cacert -token-from' next='' ;;
+		explain) flags+=' -json -url -cacert -token-from' next='' ;;
+		du) flags+=' -bytes -url -cacert -token-from' next='' ;;
+		watch) flags+=' -json -url -cacert -token-from' next='' ;;
+		export) flags+=' -prefix -key -except -to -url -cacert -token-from' next='' ;;
+		import) flags+=' -overwrite -dry-run -prefix -key -except -into -edited -links -code-page -expired -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
+		verify) flags+=' -offline -prefix -key -except -into -edited -links -code-page -expired -url -cacert -token-from' next=''; [[ $words || $word == -* ]] || { compopt -o default; return; } ;;
+		delete) flags+=' -prefix -all -yes -url -cacert -token-from' next='' ;;
+		expire) flags+=' -prefix -all -own-ttl -yes -url -cacert -token-from' next='' ;;
+		versions) flags+=' -prefix -url -cacert -token-from' next='' ;;
+		restore) flags+=' -prefix -all -at -delete-newer -yes -url -cacert -token-from' next='' ;;
+		destroy) flags+=' -prefix -all -markers -yes -url -cacert -token-from' next='' ;;
+		init) flags+='' next='' ;;
+		join) flags+='' next='' ;;
+		invite) flags+=' -url -cacert -token-from' next='' ;;
+		print) flags+=' -url -cacert -token-from' next='ca caddy nginx haproxy prometheus' ;;
+		token) flags+=' -read -write -metrics -admin -like -ttl -export -url -cacert -token-from' next='' ;;
+		tokens) flags+=' -url -cacert -token-from' next='' ;;
+		revoke) flags+=' -url -cacert -token-from' next='' ;;
+		rule) flags+=' -drop -dry-run -yes -url -cacert -token-from' next='' ;;
+		rules) flags+=' -url -cacert -token-from' next='' ;;
+		policy) flags+=' -dry-run -revive -yes -url -cacert -token-from' next='apply adopt drop token-file' ;;
+		plan) flags+=' -wait -url -cacert -token-from' next='stop drain undrain remove weight' ;;
+		drain) flags+=' -url -cacert -token-from' next='' ;;
+		undrain) flags+=' -url -cacert -token-from' next='' ;;
+		remove) flags+=' -url -cacert -token-from' next='' ;;
+		weight) flags+=' -url -cacert -token-from' next='' ;;
+		pause) flags+=' -url -cacert -token-from' next='' ;;
+		cancel) flags+=' -url -cacert -token-from' next='' ;;
+		resume) flags+=' -url -cacert -token-from' next='' ;;
+		forget) flags+=' -yes -url -cacert -token-from' next='' ;;
 		check-config) flags+='' next='' ;;
-		certs) flags+=' -client' next='' ;;
-		token) flags+=' -read -write -metrics -admin' next='' ;;
+		certs) flags+=' -client -ca' next='' ;;
 		rescue) flags+=' -yes' next='' ;;
-		lock) flags+=' -ttl -wait -url -cacert' next='' ;;
-		load) flags+=' -url -cacert' next='' ;;
-		help) flags+='' next='health status explain ls du watch export import verify delete expire versions restore destroy plan drain undrain remove weight pause cancel resume forget check-config certs token rescue lock load help version' ;;
+		lock) flags+=' -ttl -wait -conflict-exit-code -url -cacert -token-from' next='' ;;
+		load) flags+=' -url -cacert -token-from' next='' ;;
+		help) flags+='' next='get put ls stat cp rm health status explain du watch export import verify delete expire versions restore destroy init join invite print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version flags all' ;;
 		version) flags+='' next='' ;;
 		*) continue ;;
 		esac

@@ -1,7 +1,7 @@
 # Configuration of estorajed, see estorajed(8). Commented-out settings show their defaults; remove the '#' to set one.
 #
-# For a cluster, set 'name', 'host' and 'initialCluster', and keep the rest of this file the same on all machines.
-# Then run on each machine:
+# 'sudo estorajed init' and 'join' fill this file in. To do that by hand, set 'name', 'host' and 'initialCluster', keep
+# the rest the same on all machines, and run on each:
 #     systemctl enable --now --no-block estorajed
 # 'systemctl reload estorajed' applies the settings that can change at run time, such as the log level.
 # All other settings need 'systemctl restart estorajed'.
@@ -43,7 +43,7 @@ dataPath: /var/lib/estorajed
 
 ## Access
 
-# file of hashed client tokens, written by 'estorajed token'; reloaded when it changes (default: none, so clients need no token)
+# file of hashed client tokens, written by 'estorajed token'; reloaded when it changes (default: none; then clients need no token, unless the cluster holds its tokens)
 #token-file: ""
 
 # /metrics needs no token (default: false)
@@ -52,13 +52,16 @@ dataPath: /var/lib/estorajed
 # web pages of this origin, such as https://app.example.com, may use the API; for several origins, repeat the flag or separate them with spaces (default: none)
 #allow-origin: ""
 
-# a further host name under which browsers may reach a node on loopback that has no tokens; may be repeated (default: only localhost, -host and IP addresses)
+# a further name of this node: for the certificate that it signs itself, and for browsers on loopback without tokens; may be repeated (default: only localhost, -host and IP addresses)
 #allow-host: ""
 
 ## Store
 
 # maximum size of a value, up to 1GiB; larger request bodies get 413 (default: 64MiB)
 #max-value-size: 64MiB
+
+# memory for caching values of up to 64KiB; the process needs up to three times this, beside its other memory (default: an eighth of the memory, at most 256MiB)
+#cache-size: ""
 
 # partitions of the hash space, a power of two; fixed when the cluster is created (default: 1024)
 #partitions: 1024
@@ -71,16 +74,16 @@ dataPath: /var/lib/estorajed
 
 ## Rules for prefixes
 
-# lifetime of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces (default: none, so only keys written with ?ttl expire)
+# TTL of keys written without ?ttl, as PREFIX=TIME or PREFIX=TIME,renew, such as cache/=30d; for several prefixes, repeat the flag or separate the rules with spaces (default: none, so only keys written with ?ttl expire)
 #expire: ""
 
-# room for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which ends the least recently used; may be repeated (default: none)
+# disk space for one copy of a prefix's keys, as PREFIX=SIZE, which refuses further writes, or PREFIX=SIZE,evict, which evicts the least recently used; may be repeated (default: none)
 #quota: ""
 
 # how long a value stays as a version after a write or delete has replaced it, as PREFIX=TIME, such as terraform/=90d; may be repeated (default: none)
 #keep: ""
 
-# log each write, delete, lock and unlock of the keys with this prefix, with the token's name; may be repeated (default: none)
+# log each write, delete, expiry, lock and unlock of the keys with this prefix, with the token's name; may be repeated (default: none)
 #audit: ""
 
 # everybody may read and list the keys with this prefix, without a token; may be repeated (default: none)

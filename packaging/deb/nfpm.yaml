@@ -14,8 +14,8 @@ description: |
   machine or on several behind a plain load balancer. A write is acknowledged
   when it is on stable storage at a majority of the key's replicas.
   .
-  Installing starts nothing: a node is configured in
-  /etc/estorajed/estorajed.yaml first. The manual begins at
+  Installing starts nothing: 'estorajed init' makes the first node of a
+  cluster, and 'estorajed join' each further one. The manual begins at
   /usr/share/doc/estorajed/packaging/README.md.
 umask: 0o022
 depends: [systemd]

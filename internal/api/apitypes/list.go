@@ -16,10 +16,20 @@ type ListEntry struct {
 	Damaged bool   `json:"damaged,omitempty"` // no intact copy is known
 
 	Unsettled bool `json:"unsettled,omitempty"` // the newest of copies that differ, which full disks keep from being made equal
+
+	LateWarning
 }
 
+// A LateWarning is part of each entry of a list. Only the last entry may have one; see ListWarningHeader.
+type LateWarning struct {
+	Warning string `json:"warning,omitempty"`
+}
+
+// Warns reports whether the list may lack keys.
+func (w LateWarning) Warns() bool { return w.Warning != "" }
+
 // ListWarningHeader is set on a list with incomplete=true if every replica of some keys has lost files. If that is
-// found only after the headers were sent, it is a trailer.
+// found only after the headers were sent, it is a trailer, and the LateWarning of the last entry.
 const ListWarningHeader = "Estorajed-Warning"
 
 // ListNarrowedHeader is set on a list whose token may read only some of the keys with the prefix.

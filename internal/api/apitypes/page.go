@@ -16,6 +16,7 @@ type Overview struct {
 	Status
 	Members     []OverviewMember `json:"members"`         // sorted by name
 	Moves       []string         `json:"moves,omitempty"` // hides Status.Moves, which Ring replaces
+	Headline    string           `json:"headline"`        // the verdict in a few words
 	Summary     []string         `json:"summary"`         // the verdict, followed by all else that needs attention
 	Severity    string           `json:"severity"`        // one of the Severity constants
 	EtcdSummary string           `json:"etcd_summary"`

@@ -17,6 +17,7 @@ type Prefix struct {
 	Renew         bool    `json:"renew,omitempty"`
 	KeepSeconds   float64 `json:"keep_seconds,omitempty"`
 	Public        bool    `json:"public,omitempty"`
+	Audit         bool    `json:"audit,omitempty"`
 	Quota         int64   `json:"quota_bytes,omitempty"`
 	Evict         bool    `json:"evict,omitempty"`
 

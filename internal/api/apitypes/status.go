@@ -22,16 +22,19 @@ type Status struct {
 	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
 	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
 
-	Waiting   string     `json:"waiting,omitempty"`
-	Members   []Member   `json:"members"`
-	Moves     []string   `json:"moves"` // one line per moving partition, and one per node that is filling its copies
-	Rebalance *Rebalance `json:"rebalance,omitempty"`
-	Etcd      Etcd       `json:"etcd"`
-	Repair    *Repair    `json:"repair,omitempty"`           // the answering node's repair state
-	Tokens    string     `json:"tokens,omitempty"`           // hash of the answering node's file of client tokens
-	Rules     string     `json:"rules,omitempty"`            // hash of its rules for prefixes; empty in a release without quotas
-	Prefixes  []Prefix   `json:"prefixes,omitempty"`         // those that the client's token may read
-	Largest   []Folder   `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
+	Waiting   string      `json:"waiting,omitempty"`
+	Members   []Member    `json:"members"`
+	Moves     []string    `json:"moves"` // one line per moving partition, and one per node that is filling its copies
+	Rebalance *Rebalance  `json:"rebalance,omitempty"`
+	Etcd      Etcd        `json:"etcd"`
+	Repair    *Repair     `json:"repair,omitempty"` // the answering node's repair state
+	Tokens    string      `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
+	Rules     string      `json:"rules,omitempty"`  // hash of its rules for prefixes; empty in a release without quotas
+	Policy    uint64      `json:"policy,omitempty"` // serial of the cluster's tokens and rules, if it holds them
+	Own       OwnSettings `json:"own,omitzero"`
+	CA        string      `json:"ca,omitempty"`               // as sha256:HEX, if the nodes sign their own certificates
+	Prefixes  []Prefix    `json:"prefixes,omitempty"`         // those that the client's token may read
+	Largest   []Folder    `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
 }
 
 // Repair says how a node's copies compare with those of the others.
@@ -129,3 +132,6 @@ type Transfer struct {
 	Reason     string `json:"reason"`
 	WaitReason string `json:"waits,omitempty"`
 }
+
+// Invites reports whether machines join with 'estorajed invite'.
+func (s Status) Invites() bool { return s.CA != "" && s.Policy != 0 }

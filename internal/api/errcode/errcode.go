@@ -23,7 +23,7 @@ var (
 	ClientStalled      = define("client_stalled", 408, "the header or the body came too slowly")
 	Conflict           = define("conflict", 409, "the key's present state does not allow this")
 	CommandFailed      = define("command_failed", 409, "a command for the cluster was refused, or etcd did not confirm it")
-	LockLost           = define("lock_lost", 409, "a state comes from a run that does not hold its lock")
+	LockLost           = define("lock_lost", 409, "a Terraform state comes from a run that does not hold its lock")
 	LengthRequired     = define("length_required", 411, "an HTTP/1.0 write has no `Content-Length`")
 	PreconditionFailed = define("precondition_failed", 412, "the condition does not hold")
 	TooLarge           = define("too_large", 413, "the value is longer than `-max-value-size`, or another body is over 16 KiB")

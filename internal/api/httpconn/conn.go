@@ -52,7 +52,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		accepted.limiter = l.server.spareLimiter
 	}
 	accepted.release = sync.OnceFunc(accepted.freeSlot)
-	accepted.authenticated.Store(!l.server.config.NeedsToken && l.server.config.TLS == nil)
+	accepted.authenticated.Store(!l.server.needsToken() && l.server.config.TLS == nil)
 	accepted.markIdle()
 	return accepted, nil
 }

@@ -34,7 +34,7 @@ type Config struct {
 	PlainText bool        // also accept plain HTTP on the TLS port
 	// NeedsToken says that a client counts as authenticated only after Stream.Authenticated. Otherwise, completing any
 	// required TLS handshake is enough.
-	NeedsToken bool
+	NeedsToken func() bool
 
 	// RefusePlainText writes the response to a client that speaks plain HTTP on the TLS port.
 	RefusePlainText func(c net.Conn)

@@ -105,10 +105,12 @@ func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 // the connection limit. If tokens are required, markAuthenticated does nothing. In that case Stream.Authenticated marks
 // the client when a valid token arrives.
 func (s *Server) markAuthenticated(c *conn) {
-	if !s.config.NeedsToken {
+	if !s.needsToken() {
 		c.authenticated.Store(true)
 		if !c.spare {
 			c.limiter.UnmarkEvictable(c)
 		}
 	}
 }
+
+func (s *Server) needsToken() bool { return s.config.NeedsToken != nil && s.config.NeedsToken() }

@@ -23,6 +23,12 @@ const (
 	windowBytesMax = 128 << 20
 )
 
+// UnpackAdvice ends the message about what other programs can read, but this one cannot.
+const (
+	UnpackAdvice = "; " + unpack
+	unpack       = "unpack the archive, and name the folder"
+)
+
 // decompress returns the tar file in a stream, and whether it is compressed.
 func decompress(source io.Reader) (_ *bufio.Reader, compressed bool, err error) {
 	in := bufio.NewReaderSize(source, bufferBytes)
@@ -52,7 +58,10 @@ func decompress(source io.Reader) (_ *bufio.Reader, compressed bool, err error) 
 		return bufio.NewReaderSize(explained{unpacked}, bufferBytes), true, explainDecoder(err)
 	}
 	for _, other := range []struct{ magic, advice string }{
-		{"\x04\x22\x4d\x18", "compressed with lz4: pipe it through 'lz4 -dc'"},
+		{"\x04\x22\x4d\x18", "compressed with lz4: pipe it through 'lz4 -dc', or " + unpack},
+		{"PK\x07\x08", "a part of a split zip file" + UnpackAdvice},
+		{"7z\xbc\xaf\x27\x1c", "a 7z archive" + UnpackAdvice},
+		{"Rar!\x1a\x07", "a RAR archive" + UnpackAdvice},
 		{"\xff\xfe", "UTF-16 text, not a tar file: the > of Windows PowerShell converts, and so destroys, binary data"},
 	} {
 		if bytes.HasPrefix(head, []byte(other.magic)) {
@@ -81,9 +90,9 @@ func explainDecoder(err error) error {
 	case err == io.ErrUnexpectedEOF, err == xz.ErrBuf:
 		return ErrCut
 	case err == xz.ErrMemlimit, errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		return fmt.Errorf("to unpack the archive would take more than %d MiB of memory: if you trust it, pipe it through 'xz -dc' or 'zstd -dc --long=31'", windowBytesMax>>20)
+		return fmt.Errorf("to unpack the archive would take more than %d MiB of memory: if you trust it, pipe it through 'xz -dc' or 'zstd -dc --long=31', or %s", windowBytesMax>>20, unpack)
 	}
-	return fmt.Errorf("the archive is damaged, or cannot be read: %w", err)
+	return fmt.Errorf("the archive is damaged, or cannot be read: %w; if another program reads it, %s", err, unpack)
 }
 
 // A paddedGzip reads gzip streams that may be followed by zeros. bsdtar adds those when it writes to a pipe.
@@ -134,8 +143,30 @@ func checkPadding(rest *bufio.Reader) error {
 			return nil
 		case err != nil:
 			return explain(err)
+		case b == pixzMagic[0] && skipPixzIndex(rest):
 		case b != 0:
 			return errors.New("more data follows the end of the archive; if several archives were joined, give each on its own")
+		}
+	}
+}
+
+// pixzMagic begins the index that pixz appends to a tar file. Each entry is a name, a zero byte, and an offset of 8 bytes.
+// The last entry has no name.
+const pixzMagic = "\xa6\x4c\x32\x2e\xd6\x14\xae\xdb"
+
+// skipPixzIndex reads the index after its first byte, and reports whether it was one.
+func skipPixzIndex(in *bufio.Reader) bool {
+	if magic, _ := in.Peek(len(pixzMagic) - 1); string(magic) != pixzMagic[1:] {
+		return false
+	}
+	_, _ = in.Discard(len(pixzMagic) - 1) // Peek has buffered these bytes
+	for {
+		name, nameErr := in.ReadSlice(0)
+		if _, err := in.Discard(8); nameErr != nil || err != nil {
+			return false
+		}
+		if len(name) == 1 {
+			return true
 		}
 	}
 }

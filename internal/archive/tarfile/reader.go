@@ -27,6 +27,8 @@ const (
 	typeLabel   = 'V'
 )
 
+const otherFormat = "; if it has another format, or is a part of a split zip file, " + unpack
+
 var errNoBegin = damagedf("it does not start with %s, so its first keys may be missing", BeginName)
 
 // A Member is a key or a file in an archive. Its Key may be a name that no cluster accepts.
@@ -35,6 +37,9 @@ type Member struct {
 	Link   string // for a hard link: the Key of the earlier member that has the content
 	Unfit  string // why the member has no value, such as IsSymlink
 	Target string // for a symbolic link that stays within the archive: the Key that it leads to
+	// Spelling is the name before it was decoded. Members with the same Key and different spellings are different files.
+	Spelling string
+	Guess    string // what was assumed about the encoding of the name, if anything
 }
 
 // IsSymlink is the Member.Unfit of a symbolic link.
@@ -45,6 +50,7 @@ type Reader struct {
 	Begin      *Begin // nil if tar made the archive
 	End        End    // set when Next has returned io.EOF, if Begin is set
 	Compressed bool
+	CodePage   CodePage // of the names in an ordinary archive; may be set before Next is called
 
 	in    *bufio.Reader
 	tar   *tar.Reader
@@ -54,6 +60,7 @@ type Reader struct {
 	value            io.Reader
 	tally            Tally
 	last             string // the previous key
+	lossy            int    // names so far that have lost characters
 }
 
 // NewReader reads the begin of an archive.
@@ -67,9 +74,9 @@ func NewReader(source io.Reader) (r *Reader, err error) {
 	case err == io.EOF:
 		return nil, errors.New("the archive holds nothing: it begins with zeros")
 	case errors.Is(err, tar.ErrHeader):
-		return nil, errors.New("the input is not a tar file, or its first block is damaged")
+		return nil, errors.New("the input is not a tar file, or its first block is damaged" + otherFormat)
 	case errors.Is(err, ErrCut):
-		return nil, fmt.Errorf("%w, or the input is not a tar file", err)
+		return nil, fmt.Errorf("%w, or the input is not a tar file%s", err, otherFormat)
 	case err != nil:
 		return nil, err
 	case isMarker(r.first, BeginName):
@@ -173,8 +180,18 @@ func (r *Reader) exported(h *tar.Header) (Member, error) {
 
 // ordinary returns a member of an archive that tar has made.
 func (r *Reader) ordinary(h *tar.Header) (m Member, isFile bool) {
-	key, ok := keyOfName(h.Name)
+	name := r.CodePage.decodeName(h)
+	key, ok := keyOfName(name.text)
 	m.Entry, r.value = Entry{Key: key, Size: h.Size, Time: h.ModTime}, r.tar
+	m.Spelling, _ = keyOfName(h.Name)
+	if m.Guess = name.guess; name.isFolder {
+		return m, false
+	}
+	if name.isLossy {
+		r.lossy++
+		m.Spelling += strconv.Itoa(r.lossy)
+	}
+	h.Linkname = r.CodePage.decodeName(&tar.Header{Name: h.Linkname}).text
 	switch h.Typeflag {
 	case tar.TypeDir, typeDumpDir, typeLabel:
 		return m, false
@@ -195,7 +212,8 @@ func (r *Reader) ordinary(h *tar.Header) (m Member, isFile bool) {
 	if !ok {
 		m.Unfit = "its name leads out of the archive's folder"
 	}
-	if length := max(len(key), len(h.Linkname)); length > nameBytesMax {
+	m.Unfit = cmp.Or(name.unfit, m.Unfit)
+	if length := max(len(key), len(h.Name), len(h.Linkname)); length > nameBytesMax {
 		m = Member{Entry: Entry{Key: strings.Clone(key[:min(len(key), nameBytesMax)])}, Unfit: fmt.Sprintf("its name or its link has %d bytes, far more than a key may have", length)}
 	}
 	r.sawBegin, r.sawEnd = r.sawBegin || key == BeginName, r.sawEnd || key == EndName

@@ -4,24 +4,33 @@ import (
 	"archive/tar"
 	"archive/zip"
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"io/fs"
 	"strings"
 	"unicode/utf8"
-
-	"golang.org/x/text/encoding/charmap"
 )
 
 // HeadBytes is how much of an input IsZip needs.
 const HeadBytes = blockBytes
 
 const (
-	zipEncrypted    = 1 // a bit of a file's flags
-	zipByUnix       = 3 // the upper byte of a file's creator
+	zipEncrypted    = 1       // a bit of a file's flags
+	zipUTF8         = 1 << 11 // another
+	zipUnicodePath  = 0x7075  // the ID of an extra field
+	zipByUnix       = 3       // the upper byte of a file's creator
 	zipLinkBytesMax = 4 << 10
+)
+
+// These records tell the Reader what a zip file knows about a name.
+const (
+	recordUTF8    = "ESTORAJED.utf8"
+	recordWindows = "ESTORAJED.windows" // the name may be in the local code page, and a backslash may separate folders
 )
 
 // IsZip reports whether an input that begins with head is a zip file.
@@ -41,7 +50,7 @@ func FromZip(ctx context.Context, file *io.SectionReader) io.Reader {
 func convertZip(file *io.SectionReader, out *tar.Writer) error {
 	in, err := zip.NewReader(file, file.Size())
 	if err != nil && !errors.Is(err, zip.ErrInsecurePath) { // names become keys here, never paths
-		return fmt.Errorf("the zip file is cut off or damaged: %w", err)
+		return fmt.Errorf("the zip file is cut off, damaged or split: %w; if another program reads it, %s", err, unpack)
 	}
 	// A tar file without members counts as damaged.
 	if err := out.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "./"}); err != nil {
@@ -56,20 +65,30 @@ func convertZip(file *io.SectionReader, out *tar.Writer) error {
 }
 
 func convertZipFile(f *zip.File, out *tar.Writer) error {
-	h := &tar.Header{Typeflag: tar.TypeReg, Name: f.Name, Size: int64(f.UncompressedSize64), Format: tar.FormatGNU}
-	if f.CreatorVersion>>8 != zipByUnix { // Windows may write its own separator, and the format's original encoding
-		if h.Name = strings.ReplaceAll(h.Name, `\`, "/"); !utf8.ValidString(h.Name) {
-			h.Name, _ = charmap.CodePage437.NewDecoder().String(h.Name) // every byte is a character
-		}
+	h := &tar.Header{Typeflag: tar.TypeReg, Name: f.Name, Size: int64(f.UncompressedSize64), PAXRecords: map[string]string{}}
+	if name := unicodePath(f.Name, f.Extra); name != "" || f.Flags&zipUTF8 != 0 {
+		h.Name, h.PAXRecords[recordUTF8] = cmp.Or(name, f.Name), "true"
+	}
+	slashed := h.Name
+	if f.CreatorVersion>>8 != zipByUnix {
+		slashed, h.PAXRecords[recordWindows] = strings.ReplaceAll(h.Name, `\`, "/"), "true"
 	}
 	switch {
-	case strings.HasSuffix(h.Name, "/"), f.Mode().IsDir(), strings.HasPrefix(h.Name, "__MACOSX/"): // the Finder's attributes
+	case f.Mode().IsDir() && h.Size > 0 && strings.HasSuffix(h.Name, "/"):
+		return errors.New("it has content, but the name of a folder" + UnpackAdvice)
+	case f.Mode().IsDir(), strings.HasPrefix(slashed, "__MACOSX/"): // the Finder's attributes
 		return nil
+	case strings.HasSuffix(h.Name, "/") && h.Size == 0:
+		return nil
+	case strings.HasSuffix(slashed, "/") && h.Size == 0: // the Reader decides whether this is a folder
+		return out.WriteHeader(h)
 	case f.Flags&zipEncrypted != 0:
-		return errors.New("it is encrypted: unpack the archive, and name the folder")
+		return errors.New("it is encrypted" + UnpackAdvice)
 	}
 	content, err := f.Open()
-	if err != nil {
+	if err == zip.ErrAlgorithm {
+		return fmt.Errorf("it is compressed with method %d, but only deflate is read%s", f.Method, UnpackAdvice)
+	} else if err != nil {
 		return err
 	}
 	defer content.Close()
@@ -83,4 +102,21 @@ func convertZipFile(f *zip.File, out *tar.Writer) error {
 	}
 	_, err = io.Copy(out, content)
 	return err
+}
+
+// unicodePath returns the name in a file's Unicode Path field, or "". A program that does not know the field may have
+// renamed the file since, so the field has a checksum of the name that it stands for.
+func unicodePath(name string, extra []byte) string {
+	head := binary.LittleEndian.AppendUint32([]byte{1}, crc32.ChecksumIEEE([]byte(name))) // version 1
+	for len(extra) >= 4 {
+		id, end := binary.LittleEndian.Uint16(extra), 4+int(binary.LittleEndian.Uint16(extra[2:]))
+		if end > len(extra) {
+			break
+		}
+		if path, fits := bytes.CutPrefix(extra[4:end], head); id == zipUnicodePath && fits && utf8.Valid(path) {
+			return string(path)
+		}
+		extra = extra[end:]
+	}
+	return ""
 }

@@ -224,6 +224,7 @@ type Hello struct {
 	Lineage       bool                   `protobuf:"varint,12,opt,name=lineage,proto3" json:"lineage,omitempty"`                // the sender remembers states that are too old for a record's history (register.Lineage)
 	Scan          bool                   `protobuf:"varint,13,opt,name=scan,proto3" json:"scan,omitempty"`                      // the sender answers SCAN requests
 	Status        bool                   `protobuf:"varint,14,opt,name=status,proto3" json:"status,omitempty"`                  // the sender answers STATUS requests
+	Policy        bool                   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                  // the sender obeys the tokens and rules that a cluster holds
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -356,6 +357,13 @@ func (x *Hello) GetStatus() bool {
 	return false
 }
 
+func (x *Hello) GetPolicy() bool {
+	if x != nil {
+		return x.Policy
+	}
+	return false
+}
+
 // A Past tells how up to date a node's data directory was at startup (peer.Progress). A directory that is behind the
 // progress that other nodes remember must be an old copy.
 type Past struct {
@@ -426,9 +434,10 @@ func (x *Past) GetEpoch() uint64 {
 	return 0
 }
 
-// A Question is the empty request of Recall.
+// A Question is the request of Recall.
 type Question struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Policy        uint64                 `protobuf:"varint,1,opt,name=policy,proto3" json:"policy,omitempty"` // serial of the caller's policy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -463,10 +472,18 @@ func (*Question) Descriptor() ([]byte, []int) {
 	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{2}
 }
 
+func (x *Question) GetPolicy() uint64 {
+	if x != nil {
+		return x.Policy
+	}
+	return 0
+}
+
 // A Memory is the answer to Recall.
 type Memory struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Nodes         []*Heard               `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	Policy        []byte                 `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"` // the JSON of the server's policy.Record, if that is newer than the caller's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -504,6 +521,13 @@ func (*Memory) Descriptor() ([]byte, []int) {
 func (x *Memory) GetNodes() []*Heard {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Memory) GetPolicy() []byte {
+	if x != nil {
+		return x.Policy
 	}
 	return nil
 }
@@ -618,8 +642,12 @@ type State struct {
 	Behind      []uint32 `protobuf:"varint,10,rep,packed,name=behind,proto3" json:"behind,omitempty"`          // the members that have yet to receive writes that they missed, from this node
 	Wall        int64    `protobuf:"varint,11,opt,name=wall,proto3" json:"wall,omitempty"`                     // the node's wall clock, in Unix microseconds; older releases leave it 0
 	// Set only while the node refuses work because its clock is far ahead (replica.ClockReport).
-	Stored        uint64 `protobuf:"fixed64,12,opt,name=stored,proto3" json:"stored,omitempty"` // the highest ballot of its records
-	Bound         uint64 `protobuf:"fixed64,13,opt,name=bound,proto3" json:"bound,omitempty"`   // the time below which no node may set its clock back
+	Stored uint64 `protobuf:"fixed64,12,opt,name=stored,proto3" json:"stored,omitempty"` // the highest ballot of its records
+	Bound  uint64 `protobuf:"fixed64,13,opt,name=bound,proto3" json:"bound,omitempty"`   // the time below which no node may set its clock back
+	// The time on which the clocks have agreed (expiry.Clock.Agreed), in Unix microseconds; 0 if the node knows none.
+	Agreed        int64  `protobuf:"varint,14,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	Policy        uint64 `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                              // serial of the policy that the node obeys
+	SavedPolicy   uint64 `protobuf:"varint,16,opt,name=saved_policy,json=savedPolicy,proto3" json:"saved_policy,omitempty"` // serial of the policy on its disk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -741,6 +769,27 @@ func (x *State) GetStored() uint64 {
 func (x *State) GetBound() uint64 {
 	if x != nil {
 		return x.Bound
+	}
+	return 0
+}
+
+func (x *State) GetAgreed() int64 {
+	if x != nil {
+		return x.Agreed
+	}
+	return 0
+}
+
+func (x *State) GetPolicy() uint64 {
+	if x != nil {
+		return x.Policy
+	}
+	return 0
+}
+
+func (x *State) GetSavedPolicy() uint64 {
+	if x != nil {
+		return x.SavedPolicy
 	}
 	return 0
 }
@@ -1270,6 +1319,7 @@ type ScanAnswer struct {
 	TypeIndexes   []uint32               `protobuf:"varint,13,rep,packed,name=type_indexes,json=typeIndexes,proto3" json:"type_indexes,omitempty"` // into types
 	Types         [][]byte               `protobuf:"bytes,14,rep,name=types,proto3" json:"types,omitempty"`                                        // the distinct content types
 	Deadlines     []int64                `protobuf:"varint,15,rep,packed,name=deadlines,proto3" json:"deadlines,omitempty"`                        // register.Deadline; empty if no entry has one
+	Dates         []int64                `protobuf:"varint,16,rep,packed,name=dates,proto3" json:"dates,omitempty"`                                // register.Date; empty if no entry has one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1405,6 +1455,13 @@ func (x *ScanAnswer) GetTypes() [][]byte {
 func (x *ScanAnswer) GetDeadlines() []int64 {
 	if x != nil {
 		return x.Deadlines
+	}
+	return nil
+}
+
+func (x *ScanAnswer) GetDates() []int64 {
+	if x != nil {
+		return x.Dates
 	}
 	return nil
 }
@@ -2370,6 +2427,7 @@ type Report struct {
 	Lost          bool                   `protobuf:"varint,6,opt,name=lost,proto3" json:"lost,omitempty"`         // the outcome is unknown, and no other coordinator could determine it either
 	Fault         *Fault                 `protobuf:"bytes,7,opt,name=fault,proto3" json:"fault,omitempty"`        // why the write failed or was not started (register.Report.Err)
 	Clock         uint64                 `protobuf:"fixed64,8,opt,name=clock,proto3" json:"clock,omitempty"`      // the coordinator's time; 0 if not reported
+	Written       int64                  `protobuf:"varint,9,opt,name=written,proto3" json:"written,omitempty"`   // the date of the stored record (register.Date); older releases leave it 0
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2456,6 +2514,13 @@ func (x *Report) GetFault() *Fault {
 func (x *Report) GetClock() uint64 {
 	if x != nil {
 		return x.Clock
+	}
+	return 0
+}
+
+func (x *Report) GetWritten() int64 {
+	if x != nil {
+		return x.Written
 	}
 	return 0
 }
@@ -3037,7 +3102,7 @@ var File_internal_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xf5\x02\n" +
+	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\x8d\x03\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3053,16 +3118,18 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04past\x18\v \x01(\v2\x17.estorajed.peer.v1.PastR\x04past\x12\x18\n" +
 	"\alineage\x18\f \x01(\bR\alineage\x12\x12\n" +
 	"\x04scan\x18\r \x01(\bR\x04scan\x12\x16\n" +
-	"\x06status\x18\x0e \x01(\bR\x06status\"Z\n" +
+	"\x06status\x18\x0e \x01(\bR\x06status\x12\x16\n" +
+	"\x06policy\x18\x0f \x01(\bR\x06policy\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
 	"\x04mark\x18\x03 \x01(\x06R\x04mark\x12\x14\n" +
-	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\n" +
-	"\n" +
-	"\bQuestion\"8\n" +
+	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\"\"\n" +
+	"\bQuestion\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\x04R\x06policy\"P\n" +
 	"\x06Memory\x12.\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x18.estorajed.peer.v1.HeardR\x05nodes\"\xa8\x01\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x18.estorajed.peer.v1.HeardR\x05nodes\x12\x16\n" +
+	"\x06policy\x18\x02 \x01(\fR\x06policy\"\xa8\x01\n" +
 	"\x05Heard\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\rR\x04node\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x06R\x05start\x12\x12\n" +
@@ -3070,7 +3137,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\xbb\x02\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\x8e\x03\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -3087,7 +3154,10 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	" \x03(\rR\x06behind\x12\x12\n" +
 	"\x04wall\x18\v \x01(\x03R\x04wall\x12\x16\n" +
 	"\x06stored\x18\f \x01(\x06R\x06stored\x12\x14\n" +
-	"\x05bound\x18\r \x01(\x06R\x05bound\"d\n" +
+	"\x05bound\x18\r \x01(\x06R\x05bound\x12\x16\n" +
+	"\x06agreed\x18\x0e \x01(\x03R\x06agreed\x12\x16\n" +
+	"\x06policy\x18\x0f \x01(\x04R\x06policy\x12!\n" +
+	"\fsaved_policy\x18\x10 \x01(\x04R\vsavedPolicy\"d\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +
@@ -3137,7 +3207,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x06prefix\x18\x02 \x01(\fR\x06prefix\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\fR\x04from\x12\x1c\n" +
 	"\tdelimiter\x18\x04 \x01(\fR\tdelimiter\x12\x14\n" +
-	"\x05limit\x18\x05 \x01(\rR\x05limit\"\xb6\x03\n" +
+	"\x05limit\x18\x05 \x01(\rR\x05limit\"\xcc\x03\n" +
 	"\n" +
 	"ScanAnswer\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
@@ -3156,7 +3226,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\alengths\x18\f \x03(\x03R\alengths\x12!\n" +
 	"\ftype_indexes\x18\r \x03(\rR\vtypeIndexes\x12\x14\n" +
 	"\x05types\x18\x0e \x03(\fR\x05types\x12\x1c\n" +
-	"\tdeadlines\x18\x0f \x03(\x03R\tdeadlines\"M\n" +
+	"\tdeadlines\x18\x0f \x03(\x03R\tdeadlines\x12\x14\n" +
+	"\x05dates\x18\x10 \x03(\x03R\x05dates\"M\n" +
 	"\aInquiry\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x14\n" +
 	"\x05depth\x18\x02 \x01(\rR\x05depth\x12\x16\n" +
@@ -3242,7 +3313,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04Tags\x12\x10\n" +
 	"\x03any\x18\x01 \x01(\bR\x03any\x12\x14\n" +
 	"\x05times\x18\x02 \x03(\x06R\x05times\x12\x14\n" +
-	"\x05nodes\x18\x03 \x03(\rR\x05nodes\"\xf2\x01\n" +
+	"\x05nodes\x18\x03 \x03(\rR\x05nodes\"\x8c\x02\n" +
 	"\x06Report\x12!\n" +
 	"\fversion_time\x18\x01 \x01(\x06R\vversionTime\x12!\n" +
 	"\fversion_node\x18\x02 \x01(\rR\vversionNode\x12\x1a\n" +
@@ -3251,7 +3322,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\bR\x04sent\x12\x12\n" +
 	"\x04lost\x18\x06 \x01(\bR\x04lost\x12.\n" +
 	"\x05fault\x18\a \x01(\v2\x18.estorajed.peer.v1.FaultR\x05fault\x12\x14\n" +
-	"\x05clock\x18\b \x01(\x06R\x05clock\"M\n" +
+	"\x05clock\x18\b \x01(\x06R\x05clock\x12\x18\n" +
+	"\awritten\x18\t \x01(\x03R\awritten\"M\n" +
 	"\x04Copy\x121\n" +
 	"\x06record\x18\x01 \x01(\v2\x19.estorajed.peer.v1.RecordR\x06record\x12\x12\n" +
 	"\x04long\x18\x02 \x01(\bR\x04long\"\x97\x01\n" +

@@ -54,11 +54,11 @@ func syncfsReportsErrors(release string) bool {
 // FUSE).
 func blockBytes(st *unix.Statfs_t) int64 { return int64(st.Frsize) }
 
-func syncFolder(fd int) error { return blockingCall(unix.SYS_FSYNC, fd) }
+func syncFolder(fd int) error { return unix.Fsync(fd) }
 
 // SyncAll ensures that everything written to the file system is durable.
 func (d *FS) SyncAll() error {
-	if err := blockingCall(unix.SYS_SYNCFS, d.fd); err != nil {
+	if err := unix.Syncfs(d.fd); err != nil {
 		return &os.PathError{Op: "syncfs", Path: d.root, Err: err}
 	}
 	return nil
@@ -84,7 +84,7 @@ func (f *file) Allocate(size int64) error {
 // it could not write. A retry would then succeed although data was lost.
 func (f *file) Sync() error {
 	for {
-		err := blockingCall(unix.SYS_FDATASYNC, f.fd)
+		err := unix.Fdatasync(f.fd)
 		if err == unix.EINTR {
 			continue
 		}

@@ -42,16 +42,17 @@ func Unknown(k key.Key, part int, gen uint32) Entry {
 
 // An encoded entry lacks the key:
 //
-//	flags and kind | partition | generation | ballot | [version] | [expiry] | length | type
+//	flags and kind | partition | generation | ballot | [version] | [expiry] | [date] | length | type
 //
 // Stamps have a fixed size, and the other numbers are varints. The type takes the remaining bytes.
 const (
 	kindMask    = 0x0f
 	flagVersion = 0x10 // the version differs from the ballot
 	flagExpires = 0x20
+	flagWritten = 0x40
 
 	typeBytesMax   = 8 << 10 // as much as a record's metadata field may hold
-	fieldsBytesMax = 1 + 2*register.StampSize + 4*binary.MaxVarintLen64
+	fieldsBytesMax = 1 + 2*register.StampSize + 5*binary.MaxVarintLen64
 )
 
 // ErrDamaged means that a run cannot be read, or does not hold what was written.
@@ -67,6 +68,9 @@ func (e *Entry) append(b []byte) []byte {
 	if e.Deadline != 0 {
 		flags |= flagExpires
 	}
+	if e.Written != 0 {
+		flags |= flagWritten
+	}
 	b = append(b, flags)
 	b = binary.AppendUvarint(b, uint64(e.Part))
 	b = binary.AppendUvarint(b, uint64(e.Gen))
@@ -77,6 +81,9 @@ func (e *Entry) append(b []byte) []byte {
 	if flags&flagExpires != 0 {
 		b = binary.AppendUvarint(b, uint64(e.Deadline))
 	}
+	if flags&flagWritten != 0 {
+		b = binary.AppendUvarint(b, uint64(e.Written))
+	}
 	b = binary.AppendUvarint(b, uint64(e.Length))
 	return append(b, e.Type[:min(len(e.Type), typeBytesMax)]...)
 }
@@ -84,16 +91,19 @@ func (e *Entry) append(b []byte) []byte {
 // decode sets all fields but Key and Type. It returns the type's bytes, so that a merge allocates nothing.
 func (e *Entry) decode(b []byte) (mediaType []byte, err error) {
 	d := decoder{rest: b}
-	flags := byte(d.number(kindMask | flagVersion | flagExpires))
+	flags := byte(d.number(kindMask | flagVersion | flagExpires | flagWritten))
 	e.Kind = register.Kind(flags & kindMask)
 	e.Part, e.Gen = int(d.number(math.MaxInt32)), uint32(d.number(math.MaxUint32))
 	e.Ballot = d.stamp()
-	e.Version, e.Deadline = e.Ballot, 0
+	e.Version, e.Deadline, e.Written = e.Ballot, 0, 0
 	if flags&flagVersion != 0 {
 		e.Version = d.stamp()
 	}
 	if flags&flagExpires != 0 {
 		e.Deadline = register.Deadline(d.number(math.MaxInt64))
+	}
+	if flags&flagWritten != 0 {
+		e.Written = register.Date(d.number(math.MaxInt64))
 	}
 	e.Length = int64(d.number(math.MaxInt64))
 	if d.failed || e.Kind != register.None && e.Kind != register.Data && e.Kind != register.Tombstone {

@@ -22,8 +22,9 @@ import (
 // At level 0, a record's value is an encoded Entry. Above, a record holds a child's last key, and the child's extent.
 // Each checksum is seeded with the store's salt and the offset, so a misplaced block or another store's run fails it.
 const (
-	magic       = "estorajed index 1\n"
-	trailerSize = 4 + len(magic)
+	magic        = "estorajed index 2\n"
+	undatedMagic = "estorajed index 1\n" // up to release 0.4; its entries lack only the date
+	trailerSize  = 4 + len(magic)
 
 	blockBytes     = 4 << 10 // a block ends with the record that reaches this size
 	blockBytesMax  = 16 << 10

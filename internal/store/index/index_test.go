@@ -67,8 +67,8 @@ func randomEntries(rng *rand.Rand, n int, long bool) []Entry {
 		stamp := register.Stamp{Time: register.Time(rng.Uint64()), Node: 3}
 		e := Entry{Part: rng.IntN(1 << 20), Gen: rng.Uint32N(8)}
 		e.Summary = inventory.Summary{
-			Deadline: register.Deadline(rng.Int64() * rng.Int64N(2)),
-			Key:      key.Key(randomKey(rng, long)), Kind: []register.Kind{register.None, register.Data, register.Data, register.Tombstone}[rng.IntN(4)],
+			Deadline: register.Deadline(rng.Int64() * rng.Int64N(2)), Written: register.Date(rng.Int64() * rng.Int64N(2)),
+			Key: key.Key(randomKey(rng, long)), Kind: []register.Kind{register.None, register.Data, register.Data, register.Tombstone}[rng.IntN(4)],
 			Ballot: stamp, Version: register.Stamp{Time: stamp.Time - register.Time(rng.IntN(2)), Node: 3}, Length: rng.Int64(), Type: "text/plain"[:rng.IntN(11)],
 		}
 		if long && rng.IntN(20) == 0 {

@@ -73,7 +73,7 @@ func (r *Run) readFooter() (err error) {
 		return err
 	}
 	size := int64(binary.LittleEndian.Uint32(trailer[:]))
-	if string(trailer[4:]) != magic || size > min(end, footerBytesMax) {
+	if m := string(trailer[4:]); m != magic && m != undatedMagic || size > min(end, footerBytesMax) {
 		return errFormat
 	}
 	b, err := r.read(extent{end - size, size}, nil)

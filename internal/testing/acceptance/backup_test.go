@@ -223,6 +223,6 @@ func TestExportNamesDamagedKeysAndSavesTheRest(t *testing.T) {
 	archive := o.run(nil, 1, "long: not exported: the cluster has no intact copy\nshort: not exported", "export")
 	o.run(archive, 1, "checked 1 key", "verify", "-offline")
 	o.run(intact, 1, "-overwrite replaces it", "import")
-	o.run(intact, 0, "imported 3 keys", "import", "-overwrite")
+	o.run(intact, 0, "imported 2 keys", "import", "-overwrite")
 	o.run(intact, 0, "matched 3 keys", "verify")
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
-var pagePaths = []string{"/_ui", "/_ui/", "/_ui/app.js", "/_token", "/_overview", "/_requests", "/_nodes/a/../b%0A?copies=true", "/_nodes/delete/node_1"}
+var pagePaths = []string{"/_ui", "/_ui/", "/_ui/app.js", "/_token", "/_overview", "/_requests", "/_policy", "/_nodes/a/../b%0A?copies=true", "/_nodes/delete/node_1"}
 
 // expectAnswer sends a request without a body, and checks the answer's status and a part of its text.
 func expectAnswer(t *testing.T, address, method, path, header string, status int, text string) {

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,7 +23,7 @@ import (
 // These tests run Debian's nginx and HAProxy with the files in packaging/. Only the addresses are replaced.
 
 // nginxMain stands for Debian's nginx.conf, which also turns gzip on. One process leaves no worker behind.
-const nginxMain = `daemon off; master_process off; user root; pid pid; error_log stderr; events {}
+const nginxMain = `daemon off; master_process off; user root; pid pid; error_log stderr; events { worker_connections 768; }
 http {
 	access_log off; gzip on; include /etc/nginx/mime.types;
 	client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t;
@@ -47,30 +48,75 @@ func withOtherBalancers(t *testing.T, test func(t *testing.T, start func(nodes .
 	}
 }
 
-func startOtherBalancer(t *testing.T, file string, nodes []string) *otherBalancer {
+// startOtherBalancer takes edits of the settings as pairs of old and new text.
+func startOtherBalancer(t *testing.T, file string, nodes []string, edits ...string) *otherBalancer {
 	t.Helper()
 	shipped, err := os.ReadFile("../../../packaging/" + file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, dir := &otherBalancer{address: rig.FreeAddress(t)}, t.TempDir()
+	address := rig.FreeAddress(t)
 	text := strings.NewReplacer("10.0.0.1:8000", nodes[0], "10.0.0.2:8000", nodes[1], "10.0.0.3:8000", nodes[2],
-		"listen 8080", "listen "+b.address, "bind :8080", "bind "+b.address, "log /dev/log", "log stderr").Replace(string(shipped))
-	if strings.Contains(text, "10.0.0.") || !strings.Contains(text, b.address) {
+		"listen 8080", "listen "+address, "bind :8080", "bind "+address, "log /dev/log", "log stderr").Replace(string(shipped))
+	if strings.Contains(text, "10.0.0.") || !strings.Contains(text, address) {
 		t.Fatalf("%s has addresses that this test does not replace", file)
 	}
+	return runOtherBalancer(t, file, text, "http", address, edits...)
+}
+
+// runOtherBalancer starts the balancer of that file with settings that make it listen at address.
+func runOtherBalancer(t *testing.T, file, text, scheme, address string, edits ...string) *otherBalancer {
+	t.Helper()
+	b, dir := &otherBalancer{address: address}, t.TempDir()
 	path := filepath.Join(dir, file)
 	b.Args = []string{"/usr/sbin/haproxy", "-db", "-f", path}
 	if file == "nginx.conf" {
 		text, b.Args = fmt.Sprintf(nginxMain, text), []string{"/usr/sbin/nginx", "-p", dir, "-e", "stderr", "-c", path}
+		b.Args = append([]string{"prlimit", "--nofile=8192"}, b.Args...) // a single process ignores worker_rlimit_nofile
 	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(strings.NewReplacer(edits...).Replace(text)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	b.Healthy = "http://" + b.address + "/_health"
+	b.Healthy = scheme + "://" + b.address + "/_health"
 	rig.StartProgram(t, &b.Program)
 	return b
 }
+
+// A startBalancer starts one of the three balancers in front of three nodes.
+type startBalancer func(nodes ...string) harness.Server
+
+func TestSystemBalancersBehaveAlike(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]func(*testing.T, startBalancer){
+		"an abandoned write does not replace a newer one": abandonedWriteIsDropped,
+		"another node answers the list of a hung node":    listsPassAHungNode,
+		"slow lists and a draining node are not cut":      slowAnswersAreNotCut,
+		"2000 waiters leave room for a writer":            waitersLeaveRoom,
+		"a raw prefix need not be ASCII":                  rawPrefixPasses,
+		"a late warning reaches the client":               lateWarningPasses,
+		"headers pass both ways":                          headersPass,
+	} {
+		t.Run(name, func(t *testing.T) {
+			var balancers sync.WaitGroup // t.Parallel would queue each case behind the other tests
+			for _, file := range []string{"Caddyfile", "nginx.conf", "haproxy.cfg"} {
+				balancers.Go(func() {
+					t.Run(file, func(t *testing.T) {
+						test(t, func(nodes ...string) harness.Server {
+							if file == "Caddyfile" {
+								return rig.StartBalancer(t, nodes)
+							}
+							return startOtherBalancer(t, file, nodes, manyWaiters...)
+						})
+					})
+				})
+			}
+			balancers.Wait()
+		})
+	}
+}
+
+// manyWaiters are the edits that the head of nginx.conf asks for.
+var manyWaiters = []string{"worker_connections 768;", "worker_connections 24000;", "estorajed_waiters 250;", "estorajed_waiters 11000;"}
 
 func TestSystemBalancersRepeatOnlyReads(t *testing.T) {
 	withOtherBalancers(t, func(t *testing.T, start func(...string) *otherBalancer) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
@@ -64,7 +65,57 @@ func TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
 		})
 		m.send(http.StatusOK, "PUT", "/f/a", "2")
 		m.run(nil, 0, "destroyed", "destroy", "-all", "-yes")
+		m.run(nil, 0, "destroyed 1 marker", "destroy", "-all", "-markers", "-yes")
 		u.restartWith(2, released)
 		poll.Until(t, mixedTimeout, func() error { return checkList(t, c.Nodes[2], "", "f/a") })
+	})
+}
+
+// TestUpgradeSaysWhatUndatedVersionsAndOlderNodesLeaveOpen also goes back, as the manual says.
+func TestUpgradeSaysWhatUndatedVersionsAndOlderNodesLeaveOpen(t *testing.T) {
+	t.Parallel()
+	forEachRelease(t, func(t *testing.T, released string) {
+		if !hasFlag(t, released, "-keep") || hasFlag(t, released, "-markers") {
+			return // only release 0.4 keeps versions without dates and markers
+		}
+		c := newTestCluster(t, 3, "-partitions=16", "-keep=f/=1h")
+		for i := range c.Nodes {
+			c.Nodes[i].Binary = released
+		}
+		c.start(nil)
+		u, m, old := upgradeCluster{testCluster: c}, teamAt(t, c.Nodes[0], ""), teamAt(t, c.Nodes[2], "")
+		m.send(http.StatusCreated, "PUT", "/f/a", "good")
+		good := m.versions("/_versions/f/a")[0].Written
+		first, second := m.send(http.StatusOK, "PUT", "/f/a", "secret").ETag(), m.send(http.StatusOK, "PUT", "/f/a", "secret too").ETag()
+		m.send(http.StatusOK, "PUT", "/f/a", "bad")
+		u.restartWith(0, binary)
+		u.restartWith(1, binary)
+		m.run(nil, 1, "f/a: uncertain", "restore", "-prefix=f/", "-at", good, "-yes")
+		old.wantValue("/f/a", "good")
+		m.run(nil, 0, "a member runs a release before 0.5", "destroy", "f/a", bare(first), "-yes")
+		requireVersions := func(n int) {
+			t.Helper()
+			if got := old.versions("/_versions/f/a"); len(got) != n {
+				t.Errorf("the older node lists %+v", got)
+			}
+		}
+		requireVersions(4)
+		old.run(nil, 0, "destroyed 0", "destroy", "-prefix=f/none/", "-yes")
+		old.send(http.StatusCreated, "PUT", "/f/b", "1")
+		old.send(http.StatusOK, "PUT", "/f/b", "2")
+		old.run(nil, 0, "destroyed 1 earlier version", "destroy", "-prefix=f/b", "-yes")
+
+		u.restartWith(2, binary)
+		poll.Until(t, mixedTimeout, func() error {
+			etag := m.send(http.StatusCreated, "PUT", "/f/probe", "").ETag()
+			if got := m.send(http.StatusNoContent, "DELETE", "/_versions/f/probe?current=true&etag="+bare(etag), ""); got.Header.Get(apitypes.FinalHeader) == "" {
+				return fmt.Errorf("a destroy gets %v", got)
+			}
+			return nil
+		})
+		m.run(nil, 0, "destroyed", "destroy", "f/a", bare(second), "-yes")
+		m.run(nil, 0, "destroyed 2 markers", "destroy", "-all", "-markers", "-yes")
+		u.restartWith(2, released)
+		requireVersions(3)
 	})
 }

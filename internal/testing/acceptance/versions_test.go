@@ -2,6 +2,8 @@ package acceptance
 
 import (
 	"bytes"
+	"crypto/md5"
+	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -136,7 +138,8 @@ func TestOnlyAnAdminDestroysAValueAndNoListShowsVersions(t *testing.T) {
 		log.WriteString(n.Log())
 	}
 	for _, line := range []string{
-		`audit: method=PUT route=/\{key\} key="f/a%40%0A" token=ci client=\S+ status=200 etag=` + bare(secret) + ` trace_id=\w+`,
+		`audit: method=PUT route=/\{key\} key="f/a%40%0A" token=ci client=\S+ status=200 etag=` + bare(secret) + ` remote=\S+ trace_id=\w+`,
+		`audit: method=EXPIRE key=f/short status=204 etag=` + bare(kept[3].ETag),
 		`audit: method=DELETE route=/_versions/\{key\} key="f/a%40%0A" token=root client=\S+ status=204 etag=` + bare(secret),
 		`audit: method=POST .* token=other .* status=403`, `refused request: method=GET .* token=other reason=forbidden`,
 	} {
@@ -184,7 +187,8 @@ func TestRestoreReturnsAPrefixToATimeAndCanBeUndone(t *testing.T) {
 	if undo == nil {
 		t.Fatalf("the restore names no way back: %s", said)
 	}
-	m.run(nil, 1, "p/new: left alone", "restore", "-prefix=p/new", "-at", good, "-yes")
+	requireParts(t, said, "p/lease: left alone: it was written like a lease", "p/run.lock: left alone: it is a lock", "p/changed: restored without its deadline")
+	m.run(nil, 1, "p/new: left alone: it was created later", "restore", "-prefix=p/new", "-at", good, "-yes")
 	m.wantValue("/p/changed", "good")
 	m.wantValue("/p/deleted", "good")
 	m.wantValue("/p/run", "bad")
@@ -220,6 +224,18 @@ func TestRestoredStateStaysFenced(t *testing.T) {
 	apply("b", 9, http.StatusConflict)
 	m.wantValue("/s", `{"serial":1}`)
 	apply("c", 2, http.StatusOK)
+	const pushed = `{"serial":7}` // as by 'terraform state push -lock=false'
+	sum := md5.Sum([]byte(pushed))
+	m.send(http.StatusOK, "POST", "/s", pushed, "Content-Type", "application/json", "Content-MD5", base64.StdEncoding.EncodeToString(sum[:]))
+	m.run(nil, 0, "restored s", "restore", "s")
+	m.send(http.StatusConflict, "POST", "/s?ID=stalled", `{"serial":2}`)
+	backup := m.run(nil, 0, "exported", "export")
+	apply("d", 3, http.StatusOK)
+	m.send(http.StatusOK, "LOCK", "/s.lock", `{"ID":"e"}`)
+	m.run(backup, 1, "a run holds the lock", "import", "-overwrite")
+	m.send(http.StatusOK, "UNLOCK", "/s.lock", "")
+	m.run(backup, 0, "imported 1 key", "import", "-overwrite")
+	m.send(http.StatusConflict, "POST", "/s?ID=d", `{"serial":4}`)
 	if locks := m.versions("/_versions/s.lock"); len(locks) > 0 {
 		t.Errorf("locks are kept: %+v", locks)
 	}
@@ -241,6 +257,8 @@ func TestImportLeavesLocksOutAndSaysWhatItReplaces(t *testing.T) {
 	requireParts(t, m.run(backup, 0, `also selects "shop-staging"`, "import", "-prefix=shop", "-overwrite", "-dry-run"), "replace shop\n", "replace shop-staging\n")
 	requireParts(t, m.run(backup, 0, "imported 1 key", "import", "-key=shop", "-overwrite"), "replaced shop\n")
 	m.wantValue("/shop-staging", "day")
+	m.run(backup, 1, `no key matches "shp"`, "import", "-key=shop", "-key=shp", "-overwrite")
+	m.run(backup, 0, "shop-staging: kept as it is", "import", "-prefix=shop")
 	m.run(backup, 0, "left out 1 lock", "import", "-overwrite", "-except=soon")
 	m.send(http.StatusNotFound, "GET", "/shop.lock", "")
 	m.run(backup, 0, "matched 4 keys", "verify", "-except=soon")
@@ -279,7 +297,8 @@ func TestUndoRunsAsPrinted(t *testing.T) {
 		t.Helper()
 		_, section, found := strings.Cut(string(page), "\n## "+heading+"\n")
 		section, _, _ = strings.Cut(section, "\n## ")
-		cmd := exec.Command("sh", "-ec", strings.Join(regexp.MustCompile(`(?m)^    .*$`).FindAllString(section, -1), "\n"))
+		commands := regexp.MustCompile(`(?m)^    estorajed .*$`).FindAllString(strings.ReplaceAll(section, "    $ ", "    "), -1)
+		cmd := exec.Command("sh", "-ec", strings.Join(commands, "\n"))
 		cmd.Dir, cmd.Env = dir, append(env, "PATH="+dir+":"+os.Getenv("PATH"), "ESTORAJED_URL=http://"+m.server.Address())
 		if out, err := cmd.CombinedOutput(); err != nil || !found {
 			t.Fatalf("%s: %v\n%s", heading, err, out)
@@ -294,7 +313,7 @@ func TestUndoRunsAsPrinted(t *testing.T) {
 	m.send(http.StatusCreated, "PUT", "/terraform/shop-staging", "today")
 
 	m.send(http.StatusOK, "PUT", "/terraform/shop", "bad")
-	follow("A state was overwritten", "etag="+bare(good))
+	follow("A Terraform state was overwritten", "etag="+bare(good))
 	m.wantValue("/terraform/shop", "good")
 
 	before := m.moment()

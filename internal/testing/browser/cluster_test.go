@@ -76,11 +76,11 @@ func rowOf(name string) string { return `.nodes tr[data-id="` + name + `"]` }
 // seesVerdictOfStatus waits until the page has the first line of 'estorajed status', and that line has the text.
 func (p *tab) seesVerdictOfStatus(d *harness.Daemon, text string) {
 	p.t.Helper()
-	p.sees(".verdict h1", text)
+	p.sees(".verdict h1 + p", text)
 	poll.UntilContext(p.t, patience, func(ctx context.Context) error {
 		out, err := exec.CommandContext(ctx, binary, "status", "-url", "http://"+d.Address()).CombinedOutput()
 		want, _, _ := strings.Cut(string(out), "\n")
-		if got := p.text(".verdict h1", ""); got != want {
+		if got := p.text(".verdict h1 + p", ""); want == "" || !strings.HasPrefix(got, want) {
 			return fmt.Errorf("the page says %q, and status says %q: %w", got, want, err)
 		}
 		return nil
@@ -112,6 +112,7 @@ func TestFiveNodes(t *testing.T) {
 	p.sees(rowOf("node_5"), "down for")
 	t.Logf("the page showed the dead node after %v", time.Since(killed).Round(100*time.Millisecond))
 	p.seesVerdictOfStatus(first, "4 of 5 nodes serve. All keys can be served")
+	p.sees(".verdict h1", "node_5 is down. All keys are served.")
 	p.sees(".advice", "node_5")
 	p.sees(".ring .missing", "node_5, copy missing")
 	p.until(`!document.querySelector(".ring .stopped") && document.title.startsWith("Needs attention")`)

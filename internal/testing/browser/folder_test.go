@@ -69,6 +69,7 @@ func TestRulesAreShownAsFarAsTheTokenMayRead(t *testing.T) {
 	for _, text := range []string{"expires after 30 days, reads renew, evicts", "256 KiB of 1 MiB", "75 %"} {
 		p.sees(`.prefixes tr[data-id="ccache/"]`, text)
 	}
+	p.until(`document.querySelector(".prefixes").getBoundingClientRect().y < document.querySelector(".ring").getBoundingClientRect().y`)
 	p.look("prefixes")
 	p.click("button", "Sign out")
 	p.signIn(secrets["ci"])

@@ -49,7 +49,7 @@ func TestFoldersAreBrowsedPageByPageAndFollowChanges(t *testing.T) {
 	t.Parallel()
 	n := startNode(t)
 	p := openPage(t, n.URL(""))
-	p.sees(".verdict h1", "1 of 1 nodes serve")
+	p.sees(".verdict", "1 of 1 nodes serve")
 	p.look("one-node")
 	p.click("nav a", "Keys")
 	p.sees(".placeholder", "No keys here yet")

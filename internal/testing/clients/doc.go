@@ -1,7 +1,8 @@
 // Package clients runs the recipes of packaging/docs/tools.md with the real programs. `make test-clients` runs the tests.
 //
-// Three nodes stand behind the shipped Caddyfile, with the tokens and the expiry rules that the page prints. Each tool
-// writes from one home folder. Then a node is killed, and the tool reads from an empty home folder.
+// The cluster is that of the first day: three nodes from init and join, behind the Caddy of 'estorajed print', with TLS.
+// It has the tokens and rules that the page prints. Each tool writes from one home folder. Then a node is killed, and
+// the tool reads from an empty home folder. Nothing but its recipe makes a tool trust the balancer.
 //
 // A tool's script in testdata has the functions 'writer' and 'reader'. In them, 'step N' runs the Nth block of the
 // tool's section, and $shared is a folder that both see. A build goes on when its cache fails, so a reader must prove

@@ -15,7 +15,7 @@ var (
 	blockRE  = regexp.MustCompile(`(?m)(?:^    .*\n)+`)
 	tokenRE  = regexp.MustCompile("Token: `estorajed (token [^`]+)`")
 	prefixRE = regexp.MustCompile(`-write=(\S+)`)
-	ruleRE   = regexp.MustCompile("`(-expire|-quota|-keep) ([^`]+)`")
+	ruleRE   = regexp.MustCompile("Rules: `estorajed (rule [^`]+)`")
 )
 
 // A recipe is one section of a page of the manual.
@@ -24,7 +24,7 @@ type recipe struct {
 	blocks []string // without their indentation
 	token  []string // the arguments of estorajed that make the token
 	prefix string   // what the token may write
-	rules  []string // flags for the nodes
+	rules  []string // the arguments of estorajed that set the rules
 }
 
 // readRecipes returns the sections of a page by their headings.
@@ -43,8 +43,8 @@ func readRecipes(t *testing.T, page string) map[string]recipe {
 				r.prefix = prefix[1]
 			}
 		}
-		for _, match := range ruleRE.FindAllStringSubmatch(text, -1) {
-			r.rules = append(r.rules, match[1]+"="+match[2])
+		if match := ruleRE.FindStringSubmatch(text); match != nil {
+			r.rules = strings.Fields(match[1])
 		}
 		recipes[heading] = r
 	}
@@ -63,7 +63,7 @@ func TestEachRecipeIsRunOrMarked(t *testing.T) {
 		if marked := strings.Contains(r.text, "**Not run"); r.token != nil && run == marked {
 			t.Errorf("%s: has a test: %t; is marked as not run: %t", heading, run, marked)
 		}
-		if strings.Contains(r.text, ",renew`") != strings.Contains(r.text, ",evict`") {
+		if rules := strings.Join(r.rules, " "); strings.Contains(rules, ",renew") != strings.Contains(rules, ",evict") {
 			t.Errorf("%s: a cache needs a quota that evicts, and nothing else may have one", heading)
 		}
 	}

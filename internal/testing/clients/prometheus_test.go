@@ -4,16 +4,12 @@ package clients
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
-	"os/exec"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -30,49 +26,29 @@ func TestPrometheusFindsNodesThatJoinAndKeepsDeadOnes(t *testing.T) {
 		t.Skip("-tools does not name prometheus")
 	}
 	t.Parallel()
-	dir, recipe := t.TempDir(), readRecipes(t, "tools.md")["Prometheus"]
-	config := firstDayConfig(t)
-	checkFirstJob(t, config, recipe.blocks[0])
-
-	token := estorajed(t, dir, append(recipe.token, "-token-file=tokens.yaml")...)
-	writeFile(t, filepath.Join(dir, "token"), token+"\n")
-	c := newTLSCluster(t, dir)
-	ca := filepath.Join(dir, "certs/ca.crt")
-	config = strings.NewReplacer(
+	c, recipe, token := startCluster(t, 4), readRecipes(t, "tools.md")["Prometheus"], filepath.Join(t.TempDir(), "token")
+	writeFile(t, token, c.Run(t, recipe.token...)+"\n")
+	config := c.Run(t, "print", "prometheus")
+	checkFirstJob(t, config, strings.NewReplacer(
 		"10.0.0.1:8000", c.Nodes[0].Address(), "10.0.0.2:8000", c.Nodes[1].Address(), "10.0.0.3:8000", c.Nodes[2].Address(),
+	).Replace(recipe.blocks[0]))
+	config = strings.NewReplacer(
 		`["localhost:2019"]`, "[]", // there is no Caddy
-		"/etc/prometheus/estorajed-ca.crt", ca, "/etc/prometheus/estorajed.token", filepath.Join(dir, "token"),
+		"/etc/estorajed/ca.crt", c.ca, "/etc/prometheus/estorajed.token", token,
 		"[/usr/share/estorajed/prometheus/rules.yml]", "[]", "15s", "2s",
 	).Replace(config)
 
-	rig.StartCluster(t, &harness.Cluster{Nodes: c.Nodes[:3]})
 	p := startPrometheus(t, config)
 	p.awaitTargets(t, "node_1 up", "node_2 up", "node_3 up")
 
-	rig.Start(t, c.Nodes[3])
+	c.Join(t, 3)
 	p.awaitTargets(t, "node_1 up", "node_2 up", "node_3 up", "node_4 up")
 
 	// Prometheus remembers the last answer of a dead node. So only a new Prometheus shows what the others answer.
 	p.Kill()
 	c.Nodes[0].Kill()
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(readFile(t, ca)))
-	awaitServing(t, c, getter{&http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}, token})
+	c.awaitServing(t)
 	startPrometheus(t, config).awaitTargets(t, "node_1 down", "node_2 up", "node_3 up", "node_4 up")
-}
-
-// firstDayConfig returns the package's configuration, edited by the sed command of the manual's first day.
-func firstDayConfig(t *testing.T) string {
-	t.Helper()
-	script := regexp.MustCompile(`sed -E '(.*)'`).FindStringSubmatch(readRecipes(t, "first-day.md")["6. Start Prometheus"].text)
-	if script == nil {
-		t.Fatal("first-day.md has no sed command for Prometheus")
-	}
-	config, err := exec.CommandContext(t.Context(), "sed", "-E", script[1], filepath.Join(repoRoot, "packaging/deb/prometheus.yml")).Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(config)
 }
 
 func checkFirstJob(t *testing.T, config, printed string) {
@@ -85,27 +61,8 @@ func checkFirstJob(t *testing.T, config, printed string) {
 		t.Fatal(err)
 	}
 	if len(shipped.Jobs) == 0 || !reflect.DeepEqual(shipped.Jobs[0], job) {
-		t.Fatalf("the page prints\n%s\nbut the first day makes\n%s", printed, config)
+		t.Fatalf("the page prints\n%s\nbut 'estorajed print' makes\n%s", printed, config)
 	}
-}
-
-// newTLSCluster configures three nodes that found a cluster, and a fourth that joins it.
-func newTLSCluster(t *testing.T, dir string) *harness.Cluster {
-	t.Helper()
-	c := newCluster(t, dir, 4)
-	for i, d := range c.Nodes {
-		name := harness.NodeName(i)
-		estorajed(t, dir, "certs", name+"="+d.Host)
-		members := harness.InitialCluster(harness.Hosts(max(3, i+1)), d.Ports)
-		d.Scheme = "https"
-		d.Flags = append(d.Flags, "-certs="+filepath.Join(dir, "certs", name), "-initialCluster="+strings.ReplaceAll(members, "http:", "https:"))
-		if i < 3 {
-			d.Flags = append(d.Flags, "-partitions=16")
-		} else {
-			d.Flags = append(d.Flags, "-add")
-		}
-	}
-	return c
 }
 
 type prometheus struct {

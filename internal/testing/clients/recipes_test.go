@@ -7,7 +7,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"os/exec"
@@ -20,7 +19,6 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/testing/harness"
-	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
 // prelude comes before each tool's script. A step runs in the script's shell, so that it can set variables.
@@ -30,6 +28,7 @@ step() { : >"$steps/$1.ran"; . "$steps/$1"; }
 fails() { if ("$@"); then echo "this should have failed: $*"; exit 1; fi; }
 random() { head -c "$1" /dev/urandom; }
 . "$steps/publish"
+trust_store() { . "$steps/java"; }
 `
 
 // A trial is one tool with its recipe.
@@ -43,30 +42,30 @@ type trial struct {
 
 func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 	t.Parallel()
-	dir, recipes := t.TempDir(), readRecipes(t, "tools.md")
-	tokens, readTokens, flags := map[string]string{}, map[string]string{}, []string{}
+	c, recipes := startCluster(t, 3), readRecipes(t, "tools.md")
+	tokens, readTokens := map[string]string{}, map[string]string{}
 	for heading, r := range recipes { // also those that are not run, whose tokens and rules must be valid
-		if r.token == nil {
-			continue
+		if r.token != nil {
+			tokens[heading] = c.Run(t, r.token...)
 		}
-		tokens[heading] = estorajed(t, dir, append(r.token, "-token-file=tokens.yaml")...)
 		if r.prefix != "" {
-			readTokens[heading] = estorajed(t, dir, "token", r.token[1]+"-reader", "-read="+r.prefix, "-token-file=tokens.yaml")
+			readTokens[heading] = c.Run(t, "token", r.token[1]+"-reader", "-read="+r.prefix)
 		}
-		flags = append(flags, r.rules...)
+		if r.rules != nil {
+			c.Run(t, append(r.rules, "-yes")...)
+		}
 	}
-	auditor := getter{&http.Client{}, estorajed(t, dir, "token", "auditor", "-read=", "-token-file=tokens.yaml")}
-	estorajed(t, dir, "certs", "-certs=site", "balancer="+harness.Host)
-
-	c := newCluster(t, dir, 3, flags...)
-	rig.StartCluster(t, c)
-	awaitServing(t, c, auditor)
-	urls := map[bool]string{
-		false: "http://" + rig.StartBalancer(t, c.Addresses()).Address(),
-		true:  "https://" + rig.StartBalancer(t, c.Addresses(), "BALANCER_SCHEME=https", "BALANCER_SITE="+filepath.Join(dir, "site/balancer")).Address(),
-	}
-	if _, err := (getter{auditor.client, "wrong"}).get(t.Context(), urls[false]+"/_keys"); err == nil || !strings.Contains(err.Error(), "401") {
+	c.Run(t, "rule", "-quota=restic/=16MiB", "-yes") // its script fills that
+	c.awaitServing(t)
+	url, ca := c.startCaddy(t)
+	browser := trusting(t, ca)
+	if _, err := (getter{browser, "wrong"}).get(t.Context(), url+"/_keys"); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Fatalf("a wrong token got %v, want 401", err)
+	}
+	for _, path := range []string{"/_ui/", "/_overview", "/_policy"} {
+		if _, err := (getter{browser, c.Token}).get(t.Context(), url+path); err != nil {
+			t.Errorf("the page is not served: %v", err)
+		}
 	}
 
 	var trials []trial
@@ -75,24 +74,24 @@ func TestRecipesSurviveTheLossOfANode(t *testing.T) {
 			continue
 		}
 		tr := trial{tool: tool, recipe: recipes[tool.section], steps: t.TempDir()}
-		tr.reads = func(t *testing.T, prefix string) (int, int) { return countReads(t, c, auditor, prefix) }
+		tr.reads = func(t *testing.T, prefix string) (int, int) { return c.countReads(t, prefix) }
 		for i, block := range tr.blocks {
 			writeFile(t, filepath.Join(tr.steps, fmt.Sprint(i+1)), block)
 		}
 		writeFile(t, filepath.Join(tr.steps, "publish"), recipes["Publish a folder"].blocks[0])
-		ca := filepath.Join(dir, "site/ca.crt")
+		writeFile(t, filepath.Join(tr.steps, "java"), recipes["A trust store for Java"].blocks[0])
 		tr.env = []string{
-			"PATH=" + os.Getenv("PATH"), "LC_ALL=C.UTF-8", "SSL_CERT_FILE=" + ca, "CURL_CA_BUNDLE=" + ca,
-			"host=" + harness.Host, "url=" + urls[tool.https], "token=" + tokens[tool.section],
+			"PATH=" + filepath.Dir(daemon) + string(os.PathListSeparator) + os.Getenv("PATH"), "LC_ALL=C.UTF-8", "ca=" + ca,
+			"host=" + harness.Host, "url=" + url, "token=" + tokens[tool.section], "admin_token=" + c.Token,
 			"read_token=" + readTokens[tool.section], "tool=" + tool.name, "steps=" + tr.steps, "shared=" + t.TempDir(),
 		}
-		if t.Run(tool.name+" writes", func(t *testing.T) { tr.run(t, "writer"); tr.checkExpiry(t, c.Nodes[0], auditor.token) }) {
+		if t.Run(tool.name+" writes", func(t *testing.T) { tr.run(t, "writer"); tr.checkExpiry(t, c) }) {
 			trials = append(trials, tr)
 		}
 	}
 
 	c.Nodes[0].Kill()
-	awaitServing(t, c, auditor)
+	c.awaitServing(t)
 	for _, tr := range trials {
 		t.Run(tr.name+" reads", func(t *testing.T) { tr.run(t, "reader"); tr.checkAllStepsRan(t) })
 	}
@@ -124,7 +123,11 @@ func (tr trial) run(t *testing.T, function string) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	hits, misses := tr.reads(t, tr.counted)
-	if err := cmd.Run(); err != nil {
+	if err = cmd.Start(); err == nil {
+		err = cmd.Wait()
+		_ = cmd.Cancel() // a recipe may leave a process behind
+	}
+	if err != nil {
 		t.Fatalf("%v\n%s", err, readFile(t, log.Name()))
 	}
 	if tr.counted != "" {
@@ -135,13 +138,13 @@ func (tr trial) run(t *testing.T, function string) {
 	}
 }
 
-func countReads(t *testing.T, c *harness.Cluster, g getter, prefix string) (hits, misses int) {
+func (c cluster) countReads(t *testing.T, prefix string) (hits, misses int) {
 	for _, d := range c.Nodes {
 		if !d.Running() {
 			continue
 		}
 		var status apitypes.Status
-		body, err := g.get(t.Context(), d.URL("_cluster_status"))
+		body, err := c.admin.get(t.Context(), d.URL("_cluster_status"))
 		if err = cmp.Or(err, json.Unmarshal(body, &status)); err != nil {
 			t.Fatal(err)
 		}
@@ -155,10 +158,10 @@ func countReads(t *testing.T, c *harness.Cluster, g getter, prefix string) (hits
 }
 
 // checkExpiry checks that the writer has stored keys, and that they expire just if the tool is a cache.
-func (tr trial) checkExpiry(t *testing.T, node *harness.Daemon, token string) {
+func (tr trial) checkExpiry(t *testing.T, c cluster) {
 	t.Helper()
-	c := harness.Client{API: client.New(client.Config{URL: url.URL{Scheme: "http", Host: node.Address()}, Token: token})}
-	entries, last, err := c.List(t.Context(), url.Values{"prefix": {tr.prefix}}, 1000)
+	node := harness.Client{API: client.New(client.Config{URL: url.URL{Scheme: "https", Host: c.Nodes[0].Address()}, Token: c.Token, Transport: c.admin.client.Transport})}
+	entries, last, err := node.List(t.Context(), url.Values{"prefix": {tr.prefix}}, 1000)
 	if err != nil || len(entries) == 0 {
 		t.Fatalf("no keys below %s: %v, %v", tr.prefix, last, err)
 	}

@@ -4,12 +4,14 @@ package clients
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,34 +24,56 @@ import (
 // patience bounds each wait and each script. It only ends a test that hangs.
 const patience = 4 * time.Minute
 
-// estorajed runs a command of the daemon in dir, and returns its output.
-func estorajed(t *testing.T, dir string, args ...string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), daemon, args...)
-	var stderr strings.Builder
-	cmd.Dir, cmd.Stderr = dir, &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("estorajed %q: %v\n%s", args, err, &stderr)
-	}
-	return strings.TrimSpace(string(out))
+// A cluster is one from init and join, with its CA.
+type cluster struct {
+	*rig.Joined
+	ca    string // the file
+	admin getter
 }
 
-// newCluster configures nodes that use dir/tokens.yaml, but does not start them.
-func newCluster(t *testing.T, dir string, nodes int, flags ...string) *harness.Cluster {
+// startCluster starts three of that many nodes.
+func startCluster(t *testing.T, nodes int) cluster {
 	t.Helper()
-	return rig.NewCluster(t, daemon, dir, nodes, append(flags, "-token-file="+filepath.Join(dir, "tokens.yaml"))...)
+	c := cluster{Joined: rig.Init(t, daemon, nodes, 3), ca: filepath.Join(t.TempDir(), "ca.crt")}
+	writeFile(t, c.ca, c.Run(t, "print", "ca"))
+	c.admin = getter{trusting(t, c.ca), c.Token}
+	return c
+}
+
+func trusting(t *testing.T, ca string) *http.Client {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(readFile(t, ca)))
+	return &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}}
+}
+
+// startCaddy starts the printed balancer on a free port. It returns the URL, and the file of the balancer's own CA.
+func (c cluster) startCaddy(t *testing.T) (url, ca string) {
+	t.Helper()
+	dir := t.TempDir()
+	file, site := filepath.Join(dir, "Caddyfile"), filepath.Join(dir, "site")
+	writeFile(t, file, c.Run(t, "print", "caddy", "-cacert", c.ca))
+	c.Run(t, "certs", "-certs="+site, "balancer="+harness.Host)
+	b, err := harness.NewBalancer(rig.Built(t, "caddy"), file, dir, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.Env = slices.DeleteFunc(b.Env, func(pair string) bool { return strings.HasPrefix(pair, "BALANCER_NODES=") })
+	b.Env = append(b.Env, "BALANCER_SITE="+filepath.Join(site, "balancer"), "BALANCER_ADMIN=off")
+	url = "https://" + b.Address()
+	b.Healthy = url + "/_health"
+	rig.StartProgram(t, &b.Program)
+	return url, filepath.Join(site, "ca.crt")
 }
 
 // awaitServing waits until each running node counts just the running nodes as serving.
-func awaitServing(t *testing.T, c *harness.Cluster, g getter) {
+func (c cluster) awaitServing(t *testing.T) {
 	t.Helper()
 	poll.UntilContext(t, patience, func(ctx context.Context) error {
 		for _, d := range c.Nodes {
 			if !d.Running() {
 				continue
 			}
-			list, err := g.get(ctx, d.URL("_nodes_discovery_plain"))
+			list, err := c.admin.get(ctx, d.URL("_nodes_discovery_plain"))
 			if err != nil {
 				return err
 			}

@@ -12,7 +12,6 @@ type tool struct {
 	source   string   // where to get it, if Debian lacks it
 	cache    bool     // its keys must expire; those of the other tools must not
 	counted  string   // the rule whose hits and misses the script writes to the file counts
-	https    bool     // it sends its password only over TLS
 }
 
 func allTools() []tool { return slices.Concat(cheapTools(), heavyTools(), otherTools()) }
@@ -22,12 +21,12 @@ func cheapTools() []tool {
 	return []tool{
 		{name: "curl", section: "curl", script: "curl.sh", needs: []string{"curl"}, packages: "curl"},
 		{name: "wget", section: "wget", script: "wget.sh", needs: []string{"wget"}, packages: "wget"},
-		{name: "ccache", section: "ccache", script: "ccache.sh", needs: []string{"ccache", "gcc"}, packages: "ccache gcc", cache: true, counted: "ccache/"},
+		{name: "ccache", section: "ccache", script: "ccache.sh", needs: []string{"ccache", "gcc", "socat", "curl"}, packages: "ccache gcc socat curl", cache: true, counted: "ccache/"},
 		{name: "apt", section: "apt", script: "apt.sh", needs: []string{"apt-get", "dpkg-scanpackages", "curl"}, packages: "dpkg-dev curl"},
 		{name: "git", section: "git", script: "git.sh", needs: []string{"git", "curl"}, packages: "git curl"},
-		{name: "go", section: "Go", script: "go.sh", needs: []string{"git", "curl"}, packages: "git curl", https: true},
+		{name: "go", section: "Go", script: "go.sh", needs: []string{"git", "curl"}, packages: "git curl"},
 		{name: "rclone", section: "rclone", script: "rclone.sh", needs: []string{"rclone", "curl"}, packages: "rclone curl"},
-		{name: "restic", section: "restic", script: "restic.sh", needs: []string{"restic", "rclone"}, packages: "restic rclone"},
+		{name: "restic", section: "restic", script: "restic.sh", needs: []string{"restic", "rclone", "curl"}, packages: "restic rclone curl"},
 		{name: "prometheus", section: "Prometheus", needs: []string{"prometheus"}, source: "run 'make prometheus'"},
 	}
 }

@@ -26,9 +26,14 @@ type Client struct {
 	Host string // host:port
 }
 
-// NewClient returns a client that keeps up to conns idle connections open.
+// NewClient returns a client that keeps up to conns idle connections open. If the server has a method Token, the
+// client sends its result.
 func NewClient(server Server, conns int) Client {
-	api := client.New(client.Config{URL: url.URL{Scheme: "http", Host: server.Address()}, Conns: conns})
+	config := client.Config{URL: url.URL{Scheme: "http", Host: server.Address()}, Conns: conns}
+	if s, ok := server.(interface{ Token() string }); ok {
+		config.Token = s.Token()
+	}
+	api := client.New(config)
 	api.Timeout = RequestTimeout
 	return Client{API: api, Host: server.Address()}
 }

@@ -24,6 +24,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/poll"
@@ -81,6 +82,21 @@ func (d *Daemon) Args() []string {
 		"-etcd-client-port", strconv.Itoa(d.Ports.EtcdClient), "-etcd-peer-port", strconv.Itoa(d.Ports.EtcdPeer),
 	)
 	return append(args, d.Flags...)
+}
+
+// Sudo runs a command as root on the daemon's machine would: with its data directory, and no token. It returns the
+// standard output without its last line end, and the standard error. The error includes the latter.
+func (d *Daemon) Sudo(ctx context.Context, args ...string) (stdout, stderr string, err error) {
+	var notes strings.Builder
+	cmd := exec.CommandContext(ctx, d.Binary, append(args, "-dataPath", d.DataPath, "-host", d.Host, "-port", strconv.Itoa(d.Ports.API))...)
+	if cmd.Stderr = &notes; d.Scheme == "https" {
+		cmd.Args = append(cmd.Args, "-certs", filepath.Join(d.DataPath, "certs"))
+	}
+	out, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("estorajed %s: %w: %s", strings.Join(args, " "), err, &notes)
+	}
+	return strings.TrimSuffix(string(out), "\n"), notes.String(), err
 }
 
 // Launch starts the process without waiting for it to become ready.

@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	prometheus "github.com/prometheus/client_golang/api/prometheus/v1"
 
+	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
@@ -51,6 +53,7 @@ func queriesWithoutData() map[string]exemption {
 // checkQueries expects data for every query of every dashboard and rule, unless queriesWithoutData says why there is
 // none.
 func (r *observedRig) checkQueries(t *testing.T) {
+	r.useTokenWithTTL(t)
 	queries := append(r.panelQueries(t), r.ruleQueries(t)...)
 	exemptions := queriesWithoutData()
 	var pending []Query
@@ -80,6 +83,21 @@ func (r *observedRig) checkQueries(t *testing.T) {
 		}
 		return fmt.Errorf("%d of %d queries fail:\n%w", len(errs), len(queries), errors.Join(errs...))
 	})
+}
+
+// useTokenWithTTL moves the rules into the cluster, and sends a request with a new token that has an end.
+func (r *observedRig) useTokenWithTTL(t *testing.T) {
+	node := r.cluster.Nodes[0]
+	var token string
+	for _, line := range []string{"policy adopt", "token ops -admin -ttl 90d"} {
+		poll.Until(t, dataTimeout, func() (err error) {
+			token, _, err = node.Sudo(t.Context(), strings.Fields(line)...)
+			return err
+		})
+	}
+	if got, err := harness.NewClient(node, 0).Do(t.Context(), "GET", "_policy", nil, "Authorization", "Bearer "+token); err != nil || got.Status != 200 {
+		t.Fatalf("GET /_policy = %v, %v", got, err)
+	}
 }
 
 // checkHasData returns nil if a query has the data that its panel needs.

@@ -47,8 +47,10 @@ func (c cluster) testBackupWithCredentials(certs, token string) {
 		"LoadCredential=ca.crt:" + certs + "/ca.crt", "LoadCredential=tls.crt:" + certs + "/tls.crt", "LoadCredential=tls.key:" + certs + "/tls.key",
 	}, "\n"))
 	m.run("systemctl", "daemon-reload")
+	m.run("tar", "-tf", m.backUp(), "greeting") // with the node's own token
+	m.write(backupSettings, "ESTORAJED_TOKEN=wrong\n")
 	if _, err := m.tryRun("systemctl", "start", "estorajed-backup"); err == nil {
-		c.t.Error("a backup without a token succeeded")
+		c.t.Error("a backup with a wrong token succeeded")
 	}
 	m.write(backupSettings, "BACKUP_KEEP=1\nESTORAJED_TOKEN="+token+"\n")
 	if backup, all := m.backUp(), m.run("sh", "-c", "ls "+backupFolder+"/*"); all != backup {

@@ -4,6 +4,7 @@ package packaging
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -25,6 +26,7 @@ const timeout = time.Minute
 // A machine is a systemd-nspawn container that runs Debian with systemd as PID 1.
 type machine struct {
 	t         *testing.T
+	network   network
 	number    int    // counted from 1
 	rootDir   string // root directory, on a tmpfs
 	cgroups   []string
@@ -34,9 +36,12 @@ type machine struct {
 	background sync.WaitGroup // commands running in the background; cutPower waits for them
 }
 
-func (m *machine) name() string          { return fmt.Sprintf("node_%d", m.number) }
-func (m *machine) address() string       { return fmt.Sprintf("10.77.0.%d", 10+m.number) }
-func (m *machine) interfaceName() string { return fmt.Sprintf("m%d", m.number) }
+// A network is a bridge with machines. A machine's number completes each prefix.
+type network struct{ bridge, ownAddress, namePrefix, addressPrefix string }
+
+func (m *machine) name() string          { return fmt.Sprint(m.network.namePrefix, m.number) }
+func (m *machine) address() string       { return fmt.Sprint(m.network.addressPrefix, m.number) }
+func (m *machine) interfaceName() string { return fmt.Sprint(m.network.bridge, m.number) }
 
 // mustRun runs a command that must succeed.
 func mustRun(t *testing.T, args ...string) string {
@@ -56,19 +61,25 @@ func mustRunAll(t *testing.T, lines string) {
 	}
 }
 
-// newMachines boots the given number of machines, all on one network bridge.
-func newMachines(t *testing.T, count int) (list []*machine) {
-	t.Helper()
+// prepareNamespaces runs once, as the tests share the namespaces.
+var prepareNamespaces = sync.OnceValue(func() error {
 	if os.Getpid() != 1 {
-		t.Fatal("this test needs its own network, mount and PID namespaces: run 'make test-package'")
+		return errors.New("this test needs its own network, mount and PID namespaces: run 'make test-package'")
 	}
-	mustRunAll(t, `mount -t tmpfs tmpfs /run
-		ip link set lo up
-		ip link add bridge type bridge
-		ip address add 10.77.0.1/24 dev bridge
-		ip link set bridge up`)
-	for number := range count {
-		m := &machine{t: t, number: number + 1, rootDir: fmt.Sprintf("/run/machine%d", number+1)}
+	return exec.Command("sh", "-c", "mount -t tmpfs tmpfs /run && ip link set lo up && ip netns add first").Run() // two first calls would race
+})
+
+// newMachines boots the machines with these numbers.
+func newMachines(t *testing.T, n network, numbers ...int) (list []*machine) {
+	t.Helper()
+	if err := prepareNamespaces(); err != nil {
+		t.Fatal(err)
+	}
+	mustRunAll(t, fmt.Sprintf(`ip link add %[1]s type bridge
+		ip address add %[2]s/24 dev %[1]s
+		ip link set %[1]s up`, n.bridge, n.ownAddress))
+	for _, number := range numbers {
+		m := &machine{t: t, network: n, number: number, rootDir: fmt.Sprint("/run/machine-", n.bridge, number)}
 		m.prepare()
 		m.boot()
 		list = append(list, m)
@@ -92,17 +103,17 @@ func (m *machine) prepare() {
 	m.write("/etc/machine-id", fmt.Sprintf("%032x\n", m.number)) // otherwise all machines would have the same ID
 	mustRunAll(m.t, fmt.Sprintf(`ip netns add %[1]s
 		ip link add %[1]s type veth peer name eth0 netns %[1]s
-		ip link set %[1]s master bridge up
+		ip link set %[1]s master %[3]s up
 		ip -n %[1]s link set lo up
 		ip -n %[1]s address add %[2]s/24 dev eth0
-		ip -n %[1]s link set eth0 up`, m.interfaceName(), m.address()))
+		ip -n %[1]s link set eth0 up`, m.interfaceName(), m.address(), m.network.bridge))
 
 	// Each machine needs a cgroup of its own. In a shared one, machines would kill each other's services.
 	hierarchies := []string{"/sys/fs/cgroup/systemd", "/sys/fs/cgroup/unified"} // for hosts with both cgroup v1 and v2
 	if _, err := os.Stat(hierarchies[0]); err != nil {
 		hierarchies = []string{"/sys/fs/cgroup"}
 	}
-	name := fmt.Sprintf("estorajed-test-%d", time.Now().UnixNano()) // systemd-nspawn uses one name in both hierarchies
+	name := fmt.Sprintf("estorajed-test-%s-%d", m.interfaceName(), time.Now().UnixNano()) // systemd-nspawn uses one name in both hierarchies
 	for _, h := range hierarchies {
 		m.cgroups = append(m.cgroups, h+"/"+name)
 		if err := os.Mkdir(h+"/"+name, 0o755); err != nil {

@@ -21,10 +21,11 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-// Both versions are built from this commit. `make test-package` builds the older one first.
+// `make test-package` builds the packages in this order. The first is release 0.4; the others are of this commit.
 const (
-	oldVersion = "test1"
-	newVersion = "test2"
+	releasedVersion = "test0"
+	oldVersion      = "test1"
+	newVersion      = "test2"
 )
 
 const repoRoot = "../../../"
@@ -47,11 +48,8 @@ func TestPackageIsReproducible(t *testing.T) {
 
 func TestPackageLifecycle(t *testing.T) {
 	t.Parallel()
-	c := cluster{t, newMachines(t, 3)}
-	for _, step := range []struct {
-		title string
-		run   func()
-	}{
+	c := cluster{t, newMachines(t, network{"life", "10.77.0.1", "node_", "10.77.0.1"}, 1, 2, 3)}
+	runSteps(t, []step{
 		{"installing starts nothing", c.testInstall},
 		{"configured nodes form a cluster", c.testFormation},
 		{"the unit is sandboxed, and its metrics are complete", c.testConfinement},
@@ -64,7 +62,16 @@ func TestPackageLifecycle(t *testing.T) {
 		{"the package respects the administrator's choices", c.testLocalPolicy},
 		{"certificates and tokens can be passed as systemd credentials", c.testCredentials},
 		{"only a purge removes data and configuration", c.testPurge},
-	} {
+	})
+}
+
+type step struct {
+	title string
+	run   func()
+}
+
+func runSteps(t *testing.T, steps []step) {
+	for _, step := range steps {
 		began := time.Now()
 		step.run()
 		t.Logf("%5.1f s  %s", time.Since(began).Seconds(), step.title)
@@ -92,10 +99,8 @@ func (m *machine) prepareInstall(version string) []string {
 func (c cluster) testInstall() {
 	for _, m := range c.machines {
 		output := m.install(oldVersion)
-		for _, line := range []string{"edit " + configPath, "systemctl enable --now --no-block estorajed"} {
-			if !strings.Contains(output, line) {
-				c.t.Errorf("the output of apt lacks %q:\n%s", line, output)
-			}
+		if !strings.Contains(output, "sudo estorajed init") {
+			c.t.Errorf("the output of apt does not advise init:\n%s", output)
 		}
 		if state := m.property("ActiveState"); state != "inactive" {
 			c.t.Errorf("the node is %s after the install, want inactive", state)

@@ -11,9 +11,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -44,6 +46,22 @@ func NewCluster(t testing.TB, binary, dir string, n int, flags ...string) *harne
 		killAtEnd(t, harness.NodeName(i), &d.Process)
 	}
 	return c
+}
+
+// SelfSigned gives the nodes of a new cluster one CA, with which each signs its own certificate. It returns the CA's pin.
+func SelfSigned(t testing.TB, c *harness.Cluster) security.Pin {
+	t.Helper()
+	ca, key, err := security.NewClusterCA()
+	check(t, err)
+	for _, d := range c.Nodes {
+		folder := filepath.Join(d.DataPath, "certs")
+		check(t, security.InstallCA(folder, ca, key))
+		d.Scheme, d.Flags[1] = "https", strings.ReplaceAll(d.Flags[1], "http://", "https://")
+		d.Flags = append(d.Flags, "-certs", folder)
+	}
+	pin, err := security.PinOf(ca)
+	check(t, err)
+	return pin
 }
 
 // StartCluster launches all nodes, in the order of these indexes if there are any, and waits until they are ready.

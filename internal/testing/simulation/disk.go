@@ -95,5 +95,5 @@ func (w *world) backgroundStep(n *node) bool {
 		jobs.fileWrites = append(jobs.fileWrites, fn)
 		return true
 	}
-	return jobs.checkpointStep != nil || n.store.Sweep()
+	return jobs.checkpointStep != nil || n.store.CleanUp()
 }

@@ -5,7 +5,7 @@
 //   - at coordinators: register.Operation and register.Delegation
 //   - at replicas: register.Acceptor, Request and Clock, and the store with its journal, key files and checkpoints
 //     (store.Stepped)
-//   - in repair: repair.CopyRepair, LeafRepair, PurgeRetries, Comparison and Verification
+//   - in repair: repair.CopyRepair, LeafRepair, Comparison and Verification
 //   - in lists: listing.Cursor and Round, replica.Scanner, and the store's index
 //   - in the ring: ring.Advance
 //

@@ -72,7 +72,6 @@ type node struct {
 	scrubAgain       bool                      // another scrub follows this one
 	scrubbed         bool                      // a scrub was completed
 	mending          map[inventory.LeafID]bool // leaves that are being repaired
-	purgeRetries     repair.PurgeRetries
 }
 
 // A raise is a pending request to lift the node's ceiling above a given time. The ceiling is a durable upper bound on
@@ -133,7 +132,7 @@ func (w *world) start(n *node) {
 	n.filler = repair.NewFiller(n.id)
 	w.noteDiscards(n)
 	n.awaitingScrub, n.tasks, n.mending = make(map[*checker][]func()), nil, make(map[inventory.LeafID]bool)
-	n.scrubbing, n.scrubAgain, n.scrubbed, n.purgeRetries = false, false, false, repair.PurgeRetries{}
+	n.scrubbing, n.scrubAgain, n.scrubbed = false, false, false
 	w.logf("%v is up, incarnation %d, ceiling and floor %v, epoch %d", n.id, n.incarnation, register.Stamp{Time: ceiling}, n.tableEpoch)
 	w.noteClearedBeforeCrash(n)
 	w.checkRecovered(n)
@@ -250,7 +249,6 @@ func (w *world) periodicWork(n *node) {
 		n.acceptor.RaiseFloor(now.Add(-w.profile.floorLag))
 	}
 	w.purgeDue(n)
-	w.retryPurges(n)
 	if w.profile.ceilingAhead > ceilingLead && !n.acceptor.Covers(now.Add(ceilingLead)) {
 		w.raise(n, now.Add(ceilingLead), func(error) {})
 	}

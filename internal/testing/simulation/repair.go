@@ -3,7 +3,6 @@ package simulation
 import (
 	"time"
 
-	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -171,23 +170,10 @@ func (w *world) proveTombstone(n *node, c *checker) {
 		proof := s.Proof()
 		w.scheduleOn(n, w.repairDelay(), func() {
 			for _, m := range proof {
-				n.purgeRetries.Add(w.monotonicNow(), c.key, m)
-				w.sendPurge(n, c, repair.PurgeRetry{Key: c.key, Message: m})
+				w.askReplica(n, c, m, func(register.Answer, error) {})
 			}
 		})
 	})
-}
-
-// retryPurges resends the unanswered purge messages.
-func (w *world) retryPurges(n *node) {
-	for _, retry := range n.purgeRetries.Due(w.monotonicNow(), func(k key.Key) uint64 { return w.setOf(n, w.checkerOf(string(k))).Epoch }) {
-		n.purgeRetries.RecordAttempt(w.monotonicNow(), retry, false)
-		w.sendPurge(n, w.checkerOf(string(retry.Key)), retry)
-	}
-}
-
-func (w *world) sendPurge(n *node, c *checker, retry repair.PurgeRetry) {
-	w.askReplica(n, c, retry.Message, func(register.Answer, error) { n.purgeRetries.RecordAttempt(w.monotonicNow(), retry, true) })
 }
 
 // repairDelay returns a random pause for a repair, between gathering information and acting on it.

@@ -116,7 +116,7 @@ func (c *client) runOp(ctx context.Context, n *incarnation, slot int, kind histo
 		body, size = c.upload(b), pick(c.rng, int64(len(b)), -1)
 	}
 	began := c.tick()
-	out, answered, err := send(n, func() (register.Outcome, error) { return n.expirer.Write(ctx, k, change, body, size) })
+	out, answered, err := send(n, func() (register.Outcome, error) { return n.chain.Expirer.Write(ctx, k, change, body, size) })
 	c.recordOutcome(&op, n, out, answered, err)
 	if op.Result == history.Done && kind.IsPut() {
 		c.seen[k] = observation{op.Value, out.Version}
@@ -213,7 +213,7 @@ func (c *client) get(ctx context.Context, n *incarnation, k key.Key, eventual bo
 	answers := make(chan answer, 1)
 	n.clients.Go(func() {
 		n.waitWhileFrozen(n.ctx)
-		rec, body, err := n.expirer.Read(ctx, k, eventual)
+		rec, body, err := n.chain.Expirer.Read(ctx, k, eventual)
 		var b []byte
 		if body != nil {
 			b, err = io.ReadAll(body)

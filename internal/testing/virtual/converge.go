@@ -22,6 +22,7 @@ const (
 // copies are equal and undamaged, and all nodes are idle. No staged value (one uploaded ahead of its write) may be
 // left.
 func (w *world) checkConvergence() {
+	w.waitUntilResolved(convergeTimeout, w.describeMoving)
 	w.waitUntilResolved(convergeTimeout, w.describeDivergence)
 	w.waitUntilResolved(convergeTimeout, w.describeUnswept)
 	reader := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}
@@ -62,7 +63,7 @@ func (w *world) describeDivergence() string {
 			return m.id.String() + " is down"
 		}
 	}
-	for p, set := range w.table.Sets {
+	for p, set := range w.published.Load().Sets {
 		first := w.machines[set.Current[0]-1].incarnation.Load()
 		for _, node := range set.Current[1:] {
 			if other := w.machines[node-1].incarnation.Load(); !slices.Equal(other.store.Digest(p), first.store.Digest(p)) {

@@ -19,12 +19,18 @@
 // every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle
 // (converge.go). No goroutine may leak.
 //
+// Each node also serves the HTTP API over the product's chain of rules (server.go), and further nodes may join
+// (join.go). TestUndo races writers, leases, Terraform's runs and the commands import, restore and destroy there, under
+// -keep and a quota. A journal has each request's call and return. From these alone, the test works out which states a
+// key can have had at a time, and judges the restores and the listed dates by that (undo_judge_test.go).
+//
 // The random seed determines each client's load, and the faults and their times. It also determines each network path's
 // sequence of delays and losses. But goroutines run in a different order each time, so those delays and losses may hit
 // different messages. A seed that failed once is therefore likely, but not certain, to fail again.
 //
-// A node in these tests differs from a real node in two ways. First, a goroutine of a frozen node blocks only when it
+// A node in these tests differs from a real node in three ways. First, a goroutine of a frozen node blocks only when it
 // uses the disk, clock, network or clients. Until then it keeps running, and the node's timers still fire. Second, a
 // starting node does not ask a majority whether its data directory is up to date. In the product, package node performs
 // this check. The runs here do not need the check, because they never replace a disk with an older one.
+// Third, there is no etcd. The ring's table is a variable that all nodes can always reach.
 package virtual

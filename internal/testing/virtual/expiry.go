@@ -35,15 +35,9 @@ func leaseProfile(seed uint64) profile {
 	return p
 }
 
-func (in *incarnation) newExpirer() *expiry.Expirer {
-	return expiry.New(expiry.Config{
-		Keys: in.coord, Clock: in.median, Sweeps: in.sweeps, Scan: in.store.Scan,
-	})
-}
-
 func (in *incarnation) runExpirer(ctx context.Context) error {
-	err := in.expirer.Run(ctx)
-	s := in.expirer.Status()
+	err := in.chain.Expirer.Run(ctx)
+	s := in.chain.Expirer.Status()
 	for range s.ExpiredByReads + s.ExpiredBySweep {
 		in.counts.inc("keys expired")
 	}
@@ -52,7 +46,7 @@ func (in *incarnation) runExpirer(ctx context.Context) error {
 
 func (in *incarnation) sweeps(k key.Key) bool {
 	_, part := locate(k)
-	for _, node := range in.table.Sets[part].Current {
+	for _, node := range in.saved.Load().Sets[part].Current {
 		if node == in.id || in.linkTo(node).Up() {
 			return node == in.id
 		}
@@ -99,7 +93,7 @@ func (c *client) renew(ctx context.Context, n *incarnation, slot int) time.Durat
 	}
 	began := c.tick()
 	out, answered, err := send(n, func() (register.Outcome, error) {
-		return expiry.Renew(ctx, n.expirer, k, register.Lifetime{TTL: op.TTL}, func(current *register.Record) error {
+		return expiry.Renew(ctx, n.chain.Expirer, k, register.Lifetime{TTL: op.TTL}, func(current *register.Record) error {
 			if op.Expected != 0 && current.Version != last.version {
 				return register.ErrPrecondition
 			}

@@ -14,23 +14,27 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
-	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 
 // TestFencing races Terraform's runs through the HTTP API. They force each other's locks open, and abandon saves that
 // arrive later. The state must stay linearizable, and never go back to an earlier holder or an earlier save.
+// Every other seed runs under -keep, where each replaced state must have its copy.
 func TestFencing(t *testing.T) {
 	counts, began := NewCounts(), time.Now()
 	seed := cmp.Or(*seedFlag, *baseFlag, uint64(began.UnixNano())%1_000_000_000_000)
 	for seeds := 1; ; seeds, seed = seeds+1, seed+1 {
 		p := leaseProfile(seed)
 		p.maxTTL, p.maxSkew, p.initialSkew, p.clients = 0, time.Second, 0, 3
+		if seed%2 == 0 {
+			p.rules.Keep = rules.List[time.Duration]{{Prefix: "state.", Value: 24 * time.Hour}}
+		}
 		if runWorld(t, seed, p, counts, raceRuns); t.Failed() {
 			t.Fatalf("after %d seeds seed %d fails; you can probably reproduce it with -run TestFencing -seed %d", seeds, seed, seed)
 		}
-		raced := counts.Get("saves: 200") > 0 && counts.Get("saves: 409") > 0 && counts.Get("saves abandoned") > 0
+		raced := counts.Get("saves: 200") > 0 && counts.Get("saves: 409") > 0 && counts.Get("saves abandoned") > 0 && counts.Get("states kept") > 0
 		if *seedFlag != 0 || raced && time.Since(began) > time.Duration(*secondsFlag)*time.Second/4 {
 			t.Logf("%d seeds: %v", seeds, counts)
 			return
@@ -56,6 +60,7 @@ func (s savedState) less(other savedState) bool {
 type race struct {
 	*world
 	attempts sync.WaitGroup
+	stored   sync.Map // the path of each acknowledged save's version → its savedState
 	newestMu sync.Mutex
 	newest   map[string]savedState // by key: the latest state that a client knows to be stored
 }
@@ -78,7 +83,33 @@ func raceRuns(w *world) {
 			})
 		}
 		r.attempts.Wait()
+		if len(w.profile.rules.Keep) > 0 {
+			w.heal()
+			r.requireCopies(newRNG(w.seed, 7))
+		}
 	})
+}
+
+func (r *race) requireCopies(rng *rng) {
+	for path, want := range r.stored.Range {
+		r.waitUntilResolved(time.Minute, func() string {
+			var s savedState
+			if got := r.request(rng, http.MethodGet, path.(string), ""); got.Code != http.StatusOK || json.Unmarshal(got.Body.Bytes(), &s) != nil || s != want {
+				return fmt.Sprintf("%s gives %d and %+v, want %+v", path, got.Code, s, want)
+			}
+			return ""
+		})
+		r.counts.inc("states kept")
+	}
+}
+
+func versionOf(got *httptest.ResponseRecorder) register.Stamp {
+	return stampOf(map[string][]string(got.Header())["ETag"][0])
+}
+
+func stampOf(etag string) register.Stamp {
+	version, _ := register.ParseStamp(strings.Trim(etag, `"`))
+	return version
 }
 
 func (r *race) run(rng *rng, k string) {
@@ -94,13 +125,12 @@ func (r *race) run(rng *rng, k string) {
 	if lock.Body.String() != holder {
 		return
 	}
-	version, _ := register.ParseStamp(strings.Trim(map[string][]string(lock.Header())["ETag"][0], `"`))
 	for serial := range 1 + rng.intN(4) {
 		done, delay := make(chan struct{}), rng.duration(pick(rng, 0, 0, 60*ms, time.Second))
 		r.attempts.Go(func() {
 			defer close(done)
 			r.sleep(delay)
-			r.save(rng, k, id, savedState{serial, version, uint64(r.tick())})
+			r.save(rng, k, id, savedState{serial, versionOf(lock), uint64(r.tick())})
 		})
 		select {
 		case <-done:
@@ -115,12 +145,13 @@ func (r *race) save(rng *rng, k, id string, s savedState) {
 	body, _ := json.Marshal(s)
 	op := porcupine.Operation{Call: r.tick()}
 	known := r.observe(k, savedState{})
-	status := r.request(rng, http.MethodPost, k+"?ID="+id, string(body)+strings.Repeat(" ", pick(rng, 0, 0, 0, register.InlineMax))).Code
-	r.counts.inc(fmt.Sprint("saves: ", status))
+	got := r.request(rng, http.MethodPost, k+"?ID="+id, string(body)+strings.Repeat(" ", pick(rng, 0, 0, 0, register.InlineMax)))
+	r.counts.inc(fmt.Sprint("saves: ", got.Code))
 	put := history.Operation{Key: k, Kind: history.Put, Value: s.Attempt}
-	switch status {
+	switch got.Code {
 	case http.StatusOK, http.StatusCreated:
 		put.Result, op.Return = history.Done, r.tick()
+		r.stored.Store(fmt.Sprint("_versions/", k, "?etag=", versionOf(got)), s)
 		r.requireNotBefore(k, s, known)
 	case http.StatusGatewayTimeout, http.StatusInternalServerError:
 		r.unknownOutcomes[0].Add(1)
@@ -159,24 +190,12 @@ func (r *race) observe(k string, s savedState) savedState {
 
 // request sends a request to any node. If the node dies meanwhile, the status is 504.
 func (r *race) request(rng *rng, method, path, body string) *httptest.ResponseRecorder {
-	n, got := pick(rng, r.machines...).incarnation.Load(), httptest.NewRecorder()
+	n := pick(rng, r.machines...).incarnation.Load()
 	if n == nil {
-		got.Code = http.StatusBadGateway
-		return got
+		return &httptest.ResponseRecorder{Code: http.StatusBadGateway}
 	}
-	_, answered, err := send(n, func() (_ register.Outcome, err error) {
-		defer func() {
-			if cause := recover(); cause != nil { // the server cuts a response off
-				err = fmt.Errorf("%v", cause)
-			}
-		}()
-		server, err := api.New(api.Config{Keys: n.expirer, MaxValueSize: 1 << 20})
-		if err == nil {
-			server.ServeHTTP(got, httptest.NewRequest(method, "/"+path, strings.NewReader(body)))
-		}
-		return register.Outcome{}, err
-	})
-	if !answered || err != nil {
+	got, err := n.serveHTTP(httptest.NewRequest(method, "/"+path, strings.NewReader(body)))
+	if err != nil {
 		return &httptest.ResponseRecorder{Code: http.StatusGatewayTimeout}
 	}
 	return got

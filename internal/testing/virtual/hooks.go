@@ -24,7 +24,7 @@ func (s checkedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec regi
 	s.node.checkProposal(k, &rec)
 	err := s.Store.Put(ctx, k, epoch, rec)
 	if err == nil {
-		s.node.expirer.Stored(k, &rec)
+		s.node.chain.Expirer.Stored(k, &rec)
 	}
 	return err
 }

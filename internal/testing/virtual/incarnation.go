@@ -8,8 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api"
+	"github.com/estorajed/estorajed/internal/chain"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
+	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
@@ -29,6 +32,7 @@ type machine struct {
 	slowSyncs   atomic.Bool                 // its disk is slow
 	noSpace     atomic.Bool                 // its disk is full
 	starts      atomic.Uint64
+	saved       atomic.Pointer[ring.Table] // the table that it uses
 
 	mu     sync.Mutex    // guards the field below
 	frozen chan struct{} // non-nil while the node is frozen; closed when it resumes
@@ -76,7 +80,8 @@ type incarnation struct {
 	coord   *coordinator.Coordinator
 	repair  *repair.Repairer
 	median  *expiry.Clock
-	expirer *expiry.Expirer
+	chain   *chain.Chain
+	server  *api.Server
 
 	ctx      context.Context // ends when the process does
 	cancel   context.CancelFunc
@@ -134,19 +139,21 @@ func (in *incarnation) build(restart bool) (err error) {
 	in.store, err = store.Open(store.Config{
 		FS: &slowDisk{in.disk, in}, Partitions: partitions, Locate: locate, Existing: restart, Salt: func() uint32 { return uint32(in.rng.intN(1 << 30)) },
 		SegmentBytes: 1 << 20, SegmentEntries: 256, CacheBytes: 64 << 10,
-		Events: store.Events{Checkpointed: func(time.Duration, error) { in.counts.inc("checkpoints") }},
+		Events: store.Events{
+			Checkpointed: func(time.Duration, error) { in.counts.inc("checkpoints") },
+			Replaced:     func(old, stored inventory.Summary) { in.chain.Ledger.Replaced(old, stored) },
+		},
 	})
 	if err != nil {
 		return err
 	}
 	in.median = &expiry.Clock{Own: func() time.Time { return in.replica.Wall() }, Standalone: func() bool { return false }}
 	in.replica = replica.New(replica.Config{
-		Node: in.id, Store: checkedStore{in.store, in}, Epoch: func(key.Key) uint64 { return epoch }, Fetch: in.fetch,
+		Node: in.id, Store: checkedStore{in.store, in}, Epoch: in.epoch, Fetch: in.fetch,
 		WallClock: func() time.Time { return time.Now().Add(time.Duration(in.skew.Load())) }, Events: in.replicaEvents(),
 	})
-	table := func() *ring.Table { return in.table }
 	in.coord = coordinator.New(coordinator.Config{
-		Node: in.id, Local: localReplica{in.replica, in}, Clock: clock{in.replica, in}, Table: table, Hash: hash,
+		Node: in.id, Local: localReplica{in.replica, in}, Clock: clock{in.replica, in}, Table: in.saved.Load, Hash: hash,
 		Peer: func(to ring.NodeID) coordinator.Peer {
 			if to == in.id {
 				return nil
@@ -154,20 +161,21 @@ func (in *incarnation) build(restart bool) (err error) {
 			return in.linkTo(to)
 		},
 		OnMissedWrite: func(node ring.NodeID, k key.Key) { in.repair.Missed(node, k) },
-		Jitter:        in.rng.duration, Events: in.coordinatorEvents(), StartTTL: in.median.Start,
+		Jitter:        in.rng.duration, Events: in.coordinatorEvents(), StartTTL: in.median.Start, Now: in.median.Now,
 	})
 	in.repair = repair.New(repair.Config{
-		Node: in.id, Store: in.store, Replica: in.replica, Coordinator: in.coord, Clock: clock{in.replica, in}, Table: table, Hash: hash,
+		Node: in.id, Store: in.store, Replica: in.replica, Coordinator: in.coord, Clock: clock{in.replica, in}, Table: in.saved.Load, Hash: hash,
 		Peer: func(to ring.NodeID) repair.Peer { return in.linkTo(to) }, Slow: in.coord.Slow,
 		Jitter: in.rng.duration, TombstoneAge: in.profile.tombstoneAge, Events: in.repairEvents(),
 	})
-	in.expirer = in.newExpirer()
-	return nil
+	in.buildChain()
+	return in.buildServer()
 }
 
-// serve starts the store, the replica, the repairer and the expirer. They run until the process ends.
+// serve starts the store, the replica, the repairer, the expirer, the ledger and the moves. They run
+// until the process ends.
 func (in *incarnation) serve() {
-	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run, in.runExpirer} {
+	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run, in.runExpirer, in.chain.Ledger.Run, in.runMoves} {
 		in.wg.Go(func() { _ = run(in.ctx) })
 	}
 	in.coordinators = append(in.coordinators, in.coord)

@@ -25,12 +25,15 @@ func numbered(value uint64) []register.Field {
 	return []register.Field{{Name: register.ContentType, Value: fmt.Sprint(value)}}
 }
 
-// newLister returns the node's Lister, which scans the other nodes over the simulated network.
-func (in *incarnation) newLister() *listing.Lister {
+// newLister returns the node's Lister, which scans the other nodes over the simulated network. With shortScans, their
+// answers end at different keys.
+func (in *incarnation) newLister(shortScans bool) *listing.Lister {
 	return listing.New(listing.Config{
-		Table: func() *ring.Table { return in.table }, Hash: hash,
+		Table: in.saved.Load, Hash: hash,
 		Scan: func(ctx context.Context, node ring.NodeID, epoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
-			r.Limit = pick(in.rng, 1, 3, r.Limit) // so that the answers end at different keys
+			if shortScans {
+				r.Limit = pick(in.rng, 1, 3, r.Limit)
+			}
 			if node == in.id {
 				return in.scan(epoch, r)
 			}
@@ -45,17 +48,13 @@ func (in *incarnation) newLister() *listing.Lister {
 		},
 		Read: func(ctx context.Context, k key.Key) (register.Record, error) {
 			in.counts.inc("reads for lists")
-			rec, body, err := in.coord.Read(ctx, k, false)
-			if body != nil {
-				body.Close()
-			}
-			return rec, err
+			return in.readRecord(ctx, k)
 		},
 	})
 }
 
 func (in *incarnation) scan(tableEpoch uint64, r inventory.ScanRequest) (inventory.ScanAnswer, error) {
-	scanner := replica.Scanner{Node: in.id, Table: func() *ring.Table { return in.table }, Epoch: func(int) uint64 { return epoch }, Index: in.store.Scan}
+	scanner := replica.Scanner{Node: in.id, Table: in.saved.Load, Epoch: in.partitionEpoch, Index: in.store.Scan}
 	return scanner.Scan(tableEpoch, r)
 }
 
@@ -66,7 +65,7 @@ func (c *client) list(ctx context.Context, n *incarnation) error {
 	finished := make(chan error, 1)
 	n.clients.Go(func() {
 		n.waitWhileFrozen(n.ctx)
-		finished <- n.newLister().List(ctx, listing.Query{}, func(p listing.Page) error {
+		finished <- n.newLister(true).List(ctx, listing.Query{}, func(p listing.Page) error {
 			all.Items, all.MayLackKeys = append(all.Items, p.Items...), all.MayLackKeys || p.MayLackKeys
 			return nil
 		})

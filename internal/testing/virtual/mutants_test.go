@@ -3,7 +3,6 @@
 package virtual
 
 import (
-	"cmp"
 	"regexp"
 	"slices"
 	"testing"
@@ -29,8 +28,10 @@ const (
 	writeFile    = "coordinator/write.go"
 	readFile     = "coordinator/read.go"
 	putFile      = "replica/put.go"
-	fenceFile    = "api/fence.go"
+	fenceFile    = "tfstate/fence.go"
 	keeperFile   = "versions/versions.go"
+	planFile     = "archive/restore_plan.go"
+	unseenFile   = "quota/unseen.go"
 	stageFile    = "store/stage.go"
 )
 
@@ -72,26 +73,49 @@ var mutants = []mutant{
 
 // fenceMutants are for TestFencing.
 var fenceMutants = []mutant{
-	{"a fenced save has no condition", oneChange(fenceFile, "change.Condition, isHolder = register.Unchanged(&state), ", "isHolder = ")},
+	{"a fenced save has no condition", oneChange(fenceFile, "	change.Condition = register.Unchanged(&state)\n", "")},
 	{"a save passes while the lock is free", oneChange(fenceFile, "&& !lockIsHere:", "&& (lockIsHere || true):")},
 	{"a run's save may undo its later one", oneChange(fenceFile, "return w.serial < writers[0].serial", "return false")},
 }
 
 // keeperMutants are for TestVersions.
 var keeperMutants = []mutant{
-	{"a write replaces a version that it has not kept", oneChange(keeperFile, "	change.Condition = register.Unchanged(&current)\n", "")},
-	{"a write goes on although its copy has failed", oneChange(keeperFile, "	return change, err\n}\n\n// endsSooner", "	return change, nil\n}\n\n// endsSooner")},
+	{"a write replaces a version that it has not kept", oneChange(keeperFile, "		change.Condition = register.Unchanged(&current)\n", "")},
+	{"a write goes on although its copy has failed", oneChange(keeperFile, "	return change, err\n}\n\n// copy stores", "	return change, nil\n}\n\n// copy stores")},
+}
+
+// undoMutants are for TestUndo.
+var undoMutants = []mutant{
+	{"a date is taken from the ballot", oneChange("register/date.go", "	now, ok := o.calendar()\n", "	now, ok := r.Version.Time.Wall(), true\n")},
+	{"a date is taken from the node's own clock", oneChange("expiry/clock.go", "case now.Sub(own).Abs() > rightWithin:", "case now.IsZero():")},
+	{"a copy replaces a destroy's marker", oneChange(keeperFile, "case found.Destroyed, readAt", "case !found.Destroyed && readAt")},
+	{"a restore takes a held lease", oneChange("api/restore.go", ", versions.IsHeldLease(&current):", ":")},
+	{"a restore ignores a destroyed version", oneChange(planFile, "		return Step{}, errDestroyed\n", "		return Step{}, nil\n")},
+	{"a restore does not name a key that was created later", oneChange(planFile, "return Step{}, errCreatedLater", "return Step{}, nil")},
+	{"a restore names every key", oneChange(planFile, "	hadExpired :=", "	if i >= 0 {\n		return Step{}, ErrUnknownPast\n	}\n	hadExpired :=")},
+	{"a restored state is not fenced", oneChange(fenceFile, "if !IsFenced(state) && !IsFenced(earlier) {", "if !IsFenced(state) {")},
+	{"an import writes an equal value again", oneChange("api/unchanged.go", "if i < 0 || len(", "if i < 0 || true || len(")},
+	{"a node that has joined counts only its own copies", []mutation.Change{
+		{File: unseenFile, Old: "a.last.began != 0 && a.last.share != share", New: "false"},
+		{File: unseenFile, Old: "	if a.last.share == 1 {\n", New: "	if true {\n"},
+		{File: unseenFile, Old: "if a.last.share == 1 || a.quota.Bytes == 0", New: "if true || a.quota.Bytes == 0"},
+	}},
 }
 
 // TestMutants checks that every mutant is caught.
 func TestMutants(t *testing.T) {
-	caughtRE := regexp.MustCompile(`after (\d+) seeds seed \d+ fails`)
+	caughtRE := regexp.MustCompile(`after (\d+) seeds (seed \d+ fails|the runs lack .*\])`)
 	violationRE := regexp.MustCompile(`BROKEN: (.*)`)
-	for _, m := range mutation.Select(t, slices.Concat(mutants, fenceMutants, keeperMutants), func(m mutant) []mutation.Change { return m.changes }) {
+	testOf := map[string]string{} // by the mutant's name
+	for test, list := range map[string][]mutant{"TestVirtual": mutants, "TestFencing": fenceMutants, "TestVersions": keeperMutants, "TestUndo": undoMutants} {
+		for _, m := range list {
+			testOf[m.name] = "^" + test + "$"
+		}
+	}
+	for _, m := range mutation.Select(t, slices.Concat(mutants, fenceMutants, keeperMutants, undoMutants), func(m mutant) []mutation.Change { return m.changes }) {
 		t.Run(m.name, func(t *testing.T) {
-			test := cmp.Or(map[string]string{fenceFile: "^TestFencing$", keeperFile: "^TestVersions$"}[m.changes[0].File], "^TestVirtual$")
 			binary := mutation.Build(t, "testing/virtual", m.changes...)
-			out, failed := mutation.Run(t, "testing/virtual", binary, test, 5*time.Minute, "-base=1", "-seconds=200")
+			out, failed := mutation.Run(t, "testing/virtual", binary, testOf[m.name], 5*time.Minute, "-base=1", "-seconds=200")
 			match := caughtRE.FindString(out)
 			if !failed || match == "" {
 				t.Fatalf("not caught (failed: %v):\n%s", failed, out[max(0, len(out)-2000):])

@@ -63,6 +63,9 @@ func (path *netPath) sendHeartbeat() {
 		path.dropSession(s) // one of the nodes is down or has restarted
 	case reachable:
 		path.lastHeartbeat = now
+		if agreed, ok := to.median.Agreed(); ok {
+			from.median.Adopt(agreed, 0)
+		}
 		from.median.Hear(to.id, to.replica.Wall(), 0)
 	case s != nil && now.Sub(path.lastHeartbeat) > downAfter:
 		path.dropSession(s)

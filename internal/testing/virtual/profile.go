@@ -3,12 +3,14 @@ package virtual
 import (
 	"time"
 
+	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 
 // A profile sets the conditions of one run. Rates are in thousandths.
 type profile struct {
 	nodes, replicas, keys, clients int
+	joiners                        int           // further nodes, which the scenario starts with world.join
 	loadDuration                   time.Duration // how long the load lasts
 	thinkTime                      time.Duration // the longest pause between two operations of a client
 	kinds                          []history.Kind
@@ -32,6 +34,8 @@ type profile struct {
 	maxTTL      time.Duration // 0 if no key expires
 	holdsLeases bool          // a client keeps renewing what it has put
 	initialSkew time.Duration // the error of one node's clock at the start
+
+	rules rules.Table // of all nodes
 }
 
 const ms = time.Millisecond

@@ -14,6 +14,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/testing/history"
@@ -99,7 +100,7 @@ func (w *world) changeKept(rng *rng, k key.Key, acknowledged *sync.Map) {
 	if rng.chance(200) {
 		input, change.Kind, body, size = history.Operation{Key: string(k), Kind: history.Delete}, register.Tombstone, nil, 0
 	}
-	keeper := versions.Keeper{Keys: n.coord, KeepFor: func(key.Key) time.Duration { return 24 * time.Hour }}
+	keeper := versions.Keeper{Keys: n.coord, Now: n.median.Now, KeepFor: func(key.Key) time.Duration { return 24 * time.Hour }}
 	if rng.chance(100) {
 		keeper.Keys = failingCopies{n.coord, k}
 	}
@@ -124,7 +125,7 @@ func (w *world) changeKept(rng *rng, k key.Key, acknowledged *sync.Map) {
 
 // failingCopies loses the writes of all keys but one. Other faults seldom hit a copy and spare the write that follows.
 type failingCopies struct {
-	versions.Keys
+	cas.Keys
 	spared key.Key
 }
 

@@ -15,14 +15,9 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 
-// Ring parameters, the same in every test run.
-const (
-	partitions = 4
-	epoch      = 1
-)
+const partitions = 4
 
 func hash(k key.Key) uint64 { return xxhash.Sum64String(string(k)) }
 
@@ -38,7 +33,8 @@ type world struct {
 	profile         profile
 	counts          *Counts
 	began           time.Time
-	table           *ring.Table
+	published       atomic.Pointer[ring.Table] // stands for etcd; each node learns of a new table in its own time
+	members         atomic.Int64               // how many of the machines belong to the cluster; see join
 	machines        []*machine
 	corruptible     *machine // the only node whose files get corrupted; if keys expire, also the only one with a wrong clock
 	paths           []*netPath
@@ -82,19 +78,22 @@ func (w *world) sleep(d time.Duration) {
 func newWorld(seed uint64, p profile, counts *Counts) *world {
 	w := &world{seed: seed, profile: p, counts: counts, began: time.Now(), unknownOutcomes: make([]atomic.Int64, p.keys), proposed: map[proposal]register.Stamp{}}
 	var ids []ring.NodeID
-	for i := range p.nodes {
+	for i := range p.nodes + p.joiners {
 		id := ring.NodeID(i + 1)
-		ids = append(ids, id)
+		if i < p.nodes {
+			ids = append(ids, id)
+		}
 		w.machines = append(w.machines, &machine{world: w, id: id, rng: newRNG(seed, 0, uint64(id))})
 	}
 	r := rand.New(rand.NewPCG(seed, 1))
 	w.corruptible = w.machines[r.IntN(p.nodes)]
 	w.corruptible.skew.Store(int64(p.initialSkew))
-	w.table = &ring.Table{Epoch: epoch, Sets: make([]ring.Set, partitions)}
-	for i := range w.table.Sets {
+	table := &ring.Table{Epoch: 1, Sets: make([]ring.Set, partitions)}
+	for i := range table.Sets {
 		r.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
-		w.table.Sets[i] = ring.Set{Epoch: epoch, Current: slices.Clone(ids[:p.replicas])}
+		table.Sets[i] = ring.Set{Epoch: table.Epoch, Current: slices.Clone(ids[:p.replicas])}
 	}
+	w.published.Store(table)
 	for _, from := range w.machines {
 		for _, to := range w.machines {
 			if from != to {
@@ -124,13 +123,13 @@ func (w *world) run() {
 	})
 }
 
-// runScenario starts all nodes, runs the callback, and then ends the faults and checks that the cluster converges.
+// runScenario starts the first nodes, runs the callback, and then ends the faults and checks that the cluster converges.
 func (w *world) runScenario(scenario func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var heartbeats sync.WaitGroup
 	heartbeats.Go(func() { w.runHeartbeats(ctx) })
-	for _, m := range w.machines {
-		m.start(disktest.New(rand.New(rand.NewPCG(w.seed, uint64(m.id)))), false, 0)
+	for range w.profile.nodes {
+		w.join()
 	}
 	w.sleep(2 * heartbeatInterval)
 	scenario()

@@ -60,6 +60,7 @@ type campaign struct {
 	seed    uint64
 	began   time.Time
 	ledgers []*harness.LedgerClient
+	policy  policyChanges
 
 	rngCount uint64 // number of random generators handed out to clients
 
@@ -91,6 +92,7 @@ func (c *campaign) run(ctx context.Context, steps *schedule, duration time.Durat
 	if err != nil {
 		return err
 	}
+	c.addNote("checked: %d changes of tokens and rules, and %d requests that they must refuse", len(c.policy.done), c.policy.refusals.Load())
 	if err := c.filterViolation(c.runFinalChecks(ctx)); err != nil {
 		return err
 	}
@@ -103,7 +105,7 @@ func (c *campaign) start(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
 	for _, m := range c.members {
-		if err := m.Launch(); err != nil {
+		if err := m.launchWith("-token-file=" + m.tokenFile); err != nil {
 			return err
 		}
 	}
@@ -117,6 +119,9 @@ func (c *campaign) start(ctx context.Context) error {
 	}
 	if err := c.awaitHealthy(ctx); err != nil {
 		return err
+	}
+	if _, err := c.members[0].client.API.AdoptPolicy(ctx); err != nil {
+		return fmt.Errorf("policy adopt: %w", err)
 	}
 	for _, m := range c.members {
 		// Skip the log so far: while a cluster forms, it is normal that nodes cannot reach each other.
@@ -202,6 +207,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	for _, ledger := range c.ledgers {
 		clients.Go(func() { c.recordViolation(ledger.Run(clientCtx, ledgerPause, clientBackoff)) })
 	}
+	clients.Go(func() { c.changePolicies(clientCtx) })
 	living := c.startLivingKeys(ctx, clientCtx, &clients, n, s, history)
 	defer living.close()
 	injected, healed, recovered, err := c.runFaults(ctx, s)
@@ -228,6 +234,9 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	}
 	if err := c.checkLivingKeys(ctx, living, s); err != nil {
 		return err
+	}
+	if err := c.checkPolicyEverywhere(ctx); err != nil {
+		return violationf("%s: %w", s, err)
 	}
 	c.historyChecks.Go(func() error { c.checkLinearizable(finished); return nil })
 	return nil

@@ -28,7 +28,7 @@ const (
 // The targets struct holds everything that faults act on.
 type targets struct {
 	members  []*member
-	balancer *harness.Balancer
+	balancer guardedBalancer
 	tracers  map[int]*harness.SyscallInjector // the strace processes that make syncs fail, by node index
 	damage   *damageLog
 	journal  journalDamage

@@ -13,6 +13,9 @@
 // node and compared with the acknowledged writes. By then all damaged files must have been repaired, and every key file
 // (a node's copy of one key) is verified.
 //
+// The cluster holds its tokens and rules, and they change all the time. No node may serve a revoked token after it has
+// confirmed the revocation or was down, and none may ever serve without a token.
+//
 // Most steps inject faults that the product promises to tolerate, so the cluster must keep answering. The other steps,
 // marked 'beyond' in the report, inject worse faults. During such a step the cluster may refuse requests, but must not
 // give wrong answers.
@@ -145,7 +148,11 @@ func (o options) runChild(ctx context.Context, out io.Writer) error {
 	if err := makeNetwork(o.nodes); err != nil {
 		return err
 	}
-	members, err := newMembers(o.daemon, o.dir, o.nodes)
+	access, err := newAccess(o.dir)
+	if err != nil {
+		return err
+	}
+	members, err := newMembers(o.daemon, o.dir, o.nodes, access)
 	if err != nil {
 		return err
 	}
@@ -161,12 +168,12 @@ func (o options) runChild(ctx context.Context, out io.Writer) error {
 	}
 	steps := newSchedule(o.seed, o.nodes, o.only, o.part)
 	c := &campaign{
-		targets: targets{members: members, balancer: balancer, tracers: map[int]*harness.SyscallInjector{}, damage: newDamageLog()},
+		targets: targets{members: members, balancer: guardedBalancer{balancer, access}, tracers: map[int]*harness.SyscallInjector{}, damage: newDamageLog()},
 		dir:     o.dir, out: out, seed: o.seed, report: newReport(o.seed, o.nodes),
 	}
 	c.logf = c.printf
 	for i := range ledgerClients {
-		endpoints := append([]harness.Server{balancer}, servers...)
+		endpoints := append([]harness.Server{c.balancer}, servers...)
 		c.ledgers = append(c.ledgers, harness.NewLedgerClient(endpoints, fmt.Sprintf("cold/%d/", i), ledgerKeys, clientTimeout, c.newRNG(i, 3), c.requestRecorder(false, true)))
 		c.ledgers[i].Lists = true
 	}

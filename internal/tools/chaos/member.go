@@ -23,6 +23,7 @@ const imageBytes = 2 << 30
 // A member is a node with its disk, its network and its clock.
 type member struct {
 	*harness.Daemon
+	access
 	client    harness.Client
 	disk      harness.Image
 	index     int    // position among the nodes, counting from 0
@@ -31,7 +32,7 @@ type member struct {
 }
 
 // newMembers configures n nodes and creates their disks under dir. It does not start the nodes.
-func newMembers(binary, dir string, n int) ([]*member, error) {
+func newMembers(binary, dir string, n int, a access) ([]*member, error) {
 	var hosts []string
 	for i := range n {
 		hosts = append(hosts, hostName(i))
@@ -44,12 +45,13 @@ func newMembers(binary, dir string, n int) ([]*member, error) {
 	for i, d := range cluster.Nodes {
 		name := harness.NodeName(i)
 		m := &member{
-			Daemon: d, client: harness.NewClient(d, 1), index: i, skewPath: filepath.Join(dir, name+".clock"),
+			Daemon: d, access: a, index: i, skewPath: filepath.Join(dir, name+".clock"),
 			disk: harness.Image{File: filepath.Join(dir, name+".ext4"), Dir: filepath.Join(dir, name)},
 		}
 		if err := errors.Join(m.disk.Create(imageBytes), m.disk.Mount(), m.setSkew(0)); err != nil {
 			return nil, err
 		}
+		m.client = harness.NewClient(m, 1)
 		d.DataPath = filepath.Join(m.disk.Dir, "data")
 		d.Wrap = nsenterPrefix(i)
 		d.Env = []string{clockEnv + "=" + m.skewPath}
@@ -117,7 +119,7 @@ const (
 
 // runSubcommand runs "estorajed <subcommand> <node name>", for example to drain or remove the node.
 func (m *member) runSubcommand(ctx context.Context, subcommand string) error {
-	args := append(nsenterPrefix(m.index), m.Binary, subcommand, m.String())
+	args := append(nsenterPrefix(m.index), "env", "ESTORAJED_TOKEN="+m.Token(), m.Binary, subcommand, m.String())
 	if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
 		return violationf("%s %s: %w: %s", subcommand, m, err, out)
 	}
@@ -126,10 +128,13 @@ func (m *member) runSubcommand(ctx context.Context, subcommand string) error {
 
 // join starts the node with -add, so that it joins as a new member with an empty data directory. Later starts omit the
 // flag. With -add, the node would accept an empty directory, but the fault 'directory wiped' expects a refusal.
-func (m *member) join() error {
+func (m *member) join() error { return m.launchWith("-add") }
+
+// launchWith launches the node with a flag that later starts omit.
+func (m *member) launchWith(flag string) error {
 	flags := m.Flags
 	defer func() { m.Flags = flags }()
-	m.Flags = append(slices.Clone(flags), "-add")
+	m.Flags = append(slices.Clone(flags), flag)
 	return m.Launch()
 }
 

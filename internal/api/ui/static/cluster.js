@@ -1,4 +1,4 @@
-// The cluster view. All sentences come from the node, so they are those of 'estorajed status'.
+// The cluster view. All sentences come from the node. Below the headline, they are those of 'estorajed status'.
 
 import { curl } from "./api.js";
 import { h } from "./dom.js";
@@ -19,20 +19,20 @@ function render(overview) {
   return [
     verdict(overview),
     movesCard(overview),
+    prefixesCard(overview),
     h("div", { class: "columns", "data-id": "columns" },
       ringCard(overview, palette),
       h("div", { class: "stack" }, nodesCard(overview, palette), trafficCard(overview.members, palette))),
-    prefixesCard(overview),
     h("footer", null, h("p", { class: "muted" }, overview.etcd_summary, " ", overview.ring_summary), command(curl("/_overview"))),
   ];
 }
 
-function verdict({ severity, summary, advice }) {
+function verdict({ severity, headline, summary, advice }) {
   return h("section", { class: `verdict ${severity}`, "data-id": "verdict" },
     icon(severity),
     h("div", null,
-      h("h1", { class: summary[0].length > 150 && "long" }, summary[0]),
-      summary.length > 1 && h("p", null, summary.slice(1).join(" ")),
+      h("h1", null, headline ?? summary[0]), // behind a balancer, an older node may have answered
+      h("p", null, summary.join(" ")),
       advice?.length > 0 && h("div", { class: "advice" },
         h("h2", null, severity === "ok" ? "What you could do" : "What to do"),
         h("ul", null, advice.map((step) => h("li", null, h("p", null, step.text), step.command && command(step.command)))))));

@@ -4,6 +4,7 @@ import { APIError, orNoAnswer, quote, send } from "./api.js";
 import { h } from "./dom.js";
 import { bytes, clock, count, countOf } from "./format.js";
 import { isReserved, nameOf, textOf, urlOf } from "./path.js";
+import { dateTolerance, readKeeping, undoAdvice } from "./undo.js";
 import { deletedKeys } from "./versions.js";
 import { ask, button, command, failure, notice, toast } from "./widgets.js";
 
@@ -84,9 +85,10 @@ export function folderTools(prefix, { draw, changed }) {
       }
     }
     job.text = `Counted ${describe(total)}`;
+    const restorable = (await readKeeping(prefix, signal))?.coversAll ? "They are under -keep, so they can be restored." : "Only keys under -keep can be restored.";
     const isSure = await ask({ title: "Delete this folder?", confirm: `Delete ${countOf(total.keys, "key")}`, dangerous: true },
       h("p", { class: "name" }, h("bdi", null, nameOf(prefix))),
-      h("p", { class: "muted" }, `This removes ${describe(total)} from all nodes. Only keys under -keep can be restored. Keys that were written after this count stay.`),
+      h("p", { class: "muted" }, `This removes ${describe(total)} from all nodes. ${restorable} Keys that were written after this count stay.`),
       inTerminal());
     if (isSure && !signal.aborted) await deleteVersions(versions, signal);
   }
@@ -104,12 +106,17 @@ export function folderTools(prefix, { draw, changed }) {
       else failed = error;
       job.text = `Deleting: ${count(deleted)} of ${all}`;
     };
+    const before = await readKeeping(prefix, signal);
+    await new Promise((resolve) => setTimeout(resolve, dateTolerance)); // so that each delete is dated after that time
     await Promise.all(Array.from({ length: deletesAtOnce }, async () => {
       while (versions.length > 0 && !failed && !signal.aborted) await deleteOne(versions.pop());
     }));
     const done = `Deleted ${count(deleted)} of ${all}.`;
-    if (failed) outcome = () => notice("outage", h("p", null, `${done} ${failed.message}`));
-    else if (kept > 0) outcome = () => notice("info", h("p", null, `${done} Left alone, as changed since the count or damaged: ${countOf(kept, "key")}.`));
+    const isKept = before && deleted > 0 && (before.coversAll || (await readKeeping(prefix))?.hasVersions);
+    const undo = () => isKept && undoAdvice(prefix, before.now, before.coversAll ? "To undo this" : "To undo this for the keys under -keep");
+    if (failed) outcome = () => notice("outage", h("p", null, `${done} ${failed.message}`), undo());
+    else if (kept > 0) outcome = () => notice("info", h("p", null, `${done} Left alone, as changed since the count or damaged: ${countOf(kept, "key")}.`), undo());
+    else if (isKept) outcome = () => notice("info", h("p", null, done), undo());
     else toast(done);
     sizes = null;
     changed();

@@ -47,7 +47,13 @@ export function date(time) {
 
 export function clock(time) {
   const t = new Date(time);
-  return [t.getHours(), t.getMinutes(), t.getSeconds()].map(twoDigits).join(":");
+  return `${[t.getHours(), t.getMinutes(), t.getSeconds()].map(twoDigits).join(":")} ${zone(-t.getTimezoneOffset())}`;
+}
+
+// zone names an offset in minutes. Names such as CST are ambiguous, and 'estorajed restore -at' takes this form.
+function zone(offset) {
+  const minutes = Math.abs(offset);
+  return offset === 0 ? "UTC" : `UTC${offset < 0 ? "-" : "+"}${twoDigits(Math.floor(minutes / 60))}:${twoDigits(minutes % 60)}`;
 }
 
 export function dateTime(time) {

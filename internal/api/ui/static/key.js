@@ -6,7 +6,7 @@ import { Draft, drafts, isEditable } from "./draft.js";
 import { bytes, count, dateTime, duration, none } from "./format.js";
 import { folderOf, isDotSegment, isReserved, nameOf, urlOf } from "./path.js";
 import { Poller } from "./poll.js";
-import { preview, readCopies, readValue } from "./value.js";
+import { isLong, preview, readCopies, readValue } from "./value.js";
 import { readVersions, versionsPanel } from "./versions.js";
 import { ask, badge, button, command, failure, iconButton, notice, placeholder, toast } from "./widgets.js";
 
@@ -27,6 +27,7 @@ export function keyPanel(path, { draw, changed, leave }) {
   let actionError = null;
   let isBusy = false;
   let isOpen = true;
+  let showsAll = false; // of a long value
 
   // The copies are worth most when the value cannot be read, so each is shown without the other.
   const isReadable = () => !isDotSegment(path) && !isReserved(path) && mayRead(path);
@@ -116,9 +117,14 @@ export function keyPanel(path, { draw, changed, leave }) {
   }
 
   function viewer() {
+    const toggle = () => {
+      showsAll = !showsAll;
+      draw();
+    };
     return [
-      preview(value),
+      h("div", { class: isLong(value) && !showsAll ? "stack clipped" : "stack" }, preview(value)),
       h("div", { class: "actions", "data-id": "viewing" },
+        isLong(value) && button(showsAll ? "Show less" : "Show all", null, toggle, { "data-id": "toggle" }),
         button("Download", "download", () => act(download), { disabled: isBusy }),
         mayWrite(path) && isEditable(value) && button("Edit", "edit", edit),
         mayWrite(path) && button("Delete", "trash", remove, { class: "risky", disabled: isBusy })),

@@ -11,7 +11,7 @@ export function loginView(problem, signIn) {
   };
   return h("form", { class: "card login", "data-id": "login", onsubmit: submit },
     h("h1", null, "This node needs a token"),
-    h("p", { class: "muted" }, "The page shows what the token may see. It forgets the token when you close the tab."),
+    h("p", { class: "muted" }, "The web UI shows what the token may see. It forgets the token when you close the tab."),
     problem && notice("outage", problem),
     !isSecureContext && notice("warning", "This connection has no TLS, so the token travels as plain text."),
     h("label", null, "Token",

@@ -1,5 +1,6 @@
 // The frame of the page: it picks the view by the address, and follows the cluster for all views.
 
+import { accessView } from "./access.js";
 import { currentToken, getJSON, mayWrite, session, setToken } from "./api.js";
 import { clusterView } from "./cluster.js";
 import { h, patch } from "./dom.js";
@@ -13,7 +14,7 @@ import { requestsView } from "./requests.js";
 import { recordTraffic } from "./traffic.js";
 import { badge, button, icon, iconButton, placeholder } from "./widgets.js";
 
-const views = { cluster: clusterView, keys: keysView, requests: requestsView };
+const views = { cluster: clusterView, keys: keysView, requests: requestsView, access: accessView };
 const severities = { ok: "Healthy", warning: "Needs attention", outage: "Outage" };
 const overviewTimeout = 4000;
 
@@ -99,9 +100,10 @@ function bar() {
   const tab = (name, label) => h("a", { href: `#${name}`, "aria-current": name === viewName && "page" }, label);
   return h("div", null,
     h("a", { class: "brand", href: "#cluster" }, h("img", { src: "icon.svg", alt: "", width: 22, height: 22 }), "estorajed"),
-    view && h("nav", { "aria-label": "Views" }, tab("cluster", "Cluster"), tab("keys", "Keys"), tab("requests", "Requests")),
+    view && h("nav", { "aria-label": "Views" }, tab("cluster", "Cluster"), tab("keys", "Keys"), tab("requests", "Requests"),
+      session.grants.admin && session.grants.required && tab("access", "Access")),
     h("div", { class: "state" },
-      overview && h("span", { class: "muted asked", title: "The node that answers this page" }, overview.node),
+      overview && h("span", { class: "muted asked", title: "The node that serves this web UI" }, overview.node),
       h("span", { role: "status", "data-id": "severity" },
         silence ? badge("outage", "No answer") : overview && badge(overview.severity, severities[overview.severity])),
       session.grants?.required && h("span", { class: "muted viewer", "data-id": "viewer" }, icon("lock"), session.grants.name),
@@ -116,7 +118,7 @@ function silenceView() {
   return h("section", { class: "card silence", "data-id": "silence", role: "alert" },
     placeholder("outage", `${overview?.node ?? "This node"} does not answer`,
       silence.status > 0 && h("p", null, silence.message),
-      h("p", null, answeredAt && `Its last answer came at ${clock(answeredAt)}. `, "The page knows nothing newer, and keeps trying."),
+      h("p", null, answeredAt && `Its last answer came at ${clock(answeredAt)}. `, "The web UI knows nothing newer, and keeps trying."),
       others.length > 0 && [h("p", null, "The cluster may still serve. Ask another node:"), h("div", { class: "actions" }, others.map(link))]),
     [...drafts].map(([path, draft]) => draft.isChanged() && session.grants && mayWrite(path) &&
       h("label", null, "Your unsaved text of ", h("bdi", null, nameOf(path)), h("textarea", { readonly: true, rows: 6 }, draft.text))));

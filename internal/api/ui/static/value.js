@@ -89,7 +89,7 @@ async function pictureURL(data, type) {
 }
 
 export function preview(value) {
-  const content = (label, ...children) => h("pre", { class: "preview", tabindex: 0, role: "group", "aria-label": label }, children);
+  const content = (label, ...children) => h("pre", { class: "preview", role: "group", "aria-label": label }, children);
   const remark = (text) => h("p", { class: "muted" }, text);
   const decoded = value.encoding && remark(`The value is stored with the encoding ${value.encoding}. A browser decodes it if it can; curl gets the stored bytes.`);
   if (value.picture) return [h("div", { class: "picture" }, h("img", { src: value.picture, alt: "The value, as a picture" })), decoded];
@@ -111,9 +111,18 @@ function hexDump(data) {
   return lines;
 }
 
-// highlightJSON indents an object or array, and returns null for any other text. It works on the tokens, because
-// parsing and printing would round large numbers and drop repeated names.
+// isLong reports whether a value's preview may push all else out of sight.
+export function isLong({ text, picture, size }) {
+  return !picture && (text === null ? size > 80 : text.length > 600 || (indentJSON(text)?.join("") ?? text).split("\n").length > 12);
+}
+
 function highlightJSON(text) {
+  return indentJSON(text, (token, kind) => h("span", { class: kind }, token));
+}
+
+// indentJSON returns the pieces of an indented object or array, and null for any other text. It works on the tokens,
+// because parsing and printing would round large numbers and drop repeated names.
+export function indentJSON(text, mark = (token) => token) {
   try {
     if (typeof JSON.parse(text) !== "object") return null;
   } catch {
@@ -128,6 +137,6 @@ function highlightJSON(text) {
     if (token === "{" || token === "[" || token === ",") return token + newline();
     if (token === "}" || token === "]") return newline() + token;
     if (token === ":") return ": ";
-    return h("span", { class: tokens[i + 1] === ":" ? "name" : token[0] === '"' ? "string" : "literal" }, token);
+    return mark(token, tokens[i + 1] === ":" ? "name" : token[0] === '"' ? "string" : "literal");
   });
 }

@@ -23,6 +23,7 @@ END
 	step 2
 	mv estorajed.list ~/etc/sources.list.d
 	mv estorajed.conf ~/etc/auth.conf.d
+	mv 50estorajed ~/etc/apt.conf.d
 	step 3
 	cmp shop_*.deb "$shared/shop.deb"
 	apt-get update --error-on=any

@@ -6,6 +6,8 @@ startup --batch --output_user_root=$HOME/bazel
 build --spawn_strategy=local
 END
 
+trust_store
+
 # build runs the recipe, and takes the hits and misses from Bazel's summary.
 build() {
 	step 1 2>log || { cat log; exit 1; }

@@ -1,6 +1,8 @@
 # Java ignores HOME.
 export GRADLE_USER_HOME="$HOME/.gradle" GRADLE_OPTS=-Dorg.gradle.daemon=false
 
+trust_store
+
 # The output is random, so only the cache can give the reader the same one.
 echo "rootProject.name = 'shop'" >settings.gradle
 cat >build.gradle <<'END'

@@ -1,6 +1,8 @@
 # Java ignores HOME.
 export MAVEN_OPTS="-Duser.home=$HOME -XX:TieredStopAtLevel=1"
 
+trust_store
+
 # Debian's repository stands in for Maven Central.
 debian=/usr/share/maven-repo
 central="<id>central</id><url>file://$debian</url>"

@@ -18,7 +18,7 @@ writer() {
 	truncate -s 65M photos/large.jpg
 	fails step 2
 	seq 1000 | gzip >"$shared/photos/packed"
-	curl -fsS -u ":$token" -H 'Content-Encoding: gzip' -T "$shared/photos/packed" "$url/files/photos/packed"
+	curl -fsS --cacert "$ca" -u ":$token" -H 'Content-Encoding: gzip' -T "$shared/photos/packed" "$url/files/photos/packed"
 }
 
 reader() {

@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/api/apitypes"
+	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/policy"
+	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/sleep"
+)
+
+const (
+	editPatience    = time.Minute // how long a command repeats a change that others have overtaken
+	unknownAttempts = 3           // how often it sends one whose outcome stays unknown
+)
+
+// editPolicy changes the cluster's policy. edit may run several times, each time on the present policy, which may have
+// the change already.
+func editPolicy(ctx context.Context, in *invocation, t *target, edit func(*policy.Policy) error) error {
+	t.node.Timeout = changeTimeout
+	var unknown []error
+	r := review{in: in}
+	for deadline := time.Now().Add(editPatience); ; {
+		old, etag, err := fetchPolicy(ctx, t)
+		if err != nil {
+			return firstOf(unknown, err)
+		}
+		next := *old
+		next.Tokens = maps.Clone(old.Tokens)
+		if err := edit(&next); err != nil {
+			return firstOf(unknown, err)
+		}
+		if err := r.approve(ctx, old, &next); err != nil || in.args.On("dry-run") {
+			return err
+		}
+		spread, err := t.node.ReplacePolicy(ctx, next.Text(), etag, in.args.On("revive"))
+		lost, isLost := errors.AsType[*client.ConnectionError](err)
+		switch status := client.StatusOf(err); {
+		case err == nil:
+			printSpread(in, spread)
+			if commands := expireCommands(&old.Rules, &next.Rules); commands != "" {
+				in.note("keys that exist keep their deadline, or have none; to apply the new -expire to them: " + commands)
+			}
+			return nil
+		case isLost && !lost.NotSent(), status == http.StatusBadGateway, status == http.StatusGatewayTimeout:
+			if unknown = append(unknown, err); len(unknown) == unknownAttempts {
+				return firstOf(unknown, err)
+			}
+		case status != http.StatusPreconditionFailed || time.Now().After(deadline):
+			return firstOf(unknown, err)
+		}
+		if err := sleep.For(ctx, rand.N(300*time.Millisecond)); err != nil {
+			return firstOf(unknown, err)
+		}
+	}
+}
+
+// An unknownChange is the error of a change that may have taken effect.
+type unknownChange struct{ error }
+
+// firstOf returns the error of an edit. If an earlier attempt has an unknown outcome, later failures prove nothing.
+func firstOf(unknown []error, last error) error {
+	if len(unknown) > 0 {
+		return unknownChange{fmt.Errorf("%w; the change may have taken effect: check with 'estorajed policy'", unknown[0])}
+	}
+	return last
+}
+
+// A review shows a change, and asks for the user's consent. It does not repeat itself.
+type review struct {
+	in       *invocation
+	shown    bool
+	accepted []string // risks
+}
+
+// approve completes next as the successor of old, and returns an error unless the change may be made.
+func (r *review) approve(ctx context.Context, old, next *policy.Policy) error {
+	in, isApply := r.in, r.in.command.name == "policy"
+	leftOut, err := next.Succeed(old, in.args.On("revive"))
+	if err == nil {
+		_, err = policy.Parse([]byte(next.Text()))
+	}
+	if err != nil {
+		return usagef("%w; nothing was changed", err)
+	}
+	diff, risks := policy.Diff(old, next), policy.Risks(old, next)
+	if r.shown && slices.Equal(risks, r.accepted) {
+		return nil
+	}
+	r.shown, r.accepted = true, risks
+	for _, name := range leftOut {
+		in.note("the token " + name + " was revoked since this file was written, so it is left out; -revive brings it back")
+	}
+	if isApply || in.command.name == "rule" {
+		fmt.Fprintln(in.stdout, cmp.Or(strings.Join(diff, "\n"), "No change."))
+	}
+	for _, risk := range risks {
+		fmt.Fprintln(in.stderr, risk)
+	}
+	if next.Open && in.command.name == "revoke" {
+		in.note("the policy has 'open: true', so clients need no token, and its holder keeps access to all keys")
+	}
+	if hasAdmin(old) && !hasAdmin(next) {
+		in.note("no admin token is left; 'sudo estorajed token NAME -admin' on a node makes one")
+	}
+	if in.args.On("dry-run") || len(risks) == 0 && (!isApply || len(diff) == 0) {
+		return nil
+	}
+	return confirm(ctx, in, "change", "the cluster's policy", "")
+}
+
+func hasAdmin(p *policy.Policy) bool {
+	return slices.ContainsFunc(p.Sorted(), func(t *security.Token) bool { return t.Admin && !t.Ended(time.Now()) })
+}
+
+func printSpread(in *invocation, s apitypes.Spread) {
+	text := "In force at " + strings.Join(s.InForce, ", ") + "."
+	if len(s.Missing) > 0 {
+		text += " Not yet at " + strings.Join(s.Missing, ", ") + ": a node that is down learns this before it serves again; one that is cut off learns it when the cut ends."
+	}
+	fmt.Fprintln(in.stderr, printable(text))
+}

@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/security"
+)
+
+// lifetimeVariable shortens the life of a node's certificate, so that a test can run through several. It is no setting:
+// the CA's key lies beside the certificate, so a short life protects nothing.
+const lifetimeVariable = "TEST_CERTIFICATE_LIFETIME"
+
+// usesOwnFolder reports whether -certs is the folder for certificates in the data directory.
+func usesOwnFolder(c config.Config) bool {
+	given, err1 := os.Stat(c.Certificates)
+	own, err2 := os.Stat(filepath.Join(c.DataPath, datadir.CertsFolder))
+	return err1 == nil && err2 == nil && os.SameFile(given, own)
+}
+
+// signsItself reports whether the node with these settings signs its own certificate.
+func signsItself(c config.Config) bool {
+	return usesOwnFolder(c) && security.HoldsCAKey(c.Certificates)
+}
+
+// signerOf returns the signer of a node whose name is known.
+func signerOf(c config.Config, getenv func(string) string) security.Signer {
+	hosts := slices.DeleteFunc(slices.Concat([]string{c.Host, c.Self().Host}, c.AllowHosts), func(host string) bool { return host == "" })
+	lifetime, _ := time.ParseDuration(getenv(lifetimeVariable))
+	return security.Signer{Folder: c.Certificates, Holder: security.Holder{Name: c.Name, Hosts: nodeHosts(c.Name, slices.Compact(hosts)...)}, Lifetime: lifetime}
+}
+
+// renewAndOpen is openCertificates for the process that has locked the data directory. It first renews the node's own
+// certificate. A failure to do so, as on a full disk, counts only if the old certificate cannot be used.
+func renewAndOpen(c config.Config, getenv func(string) string) (*security.Certificates, error) {
+	var renewErr error
+	if signsItself(c) {
+		_, renewErr = signerOf(c, getenv).Renew(time.Now())
+	}
+	certificates, err := openCertificates(c)
+	if err != nil && renewErr != nil {
+		err = c.Setting("certs").WrapError(fmt.Errorf("cannot sign this node's certificate: %w", renewErr))
+	}
+	return certificates, err
+}
+
+// keepSigning renews the node's own certificate in the background. The caller passes the node's result to the returned
+// function, which erases the keys of a node that was removed.
+func keepSigning(c config.Config, getenv func(string) string, logger hclog.Logger) (end func(result error)) {
+	signer := signerOf(c, getenv)
+	ctx, stop := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		signer.Run(ctx, func(why string, err error) {
+			if err != nil {
+				logger.Warn("this node cannot renew its certificate; it keeps trying", "error", err)
+			} else {
+				logger.Info("this node has signed a new certificate for itself", "why", why)
+			}
+		})
+	})
+	return func(result error) {
+		stop()
+		if _, removed := result.(removedError); !removed {
+			return // without waiting, as the disk may hang
+		}
+		running.Wait()
+		if err := signer.Erase(filepath.Join(c.DataPath, datadir.EtcdFolder)); err != nil {
+			logger.Error("this node was removed, but cannot erase its keys, which open the cluster: wipe the data directory", "error", err)
+			return
+		}
+		logger.Info("this node was removed, and has erased its own key and the CA's")
+	}
+}
+
+// errKeysErased is the result of each later start of such a node.
+var errKeysErased = removedError{errors.New("this node was removed from its cluster, and has erased its keys: to join again, empty the data directory; " +
+	"if the removal was a mistake of 'estorajed rescue', copy certs/ca.key from another node's data directory")}

@@ -1,0 +1,104 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/security"
+)
+
+// Diff returns a line for each token and rule that goes ("-") or comes ("+").
+func Diff(old, next *Policy) (lines []string) {
+	before, after := old.lines(), next.lines()
+	all := maps.Clone(before)
+	maps.Copy(all, after)
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		if before[id] != after[id] && before[id] != "" {
+			lines = append(lines, "- "+before[id])
+		}
+		if before[id] != after[id] && after[id] != "" {
+			lines = append(lines, "+ "+after[id])
+		}
+	}
+	return lines
+}
+
+// lines describes each part of the policy, under a name that its other versions have, too.
+func (p *Policy) lines() map[string]string {
+	lines := map[string]string{}
+	if p.Open {
+		lines["open"] = "open: true"
+	}
+	for name, t := range p.Tokens {
+		line := fmt.Sprintf("token %s (sha256 %.16s) %s", name, t.SHA256, strings.Join(Grants(t), " "))
+		if !t.Expires.IsZero() {
+			line += ", until " + t.Expires.Format(time.RFC3339)
+		}
+		lines["token "+name] = line
+	}
+	for _, kind := range rules.Kinds {
+		for prefix, text := range p.Rules.Texts(kind) {
+			lines["rule "+prefix+"\x00"+kind] = "rule -" + kind + " " + text
+		}
+	}
+	return lines
+}
+
+// Grants returns what a token may do, as the flags of 'estorajed token'.
+func Grants(t *security.Token) (flags []string) {
+	for _, prefix := range t.Read {
+		flags = append(flags, "-read="+rules.Quote(prefix))
+	}
+	for _, prefix := range t.Write {
+		flags = append(flags, "-write="+rules.Quote(prefix))
+	}
+	if t.Metrics {
+		flags = append(flags, "-metrics")
+	}
+	if t.Admin {
+		flags = append(flags, "-admin")
+	}
+	return flags
+}
+
+// Risks says in what ways the change ends data sooner, or opens it.
+func Risks(old, next *Policy) (risks []string) {
+	if next.Open && !old.Open {
+		risks = append(risks, "Everybody may then read, write and delete all keys without a token.")
+	}
+	a, b := &old.Rules, &next.Rules
+	for _, prefix := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Prefixes(), b.Prefixes())))) {
+		k, keys := key.Key(prefix), fmt.Sprintf("keys that begin with %q", prefix)
+		if prefix == "" {
+			keys = "keys without a rule of their own"
+		}
+		say := func(format string, args ...any) { risks = append(risks, fmt.Sprintf(format, args...)) }
+		was, _ := a.Expire.For(k)
+		is, _ := b.Expire.For(k)
+		switch was, is := was.Value, is.Value; {
+		case is.TTL == 0:
+		case was.TTL == 0 || is.TTL < was.TTL:
+			say("New %s then expire after %s.", keys, rules.SpellTime(is.TTL))
+		case was.Renew && !is.Renew:
+			say("New %s then expire even if they are read.", keys)
+		}
+		had, _ := a.Quota.For(k)
+		if has, _ := b.Quota.For(k); has.Value.Evict && (!had.Value.Evict || has.Value.Bytes < had.Value.Bytes || has.Prefix != had.Prefix) {
+			say("Old %s are then evicted beyond %s.", keys, rules.FormatQuota(has.Value.Bytes))
+		}
+		if keep := b.KeepFor(k); keep < a.KeepFor(k) {
+			say("Replaced values of %s are then kept for %s, not %s.", keys, cmp.Or(rules.FormatTTL(keep), "no time"), rules.FormatTTL(a.KeepFor(k)))
+		}
+		_, wasPublic := a.Public.For(k)
+		if _, isPublic := b.Public.For(k); isPublic && !wasPublic {
+			say("Everybody may then read %s.", keys)
+		}
+	}
+	return risks
+}
