@@ -359,7 +359,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off the median of the nodes.'
-          description: 'One wrong clock ends no key early, but a second one can.'
+          description: 'One wrong clock makes no key expire early, but a second one can.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclockoffmedian
           dashboard: '/d/estorajed-expiry?viewPanel=20&var-job={{ $labels.job | urlquery }}'
 
@@ -369,7 +369,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.instance }} has not swept a key that was due {{ $value | humanizeDuration }} ago.'
-          description: 'Reads do not get due keys, but these keys take up room and appear in lists.'
+          description: 'Reads do not get expired keys, but these keys take up disk space and appear in lists.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedexpirybehind
           dashboard: '/d/estorajed-expiry?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
@@ -412,10 +412,21 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'The token file is broken on {{ $value }} nodes.'
-          description: 'They keep using the previous version, so revoked tokens may still work.'
+          summary: 'An edit of the token file or the rules has no effect on {{ $value }} nodes.'
+          description: 'The file is broken, or the cluster holds the tokens. A token that was removed from the file may still work.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedtokensrefused
           dashboard: '/d/estorajed-latency?viewPanel=36&var-job={{ $labels.job | urlquery }}'
+
+      # A token that is made for one short job has expired before this fires.
+      - alert: EstorajedTokenExpires
+        expr: max by (job, token) (estorajed_token_expiry_timestamp_seconds) - time() > 0 < 14 * 86400
+        for: 6h
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The token {{ $labels.token }} is in use, and expires in {{ $value | humanizeDuration }}.'
+          description: 'After that, its clients get 401.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedtokenexpires
+          dashboard: '/d/estorajed-latency?viewPanel=37&var-job={{ $labels.job | urlquery }}'
 
       - alert: EstorajedPanic
         expr: round(sum by (job, instance) (increase(estorajed_http_panics_total[1h]))) > 0
@@ -648,7 +659,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'etcd takes no changes, as its file of {{ $value | humanize1024 }}B reached the quota.'
-          description: 'Members and ring cannot change. Keys are served. The leader''s node should have made room within seconds.'
+          description: 'Members and ring cannot change. Keys are served. The leader''s node should have freed space within seconds.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedetcdfull
           dashboard: '/d/estorajed-cluster?viewPanel=24&var-job={{ $labels.job | urlquery }}'
 

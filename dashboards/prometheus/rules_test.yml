@@ -1031,6 +1031,21 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedTokensRefused",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
 
+  - name: "Three tokens are in use. One was made for a job of two hours, one expires in ten days, and one in a year."
+    interval: 5m
+    input_series:
+      - {series: 'estorajed_token_expiry_timestamp_seconds{job="estorajed",instance="node_1",token="job"}', values: '7200x100'}
+      - {series: 'estorajed_token_expiry_timestamp_seconds{job="estorajed",instance="node_1",token="ci"}', values: '864000x100'}
+      - {series: 'estorajed_token_expiry_timestamp_seconds{job="estorajed",instance="node_1",token="shop"}', values: '31536000x100'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x100'}
+    alert_rule_test:
+      - {eval_time: 90m, alertname: EstorajedTokenExpires}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 7h
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedTokenExpires",alertstate="firing",job="estorajed",severity="ticket",token="ci"}', value: 1}
+
   - name: "A node was given twice its weight, and its new partitions take a day to arrive."
     interval: 5m
     input_series:

@@ -146,7 +146,7 @@ func labelValuesVariable(name, title, metric, label string) *dashboard.QueryVari
 	query := "label_values(" + metric + ", " + label + ")"
 	return dashboard.NewQueryVariableBuilder(name).Label(title).Datasource(datasourceRef()).
 		Query(dashboard.StringOrMap{String: &query}).Definition(query).
-		Refresh(dashboard.VariableRefreshOnTimeRangeChanged).Sort(dashboard.VariableSortNaturalAsc)
+		Refresh(dashboard.VariableRefreshOnTimeRangeChanged).Sort(dashboard.VariableSortNumericalAsc) // Grafana may drop the natural order
 }
 
 func stringArray(values ...string) dashboard.StringOrArrayOfString {
@@ -160,6 +160,8 @@ const restarted = `estorajed_start_timestamp_seconds{$cluster} != last_over_time
 
 // ringChanged has a value for a minute after the ring has changed. changes() would need two samples within that minute.
 const ringChanged = `max(estorajed_ring_epoch{$cluster}) > max(estorajed_ring_epoch{$cluster} offset 1m)`
+
+const policyChanged = `max(estorajed_policy_serial{$cluster}) > max(estorajed_policy_serial{$cluster} offset 1m)`
 
 // newVersion selects the nodes whose version has appeared within the last minute. A version also reappears when a node
 // returns from an outage. The second "unless" excludes this case: it drops a node that was seen earlier in the last 24
@@ -177,6 +179,7 @@ func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 		annotation("Alerts", "red", "{{alertname}} {{instance}}", firingAlerts),
 		annotation("Restarts", "orange", "{{instance}} was started", restarted),
 		annotation("Ring changes", "blue", "the ring changed", ringChanged),
+		annotation("Policy changes", "green", "tokens or rules changed", policyChanged),
 		annotation("Versions", "purple", "{{instance}} runs {{version}}", newVersion),
 	}
 }

@@ -7,11 +7,11 @@ func expiryBoard() board {
 	return board{
 		name:        "expiry",
 		title:       "Keys that expire",
-		description: "Whether keys end on time, whether their room comes back, and whether the clocks agree.",
+		description: "Whether keys expire on time, whether their disk space comes back, and whether the clocks agree.",
 		sections: []section{
 			{panels: panels{
 				statPanel(1, "Keys expired, 24 h", units.Short,
-					"Keys that were deleted because their time was up. Normal: depends on the workload. If it is 0 although keys should expire, check that writes answer with Estorajed-Ttl.",
+					"Keys that were deleted because they had expired. Normal: depends on the workload. If it is 0 although keys should expire, check that writes answer with Estorajed-Ttl.",
 					instantQuery("", "sum(increase("+expired+"{$nodes}[1d]))")).Decimals(0).Span(third),
 				statPanel(2, "Oldest due key", units.Seconds,
 					"Time since the deadline of the oldest key that is not swept yet. Normal: below a second. If not, check the panel 'Failed deletes'.",
@@ -42,7 +42,7 @@ func expiryBoard() board {
 					"How far each node's wall clock is from the median of the clocks that it hears. Normal: milliseconds. If not, check NTP on that node.",
 					query(byNode, "estorajed_expiry_clock_offset_seconds{$nodes}")).Span(half),
 				graph(21, "Clocks heard", units.Short,
-					"Clocks that each node hears, including its own. Normal: the number of nodes. If a member of a cluster hears only one, it ends no key: check its connections.",
+					"Clocks that each node hears, including its own. Normal: the number of nodes. If a member of a cluster hears only one, it deletes no expired key: check its connections.",
 					query(byNode, "estorajed_expiry_clocks{$nodes}")).Span(half),
 			}},
 		},

@@ -3,14 +3,17 @@ package dashboards
 // These tests guard against habits of Grafana that make a correct query show the wrong thing.
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/grafana/grafana-foundation-sdk/go/cog/variants"
 	"github.com/grafana/grafana-foundation-sdk/go/dashboard"
 	"github.com/grafana/grafana-foundation-sdk/go/prometheus"
+	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
 	"github.com/prometheus/common/model"
 )
 
@@ -64,6 +67,57 @@ func TestNoDataLooksNeitherGoodNorBad(t *testing.T) {
 	checkPanels(t, []string{"stat", "bargauge", "table"}, "its base colour gives a verdict", func(p dashboard.Panel) bool {
 		return slices.Contains([]string{"transparent", "blue"}, p.FieldConfig.Defaults.Thresholds.Steps[0].Color)
 	})
+}
+
+// A bar is painted in its threshold's colour. Only "no data" may be transparent.
+func TestBarsAreVisible(t *testing.T) {
+	checkPanels(t, []string{"bargauge"}, "a bar may be transparent", func(p dashboard.Panel) bool {
+		steps := p.FieldConfig.Defaults.Thresholds.Steps
+		if len(steps) > 1 && *steps[1].Value == lowestValue {
+			steps = steps[1:]
+		}
+		return !slices.ContainsFunc(steps, func(s dashboard.Threshold) bool { return s.Color == "transparent" })
+	})
+}
+
+// Grafana takes an axis from the data, not from thresholds. If all values are 0, the axis runs to 100.
+func TestAxesSuitAnIdleCluster(t *testing.T) {
+	checkPanels(t, []string{"timeseries"}, "its axis has no maximum, or ends below the limit line", func(p dashboard.Panel) bool {
+		defaults := p.FieldConfig.Defaults
+		top := cmp.Or(defaults.Max, defaults.Custom.(*timeseries.FieldConfig).AxisSoftMax)
+		return top != nil && !slices.ContainsFunc(defaults.Thresholds.Steps[1:], func(s dashboard.Threshold) bool { return *s.Value > *top })
+	})
+}
+
+func TestNamesHaveNoSpacesThatBrowsersDrop(t *testing.T) {
+	checkPanels(t, []string{"bargauge", "timeseries", "stat", "state-timeline"}, "a name is indented with spaces", func(p dashboard.Panel) bool {
+		return !slices.ContainsFunc(p.Targets, func(target variants.Dataquery) bool {
+			return strings.Contains(" "+*target.(prometheus.Dataquery).LegendFormat, "  ")
+		})
+	})
+}
+
+func TestLinksKeepTheContext(t *testing.T) {
+	for _, d := range All() {
+		for _, link := range regexp.MustCompile(`"/d/[^"]*`).FindAllString(string(must(JSON(d))), -1) {
+			for _, part := range []string{"${datasource:queryparam}", "${job:queryparam}", "${__url_time_range}"} {
+				if !strings.Contains(link, part) {
+					t.Errorf("%s: the link %s lacks %s", *d.Uid, link, part)
+				}
+			}
+		}
+	}
+}
+
+// Grafana's conversion to its newer schema may turn the natural order into none.
+func TestVariablesStaySorted(t *testing.T) {
+	for _, d := range All() {
+		for _, v := range d.Templating.List {
+			if v.Sort != nil && *v.Sort >= dashboard.VariableSortNaturalAsc {
+				t.Errorf("%s: the variable %s has the natural order", *d.Uid, v.Name)
+			}
+		}
+	}
 }
 
 func TestExemplarsComeFromTheFirstQueryOnAHistogram(t *testing.T) {

@@ -100,7 +100,7 @@ func nodeTable(id uint32, title, description string, cols ...column) *table.Pane
 		p.OverrideByName(c.title, properties)
 	}
 	p.OverrideByName("Node", []dashboard.DynamicConfigValue{{Id: "links", Value: []map[string]any{{
-		"title": "Open this node's Store and disk dashboard", "url": "/d/" + uidPrefix + "store?${job:queryparam}&var-instance=${__value.text}&${__url_time_range}",
+		"title": "Open this node's Store and disk dashboard", "url": "/d/" + uidPrefix + "store?${datasource:queryparam}&${job:queryparam}&var-instance=${__value.text}&${__url_time_range}",
 	}}}})
 	return p.Transformations([]dashboard.DataTransformerConfig{
 		{Id: "filterFieldsByName", Options: map[string]any{"exclude": map[string]any{"names": []string{"Time"}}}},

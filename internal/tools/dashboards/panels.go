@@ -1,6 +1,7 @@
 package dashboards
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/statetimeline"
 	"github.com/grafana/grafana-foundation-sdk/go/table"
 	"github.com/grafana/grafana-foundation-sdk/go/timeseries"
+	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
 type (
@@ -137,11 +139,17 @@ func barGauge(id uint32, title, unit, description string, targets ...target) *ba
 	return p
 }
 
+// shortestAxis is how far a graph's axis reaches at least, by unit; 1 for other units. Grafana would show 0 to 100 for
+// a series of zeros. The values are small, so that they do not flatten real data.
+var shortestAxis = map[string]float64{
+	units.Seconds: 0.001, units.OpsPerSecond: 0.1, units.RequestsPerSecond: 0.1, units.BytesIEC: 1024, units.BytesPerSecondIEC: 1024,
+}
+
 // graph returns a time series panel whose y-axis starts at zero.
 func graph(id uint32, title, unit, description string, targets ...target) *timeseries.PanelBuilder {
 	p := timeseries.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).
 		Span(third).Height(8).
-		Min(0).LineWidth(1).FillOpacity(5).ShowPoints(common.VisibilityModeNever).
+		Min(0).AxisSoftMax(cmp.Or(shortestAxis[unit], 1)).LineWidth(1).FillOpacity(5).ShowPoints(common.VisibilityModeNever).
 		Thresholds(warnAt()).
 		Legend(common.NewVizLegendOptionsBuilder().ShowLegend(true).DisplayMode(common.LegendDisplayModeList).Placement(common.LegendPlacementBottom)).
 		Tooltip(common.NewVizTooltipOptionsBuilder().Mode(common.TooltipDisplayModeMulti).Sort(common.SortOrderDescending))
@@ -165,9 +173,9 @@ func colourByStatus(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
 	return p
 }
 
-// withLimitLine adds a dashed line to p, at an alert's threshold or at a hard limit.
+// withLimitLine adds a dashed line to p, at an alert's threshold or at a hard limit. The axis always reaches it.
 func withLimitLine(p *timeseries.PanelBuilder, limit float64) *timeseries.PanelBuilder {
-	return p.Thresholds(baseColour("transparent", threshold{limit, "red"})).
+	return p.AxisSoftMax(limit).Thresholds(baseColour("transparent", threshold{limit, "red"})).
 		ThresholdsStyle(common.NewGraphThresholdsStyleConfigBuilder().Mode(common.GraphThresholdsStyleModeDashed))
 }
 

@@ -37,7 +37,7 @@ func ringBoard() board {
 					instantQuery(byNode, `topk(1, sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m])) / on () group_left () (avg(sum by (instance) (rate(estorajed_store_ops_total{$cluster}[5m]))) > 0))`)).
 					Decimals(0).Thresholds(warnAt(threshold{1.5, "orange"})).NoValue("no requests"),
 				namedStatPanel(5, "Fullest node", units.PercentUnit,
-					"Each node's mean partition size, in bytes, is compared with the cluster's mean. This panel shows the highest ratio. Normal: below 120 %. If not, a few values are very large. No action is needed while the node's disk has room.",
+					"Each node's mean partition size, in bytes, is compared with the cluster's mean. This panel shows the highest ratio. Normal: below 120 %. If not, a few values are very large. No action is needed while the node's disk has free space.",
 					instantQuery(byNode, `topk(1, sum by (instance) (estorajed_store_value_bytes{$cluster}) / (sum by (instance) (estorajed_ring_partitions{$cluster}) > 0) / on () group_left () (sum(estorajed_store_value_bytes{$cluster}) / sum(estorajed_ring_partitions{$cluster}) > 0))`)).
 					Decimals(0).Thresholds(warnAt(threshold{1.2, "orange"})).NoValue("no values"),
 				statPanel(6, "Nodes with an old ring", units.Short,
@@ -64,7 +64,7 @@ func ringBoard() board {
 					"Number of keys stored on each node, excluding deleted keys. Normal: proportional to the nodes' weights. If not, partitions have yet to move, or a node has missed writes; see the dashboard Replication and repair.",
 					instantQuery(byNode, `sum by (instance) (estorajed_store_keys{$nodes})`)),
 				barGauge(13, "Data size", units.BytesIEC,
-					"Bytes of all values at each node. Normal: proportional to the nodes' weights. If not, a few values are very large. No action is needed while the node's disk has room.",
+					"Bytes of all values at each node. Normal: proportional to the nodes' weights. If not, a few values are very large. No action is needed while the node's disk has free space.",
 					instantQuery(byNode, `sum by (instance) (estorajed_store_value_bytes{$nodes})`)),
 			}},
 			{title: "Rebalancing", panels: panels{

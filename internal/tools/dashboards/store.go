@@ -3,6 +3,8 @@ package dashboards
 import "github.com/grafana/grafana-foundation-sdk/go/units"
 
 func storeBoard() board {
+	cacheRate := func(of string) string { return rate("estorajed_cache_"+of+"_total", "$nodes", "instance") }
+	hits, misses, evictions := cacheRate("hits"), cacheRate("misses"), cacheRate("evictions")
 	return board{
 		name:        "store",
 		title:       "Store and disk",
@@ -75,15 +77,18 @@ func storeBoard() board {
 					"Failed store operations. Normal: none. If the result is 'full', free some disk space. If it is 'damaged', check the disk; the copy is repaired automatically. If it is 'overload', the node is out of file descriptors or memory. Raise the descriptor limit, or add memory; see EstorajedFileDescriptorsLow in the runbook. If it is 'error', see the log.",
 					query("{{instance}}: {{result}}", rate("estorajed_store_ops_total", `$nodes,result=~"full|damaged|overload|error"`, "instance", "result")+" > 0")).NoValue("none"),
 				graph(33, "Cache hit ratio", units.PercentUnit,
-					"Share of the reads that the cache answers. Normal: depends on the workload. The cache has a fixed size. No action is needed.",
-					query(byNode, rate("estorajed_cache_hits_total", "$nodes", "instance")+" / ("+rate("estorajed_cache_hits_total", "$nodes", "instance")+" + "+rate("estorajed_cache_misses_total", "$nodes", "instance")+")")).Max(1),
+					"Share of the reads that the cache answers. Normal: depends on the workload. If it is low, check the panel 'Reads that a larger cache could answer'.",
+					query(byNode, hits+" / ("+hits+" + "+misses+")")).Max(1),
 				graph(34, "Cache in use", units.PercentUnit,
 					"Size of the cache relative to its memory limit. Normal: up to 100 %. No action is needed.",
 					query(byNode, `estorajed_cache_size_bytes{$nodes} / (estorajed_cache_limit_bytes{$nodes} > 0)`)).Max(1),
 				graph(35, "Cache entries", units.Short,
-					"Keys whose value is cached, and keys evicted in the last 5 minutes. Normal: few evictions. If there are many evictions for each cache hit, the cache is too small to help. No action is needed unless the panel 'Store latency, p99' shows slow reads.",
+					"Keys whose value is cached, and keys evicted in the last 5 minutes. Normal: few evictions. If there are many, check the panel 'Reads that a larger cache could answer'.",
 					query("{{instance}}: stored", `sum by (instance) (estorajed_cache_entries{$nodes})`),
 					query("{{instance}}: evicted", `sum by (instance) (increase(estorajed_cache_evictions_total{$nodes}[5m]))`)),
+				graph(39, "Reads that a larger cache could answer", units.PercentUnit,
+					"Share of the reads that miss the cache while it evicts other values. Absent keys and values over 64 KiB miss a cache of any size, but evict nothing. Normal: near 0. If it stays above 10 %, raise -cache-size.",
+					query(byNode, "("+misses+" < "+evictions+" or "+evictions+" and "+misses+") / ("+hits+" + "+misses+")")).Max(1).Span(gridColumns),
 			}},
 			{title: "Scrub: data integrity checks", collapsed: true, panels: panels{
 				graph(40, "Progress", units.PercentUnit,
