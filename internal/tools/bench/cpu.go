@@ -13,6 +13,7 @@ import (
 // A cpuComparison holds the CPU time per request of several clusters (sides). The first side is the baseline.
 type cpuComparison struct {
 	costs [][]float64 // milliseconds per request, by side and round
+	p99s  [][]float64 // in milliseconds, by side and load
 }
 
 // compareCPU measures each side's CPU time per request. In each round, it puts the sides under load one after the
@@ -30,7 +31,7 @@ type cpuComparison struct {
 // The parameter idle gives the idle use in milliseconds per second; see idleCost.
 func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, ValueSize: b.valueSize, Duration: b.duration / 4}
-	c := cpuComparison{costs: make([][]float64, len(sides))}
+	c := cpuComparison{costs: make([][]float64, len(sides)), p99s: make([][]float64, len(sides))}
 	requests := 0
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round
 		if err := isolate(s, sides); err != nil {
@@ -59,10 +60,11 @@ func (b *bench) compareCPU(ctx context.Context, op operation, conns int, sides [
 			if err := isolate(sides[i], sides); err != nil {
 				return c, err
 			}
-			if _, err := b.runLoad(ctx, sides[i].withTarget(l)); err != nil {
+			r, err := b.runLoad(ctx, sides[i].withTarget(l))
+			if err != nil {
 				return c, fmt.Errorf("%s: %w", sides[i].name, err)
 			}
-			usedBefore[i], loadEnded[i] = used, time.Now()
+			usedBefore[i], loadEnded[i], c.p99s[i] = used, time.Now(), append(c.p99s[i], millis(r.P99))
 		}
 	}
 	return c, nil

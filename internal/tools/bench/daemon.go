@@ -84,8 +84,8 @@ func (b *bench) runLoad(ctx context.Context, l load) (result, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	args := append(b.pinPrefix(generatorCore), b.selfPath)
-	args = append(args, l.args()...)
+	encoded, _ := json.Marshal(l) // numbers and strings can always be encoded
+	args := append(b.pinPrefix(generatorCore), b.selfPath, "load", string(encoded))
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

@@ -38,12 +38,19 @@ type fixedLoad struct {
 
 // A tally has the requests that have ended. A latency counts from the moment at which the request was due.
 type tally struct {
-	sent, refused int // refused ones got 429
-	served        []time.Duration
-	lastErr       error
+	sent            int
+	served, refused []time.Duration // refused ones got 429
+	lastErr         error
 }
 
-func (t tally) p99() time.Duration { return percentile(slices.Sorted(slices.Values(t.served)), 0.99) }
+func (t tally) p99() time.Duration { return p99Of(t.served) }
+
+func p99Of(latencies []time.Duration) time.Duration {
+	return percentile(slices.Sorted(slices.Values(latencies)), 0.99)
+}
+
+// failed returns how many requests were neither served nor refused.
+func (t tally) failed() int { return t.sent - len(t.served) - len(t.refused) }
 
 // A mix returns the request with a number.
 type mix func(n int64) client.Request
@@ -138,7 +145,7 @@ func (l *fixedLoad) count(err error, took time.Duration) {
 	case err == nil:
 		l.tally.served = append(l.tally.served, took)
 	case client.StatusOf(err) == http.StatusTooManyRequests:
-		l.tally.refused++
+		l.tally.refused = append(l.tally.refused, took)
 	default:
 		l.tally.lastErr = cmp.Or(err, l.tally.lastErr)
 	}

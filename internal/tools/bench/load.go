@@ -4,13 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"runtime"
 	"slices"
-	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,6 +26,7 @@ type load struct {
 	SeparateConns bool          // with Etcd: open Conns connections, instead of one per member
 	Plain         bool          // use Go's HTTP client without TLS, instead of raw sockets
 	CA            string        // path of a CA certificate; if set, use Go's HTTP client with TLS
+	Token         string        // with Plain or CA: sent with each request
 	Method        string        // GET, POST or PUT
 	Mixed         bool          // with GET: every fifth request is a POST
 	Eventual      bool          // GETs are eventually consistent
@@ -65,39 +65,11 @@ func (l load) methodOf(n int) string {
 	return l.Method
 }
 
-// args returns l as the command line of 'bench load'.
-func (l load) args() []string {
-	return []string{
-		"load", "-port", strconv.Itoa(l.Port), "-hosts", strconv.Itoa(l.Hosts), "-first-host", strconv.Itoa(l.FirstHost), fmt.Sprintf("-etcd=%v", l.Etcd), fmt.Sprintf("-apart=%v", l.SeparateConns),
-		"-method", l.Method, fmt.Sprintf("-eventual=%v", l.Eventual), "-conns", strconv.Itoa(l.Conns), "-keys", strconv.Itoa(l.Keys),
-		"-first", strconv.Itoa(l.First), "-count", strconv.Itoa(l.Count), "-length", l.Duration.String(), "-value", strconv.Itoa(l.ValueSize), fmt.Sprintf("-shed=%v", l.Shed), fmt.Sprintf("-list=%v", l.AllLatencies), fmt.Sprintf("-plain=%v", l.Plain), fmt.Sprintf("-mixed=%v", l.Mixed), "-ca=" + l.CA,
-	}
-}
-
-// runGenerator implements 'bench load': it runs a load and prints the result as JSON.
+// runGenerator implements 'bench load': it runs the load that its argument has as JSON, and prints the result as JSON.
 func runGenerator(args []string) error {
 	var l load
-	flags := flag.NewFlagSet("load", flag.ContinueOnError)
-	flags.IntVar(&l.Port, "port", 0, "")
-	flags.IntVar(&l.Hosts, "hosts", 0, "")
-	flags.IntVar(&l.FirstHost, "first-host", 0, "")
-	flags.BoolVar(&l.Etcd, "etcd", false, "")
-	flags.BoolVar(&l.SeparateConns, "apart", false, "")
-	flags.StringVar(&l.Method, "method", "GET", "")
-	flags.BoolVar(&l.Mixed, "mixed", false, "")
-	flags.BoolVar(&l.Eventual, "eventual", false, "")
-	flags.IntVar(&l.Conns, "conns", 1, "")
-	flags.IntVar(&l.Keys, "keys", 1, "")
-	flags.IntVar(&l.First, "first", 0, "")
-	flags.IntVar(&l.Count, "count", 0, "")
-	flags.DurationVar(&l.Duration, "length", 0, "")
-	flags.IntVar(&l.ValueSize, "value", 0, "")
-	flags.BoolVar(&l.Shed, "shed", false, "")
-	flags.BoolVar(&l.AllLatencies, "list", false, "")
-	flags.BoolVar(&l.Plain, "plain", false, "")
-	flags.StringVar(&l.CA, "ca", "", "")
-	if err := flags.Parse(args); err != nil {
-		return err
+	if err := json.Unmarshal([]byte(strings.Join(args, "")), &l); err != nil {
+		return fmt.Errorf("the load: %w", err)
 	}
 	run := load.run
 	switch {

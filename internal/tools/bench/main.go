@@ -49,7 +49,7 @@ func main() {
 
 // run runs the subcommand that args names, or the benchmarks if args names none.
 func run(ctx context.Context, args []string) error {
-	subcommands := map[string]func([]string) error{"pin": pin, "load": runGenerator, "bare": serveBare, "etcd": serveEtcd, "watch": watch}
+	subcommands := map[string]func([]string) error{"pin": pin, "load": runGenerator, "bare": serveBare, "files": serveFiles, "etcd": serveEtcd, "watch": watch}
 	if len(args) > 0 {
 		if subcommand, ok := subcommands[args[0]]; ok {
 			return subcommand(args[1:])
@@ -76,12 +76,13 @@ type bench struct {
 	repetitions       int           // how often the slow parts repeat their whole measurement
 	duration          time.Duration // duration of one measurement
 	conns             []int         // numbers of client connections to measure with
-	manyKeysCount     int           // number of keys for the 'keys', 'lists' and 'page' benchmarks
+	manyKeysCount     int           // number of keys for the 'keys' and 'lists' benchmarks
 	valueSize         int           // value size in bytes
 	manyKeysValueSize int           // value size in bytes for the 'keys' benchmark
 	waiters           int           // number of long polls for the 'waiters' benchmark
 	steadyTime        time.Duration // length of the long run of the 'steady' benchmark
 	steadyRate        int           // its requests a second; 0 means half of the limit
+	expiryRate        int           // writes a second of the 'expiry' benchmark
 	rebuildCases      []rebuildCase
 	dir               string
 	binary            string // path of the daemon
@@ -93,10 +94,7 @@ type bench struct {
 // parts returns all parts, in the order in which they run.
 func parts() []part {
 	return []part{
-		{"get", "GET against os.ReadFile", (*bench).measureGet},
-		{"post", "POST against a server that discards the body", (*bench).measurePost},
 		{"syncs", "Syncs per acknowledged write", (*bench).measureSyncs},
-		{"allocs", "Allocations per request", (*bench).measureAllocs},
 		{"keys", "Many keys", (*bench).measureManyKeys},
 		{"rebuild", "A node that has lost its disk", (*bench).measureRebuild},
 		{"lists", "Lists and exports", (*bench).measureLists},
@@ -104,13 +102,13 @@ func parts() []part {
 		{"quotas", "Quotas and eviction", (*bench).measureQuotas},
 		{"steady", "A mixed load at a fixed rate", (*bench).measureSteady},
 		{"waiters", "Clients that wait for changes", (*bench).measureWaiters},
-		{"page", "An open page", (*bench).measurePage},
 		{"moves", "A node that joins, and one that leaves", (*bench).measureMoves},
 		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).measureOverloads},
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
 		{"tls", "What TLS costs", (*bench).measureTLS},
-		{"baseline", "Writes against another build", (*bench).measureAgainstBaseline},
-		{"nginx", "One node against nginx with WebDAV", (*bench).measureAgainstNginx},
+		{"policy", "What many tokens and rules cost", (*bench).measurePolicy},
+		{"baseline", "Reads and writes against another build", (*bench).measureAgainstBaseline},
+		{"files", "One node against file servers", (*bench).measureAgainstFileServers},
 		{"cluster", "Three nodes against three members of etcd", (*bench).measureCluster},
 	}
 }
@@ -123,10 +121,10 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, rebuild, lists, expiry, quotas, steady, waiters, page, moves, overload, telemetry, tls, baseline, nginx, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: syncs, keys, rebuild, lists, expiry, quotas, steady, waiters, moves, overload, telemetry, tls, policy, baseline, files, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, load-large, away, many; small=20000 also sets the number of keys (default all)")
-	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot (default all)")
+	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot, or one of several, such as 'hot|new' (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster' and 'telemetry' benchmarks, in place of -rounds")
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")
@@ -134,8 +132,9 @@ func parseFlags(args []string) (*bench, error) {
 	flags.IntVar(&b.waiters, "waiters", 10_000, "number of long polls for the 'waiters' benchmark")
 	flags.DurationVar(&b.steadyTime, "steady-time", time.Hour, "length of the long run of the 'steady' benchmark; 0 only finds the limit")
 	flags.IntVar(&b.steadyRate, "steady-rate", 0, "requests a second of that run (default: find the limit, and take half)")
+	flags.IntVar(&b.expiryRate, "expiry-rate", 1000, "expiring keys a second that the 'expiry' benchmark writes")
 	flags.IntVar(&b.valueSize, "value", 1<<10, "value size in bytes")
-	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys', 'lists' and 'page' benchmarks")
+	flags.IntVar(&b.manyKeysValueSize, "key-value", 100, "value size in bytes for the 'keys' and 'lists' benchmarks")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
 	flags.StringVar(&b.profilePath, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
@@ -158,8 +157,8 @@ func parseFlags(args []string) (*bench, error) {
 			return nil, fmt.Errorf("-only %s: unknown benchmark %q", *only, name)
 		}
 	}
-	if b.rounds < 1 || b.repetitions < 1 || b.duration <= 0 || b.manyKeysCount < 1 || b.waiters < 1 {
-		return nil, errors.New("-rounds, -repeat, -length, -keys and -waiters must be positive")
+	if b.rounds < 1 || b.repetitions < 1 || b.duration <= 0 || b.manyKeysCount < 1 || b.waiters < 1 || b.expiryRate < 1 {
+		return nil, errors.New("-rounds, -repeat, -length, -keys, -waiters and -expiry-rate must be positive")
 	}
 	var err error
 	b.rebuildCases, err = parseRebuildCases(*rebuild)

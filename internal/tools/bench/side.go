@@ -136,7 +136,7 @@ func (s *side) stop() {
 // withTarget returns l with this side's servers as its target.
 func (s *side) withTarget(l load) load {
 	l.Port, l.Hosts, l.Etcd, l.SeparateConns = s.targetSettings.Port, s.targetSettings.Hosts, s.targetSettings.Etcd, s.targetSettings.SeparateConns
-	l.Plain, l.CA = s.targetSettings.Plain, s.targetSettings.CA
+	l.Plain, l.CA, l.Token = s.targetSettings.Plain, s.targetSettings.CA, s.targetSettings.Token
 	return l
 }
 

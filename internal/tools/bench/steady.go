@@ -80,7 +80,7 @@ func (r *refiller) findLimit(ctx context.Context, clients *fixedLoad) (peak int)
 		t := clients.take()
 		served = int(float64(len(t.served)) / length.Seconds())
 		peak = max(peak, served, 1)
-		fmt.Printf("| %d | %d | %.2f | %d | %d | %.0f |\n", rate, served, float64(served)/float64(peak), t.refused, t.sent-t.refused-len(t.served), millis(t.p99()))
+		fmt.Printf("| %d | %d | %.2f | %d | %d | %.0f |\n", rate, served, float64(served)/float64(peak), len(t.refused), t.failed(), millis(t.p99()))
 		return served
 	}
 	for rate, beyond := steadyFirstRate, 0; beyond < 2 && ctx.Err() == nil; rate = int(steadyStep * float64(rate)) {

@@ -57,11 +57,16 @@ func (b *bench) measureTLS(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
+	return b.printCosts(ctx, sides, "without TLS", "with TLS on every port")
+}
+
+// printCosts prints the first side's processor time for each operation, and the second side's as a multiple of it.
+func (b *bench) printCosts(ctx context.Context, sides []*side, first, second string) error {
 	idle, err := idleCost(ctx, sides[0])
 	if err != nil {
 		return err
 	}
-	fmt.Println("| processor time per request | rounds | without TLS, ms | with TLS on every port |")
+	fmt.Printf("| processor time per request | rounds | %s, ms | %s |\n", first, second)
 	fmt.Println("| --- | ---: | ---: | ---: |")
 	for _, op := range operations() {
 		c, err := b.compareCPU(ctx, op, optimalConns, sides, idle, 2*b.rounds, b.duration) // long rounds, so that handshakes matter little
@@ -102,6 +107,9 @@ func (l load) runHTTP() (result, error) {
 			r, err := http.NewRequestWithContext(ctx, l.Method, baseURL+"/"+key+query, body)
 			if err != nil {
 				return err
+			}
+			if l.Token != "" {
+				r.Header.Set("Authorization", "Bearer "+l.Token)
 			}
 			resp, err := client.Do(r)
 			if err != nil {

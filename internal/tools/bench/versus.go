@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -38,7 +39,9 @@ type versus struct {
 // drift in the machine's speed favours no system.
 func (b *bench) measureCluster(ctx context.Context) error {
 	v := &versus{bench: b, workloads: b.workloads()}
-	v.workloads = slices.DeleteFunc(v.workloads, func(w workload) bool { return !strings.Contains(w.String(), b.rows) })
+	v.workloads = slices.DeleteFunc(v.workloads, func(w workload) bool {
+		return !slices.ContainsFunc(strings.Split(b.rows, "|"), func(text string) bool { return strings.Contains(w.String(), text) })
+	})
 	if len(v.workloads) == 0 {
 		return fmt.Errorf("-rows %s: no row of the 'cluster' benchmark has that in its name", b.rows)
 	}
@@ -104,6 +107,15 @@ func (v *versus) measureEtcd(ctx context.Context, repetition int) error {
 const idleCheckpointDelay = 5 * time.Second
 
 func (v *versus) measureEstorajed(ctx context.Context, repetition int) error {
+	return errors.Join(v.measureNodes(ctx, repetition), v.measureNodes(ctx, repetition, smallCacheFlag))
+}
+
+// measureNodes measures the workloads that need these flags.
+func (v *versus) measureNodes(ctx context.Context, repetition int, flags ...string) error {
+	needsFlags := func(w workload) bool { return w.smallCache == (flags != nil) }
+	if !slices.ContainsFunc(v.workloads, needsFlags) {
+		return nil
+	}
 	ports, err := harness.FreePorts()
 	if err != nil {
 		return err
@@ -113,9 +125,9 @@ func (v *versus) measureEstorajed(ctx context.Context, repetition int) error {
 		return err
 	}
 	defer collector.stop()
-	s := &side{name: fmt.Sprint("estorajed-", repetition+1), costSeries: clusterMetrics(), defersWrites: true}
+	s := &side{name: fmt.Sprint("estorajed-", repetition+1, strings.Join(flags, "")), costSeries: clusterMetrics(), defersWrites: true}
 	defer s.stop()
-	if err := v.startCluster(ctx, s, ports, collector.url); err != nil {
+	if err := v.startCluster(ctx, s, ports, collector.url, flags...); err != nil {
 		return err
 	}
 	if _, err := s.cpuMillisDuring(ctx, idleCheckpointDelay); err != nil {
@@ -124,7 +136,10 @@ func (v *versus) measureEstorajed(ctx context.Context, repetition int) error {
 	if _, err := s.settle(ctx); err != nil {
 		return err
 	}
-	for row := range v.workloads {
+	for row, w := range v.workloads {
+		if !needsFlags(w) {
+			continue
+		}
 		if err := v.measure(ctx, s, row, estorajedColumn); err != nil {
 			return err
 		}

@@ -8,19 +8,22 @@ import (
 // A workload is one row of the comparison with etcd.
 type workload struct {
 	operation
-	callers   int
-	valueSize int
-	keys      int  // number of keys that the requests are spread over; 0 means a new key for each request
-	firstKey  int  // number of the first of those keys
-	mixed     bool // every fifth request is a write
-	usual     bool // the row belongs to the first table, which includes the bare server
+	callers    int
+	valueSize  int
+	keys       int  // number of keys that the requests are spread over; 0 means a new key for each request
+	firstKey   int  // number of the first of those keys
+	mixed      bool // every fifth request is a write
+	usual      bool // the row belongs to the first table, which includes the bare server
+	smallCache bool // the daemon runs with smallCacheFlag
 }
 
 const (
 	largeKeys    = 32 // keys of each large size; few, because etcd keeps every version
 	largeCallers = 8
 	hotCallers   = 32
-	mixedKeys    = 60_000 // more than a node's cache of values holds
+	mixedKeys    = 60_000
+	// smallCacheFlag gives a node's cache room for a quarter of mixedKeys, each with a value of 1 KiB and its overhead.
+	smallCacheFlag = "-cache-size=20MiB"
 	// keysPerRange is the distance between ranges of key numbers. No load writes that many keys.
 	keysPerRange = 1_000_000
 	keyRanges    = 999 // ranges for new keys that fit into keyDigits
@@ -50,7 +53,11 @@ func (b *bench) workloads() (list []workload) {
 	for _, op := range []operation{get, post} {
 		add(op, "", workload{callers: 1, valueSize: b.valueSize, keys: sharedKeys})
 	}
-	add(operation{"1 POST to 4 GET", http.MethodGet, false, get.etcdRoundTrips}, "", workload{callers: hotCallers, valueSize: b.valueSize, keys: mixedKeys, firstKey: keysPerRange - mixedKeys, mixed: true})
+	mix := operation{"1 POST to 4 GET", http.MethodGet, false, get.etcdRoundTrips}
+	everyday := workload{callers: hotCallers, valueSize: b.valueSize, keys: mixedKeys, firstKey: keysPerRange - mixedKeys, mixed: true}
+	add(mix, "", everyday)
+	everyday.smallCache = true
+	add(mix, ", keys four times the cache", everyday)
 	add(post, ", one hot key", workload{callers: hotCallers, valueSize: b.valueSize, keys: 1})
 	for _, callers := range crowds {
 		add(post, ", new keys", workload{callers: callers, valueSize: b.valueSize})
