@@ -275,7 +275,7 @@ fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting w
 		go test "$$dir" -run '^$$' -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) </dev/null || exit 1; \
 	done
 
-bench: ## the figures of internal/tools/bench/README.md, against bare handlers and etcd, as Markdown; ARGS='-only get' for a part
+bench: ## the figures of internal/tools/bench/README.md, against etcd and file servers, as Markdown; ARGS='-only files' for a part
 	go run ./internal/tools/bench $(ARGS)
 
 profile: ## record cmd/estorajed/default.pgo, for profile-guided optimisation, from three nodes under load

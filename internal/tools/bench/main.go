@@ -1,12 +1,12 @@
-// Command bench compares one estorajed process (the daemon) with a minimal HTTP server (the "bare server"). It also
-// compares a three-node cluster with etcd. The compared systems take turns on one machine. The results are printed
-// as Markdown, and the progress goes to standard error.
+// Command bench measures estorajed (the daemon): three nodes against etcd, one node against file servers, and what
+// single features cost. The compared systems take turns on one machine. The results are printed as Markdown, and the
+// progress goes to standard error.
 //
 // Requests per second say little by themselves: machines differ, and a machine's speed varies from one minute to the
-// next. So every round runs the bare server and the daemon one after the other under the same load. Each round yields
-// the ratio of their rates, and the median ratio is reported. The bare server is net/http behind httprouter: GET calls
-// os.ReadFile, and POST discards the body. That server has no durability, checks or instrumentation, so it shows the
-// highest rate that these libraries allow.
+// next. So every round runs the systems one after the other under the same load. Each round yields the ratio of their
+// rates, and the median ratio is reported. The "bare server" is net/http behind httprouter: GET calls os.ReadFile, and
+// POST discards the body. It has no durability, checks or instrumentation, so it shows the highest rate that these
+// libraries allow.
 //
 // The etcd cluster has three members and runs the etcd version that the daemon embeds. Each member is a separate
 // process with default tuning, and receives its load from etcd's Go client.
@@ -14,9 +14,9 @@
 // Besides rates, the bench measures what a request costs: processor time, allocations, bytes, syncs and round trips.
 // Unlike rates, these costs carry over to other machines.
 //
-// The load generator is a process of its own on one core; the servers share another core. The generator, the bare
-// server and etcd are subcommands of this binary: 'bench load', 'bench bare' and 'bench etcd'. Two more subcommands
-// help: 'bench pin' pins a process to its core, and 'bench watch' collects the daemon's metrics and traces.
+// The load generator is a process of its own on one core; the servers share another core. The generator and the other
+// servers are subcommands of this binary: 'bench load', 'bench bare', 'bench files' and 'bench etcd'. Two more
+// subcommands help: 'bench pin' pins a process to its core, and 'bench watch' collects the daemon's metrics and traces.
 package main
 
 import (
