@@ -26,9 +26,9 @@ func withAdvice(err error) error {
 	case refusal.Code == errcode.TLSRequired:
 		return fmt.Errorf("%s speaks TLS: run this command with the node's -certs or -config flag, or with -cacert and an https URL", refusal.Address)
 	case refusal.Status == http.StatusUnauthorized:
-		return fmt.Errorf("%s requires a valid token: set %s; 'estorajed token' creates tokens; on a node's machine, sudo needs none", refusal.Address, config.TokenVariable)
+		return fmt.Errorf("%s requires a valid token: set %s or -token-from; 'estorajed token' creates tokens; on a node's machine, sudo needs none", refusal.Address, config.TokenVariable)
 	case refusal.Code == errcode.TokenDenied:
-		return fmt.Errorf("%w; put another token into %s", err, config.TokenVariable)
+		return fmt.Errorf("%w; put another token into %s, or into the file of -token-from", err, config.TokenVariable)
 	}
 	return err
 }

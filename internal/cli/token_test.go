@@ -92,8 +92,8 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		code           int
 		want           string
 	}{
-		{"", "explain k", exitFailure, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens; on a node's machine, sudo needs none\n"},
-		{"weak", "explain k", exitFailure, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
+		{"", "explain k", exitFailure, "requires a valid token: set ESTORAJED_TOKEN or -token-from; 'estorajed token' creates tokens; on a node's machine, sudo needs none\n"},
+		{"weak", "explain k", exitFailure, "the token lacks the scope read; put another token into ESTORAJED_TOKEN, or into the file of -token-from\n"},
 		{"strong\n", "explain k", exitSuccess, ""},
 		{"", "status", exitFailure, "set ESTORAJED_TOKEN"},
 		{"", fmt.Sprint("drain node_1 -admin-port ", startServer(t, admin.Handler(&pausableCluster{}))), exitFailure, "unless ESTORAJED_TOKEN has a valid token"},
