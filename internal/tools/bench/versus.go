@@ -106,13 +106,14 @@ func (v *versus) measureEtcd(ctx context.Context, repetition int) error {
 // must not fall into the measurement of reads.
 const idleCheckpointDelay = 5 * time.Second
 
+// measureEstorajed gives each everyday load a cluster of its own. Its many files would slow the next rows down.
 func (v *versus) measureEstorajed(ctx context.Context, repetition int) error {
-	return errors.Join(v.measureNodes(ctx, repetition), v.measureNodes(ctx, repetition, smallCacheFlag))
+	return errors.Join(v.measureNodes(ctx, repetition), v.measureNodes(ctx, repetition, largeCacheFlag), v.measureNodes(ctx, repetition, smallCacheFlag))
 }
 
 // measureNodes measures the workloads that need these flags.
 func (v *versus) measureNodes(ctx context.Context, repetition int, flags ...string) error {
-	needsFlags := func(w workload) bool { return w.smallCache == (flags != nil) }
+	needsFlags := func(w workload) bool { return w.cacheFlag == strings.Join(flags, "") }
 	if !slices.ContainsFunc(v.workloads, needsFlags) {
 		return nil
 	}

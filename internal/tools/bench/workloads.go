@@ -8,13 +8,13 @@ import (
 // A workload is one row of the comparison with etcd.
 type workload struct {
 	operation
-	callers    int
-	valueSize  int
-	keys       int  // number of keys that the requests are spread over; 0 means a new key for each request
-	firstKey   int  // number of the first of those keys
-	mixed      bool // every fifth request is a write
-	usual      bool // the row belongs to the first table, which includes the bare server
-	smallCache bool // the daemon runs with smallCacheFlag
+	callers   int
+	valueSize int
+	keys      int    // number of keys that the requests are spread over; 0 means a new key for each request
+	firstKey  int    // number of the first of those keys
+	mixed     bool   // every fifth request is a write
+	usual     bool   // the row belongs to the first table, which includes the bare server
+	cacheFlag string // if set, the row has daemons of its own, with this flag
 }
 
 const (
@@ -22,6 +22,8 @@ const (
 	largeCallers = 8
 	hotCallers   = 32
 	mixedKeys    = 60_000
+	// largeCacheFlag is the default on a machine with 2 GiB or more.
+	largeCacheFlag = "-cache-size=256MiB"
 	// smallCacheFlag gives a node's cache room for a quarter of mixedKeys, each with a value of 1 KiB and its overhead.
 	smallCacheFlag = "-cache-size=20MiB"
 	// keysPerRange is the distance between ranges of key numbers. No load writes that many keys.
@@ -55,8 +57,9 @@ func (b *bench) workloads() (list []workload) {
 	}
 	mix := operation{"1 POST to 4 GET", http.MethodGet, false, get.etcdRoundTrips}
 	everyday := workload{callers: hotCallers, valueSize: b.valueSize, keys: mixedKeys, firstKey: keysPerRange - mixedKeys, mixed: true}
+	everyday.cacheFlag = largeCacheFlag
 	add(mix, "", everyday)
-	everyday.smallCache = true
+	everyday.cacheFlag = smallCacheFlag
 	add(mix, ", keys four times the cache", everyday)
 	add(post, ", one hot key", workload{callers: hotCallers, valueSize: b.valueSize, keys: 1})
 	for _, callers := range crowds {
