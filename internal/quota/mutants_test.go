@@ -22,6 +22,7 @@ func TestMutants(t *testing.T) {
 		{"an upload holds no room", "quota/admit.go", "others := a.used() + a.reserved - u.reserved", "others := a.used()"},
 		{"a node forgets what it has admitted", "quota/quota.go", "if a.admitted > 0 {", "if false {"},
 		{"a node without copies trusts an old count", "quota/unseen.go", "isOld && a.askedAt.IsZero()", "isOld && false"},
+		{"one copy counts for all partitions", "quota/quota.go", "min(max(change/a.last.share-change, -limit), limit)", "change/a.last.share - change"},
 		{"a drained node believes that it sees each write", "quota/unseen.go", "a.last.began != 0 && a.last.share != share", "share < 0"},
 	}, changes) {
 		t.Run(m.name, func(t *testing.T) {

@@ -177,9 +177,12 @@ func (l *Ledger) Replaced(old, stored inventory.Summary) {
 	if a.last.share == 0 || stored.Version.Time < a.last.began { // repair or a move brings what a list has counted
 		return
 	}
-	change /= a.last.share
+	// The record stands for those in other partitions, too. But one record is a poor sample, so the guess has a limit.
+	// A larger guess would ask for a count anyway.
+	limit := recountShare * float64(a.quota.Bytes)
+	change += min(max(change/a.last.share-change, -limit), limit)
 	a.change, a.churn = a.change+change, a.churn+max(change, -change)
-	if a.quota.Bytes != 0 && a.churn > recountShare*float64(a.quota.Bytes) || a.mustEvict() {
+	if a.quota.Bytes != 0 && a.churn > limit || a.mustEvict() {
 		signal(a.wake)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/inventory"
+	"github.com/estorajed/estorajed/internal/key"
 )
 
 // atEachShare runs a test at nodes that hold few copies or none, long after their latest count.
@@ -106,4 +109,28 @@ func TestCacheEvictsAtANodeWithoutCopies(t *testing.T) {
 			}
 		}
 	})
+}
+
+// A node that joins or leaves holds few partitions. One large value in them says little about the others.
+func TestOneCopyAtANodeWithFewPartitionsIsNoFlood(t *testing.T) {
+	for _, quota := range []string{"f/=40MiB", "f/=40MiB,evict"} {
+		runRig(t, "f/=30d", quota, false, func(r *rig) {
+			for i := range 30 {
+				r.mustPut(fmt.Sprint("f/", i), mib-blockBytes)
+			}
+			r.become(1.0/32, 200*time.Millisecond)
+			r.pass(2 * time.Minute)
+			for _, k := range []key.Key{"f/asks for a count", "f/comes during the count"} {
+				r.elsewhere(k, mib-blockBytes)
+				rec, _, _ := r.Read(t.Context(), k, false)
+				r.Replaced(inventory.Summary{Key: k}, inventory.SummaryOf(k, &rec))
+				r.pass(50 * time.Millisecond)
+			}
+			if got := r.Status()[1].QuotaUsed; got > 34*mib {
+				t.Errorf("%s: the estimate is %d MiB, want about 32", quota, got/mib)
+			}
+			r.pass(time.Minute)
+			r.wantUsed(32 * mib)
+		})
+	}
 }
