@@ -241,6 +241,7 @@ func TestDeadCollectorDoesNotAffectRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
+	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "200") // a refused batch is retried until this timeout
 	s := newTestNode(t, "http://"+l.Addr().String(), 1)
 	for i := range 100 {
 		if got := s.do(t, "PUT", fmt.Sprintf("/k%d", i), "value"); got.status != http.StatusCreated {

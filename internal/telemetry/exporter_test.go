@@ -152,7 +152,8 @@ func TestUnreachableCollectorDelaysNoSpan(t *testing.T) {
 	l.Close() // nobody listens there any more
 	m, log := NewMetrics(nil), &lockedBuffer{}
 	logger := hclog.New(&hclog.LoggerOptions{Output: log})
-	tracer, err := NewTracer(t.Context(), TraceConfig{Endpoint: l.Addr().String(), Sample: 1, Getenv: env{}.get}, m, logger)
+	shortRetries := env{"OTEL_BSP_EXPORT_TIMEOUT": "200"} // a refused batch is retried until this timeout
+	tracer, err := NewTracer(t.Context(), TraceConfig{Endpoint: l.Addr().String(), Sample: 1, Getenv: shortRetries.get}, m, logger)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,8 +170,8 @@ func TestUnreachableCollectorDelaysNoSpan(t *testing.T) {
 	}
 	shutdown(t, tracer)
 	wantSpans(t, m, map[int]float64{SpansEnded: spans, SpansExported: 0, SpansFailed: spans, SpansDropped: 0})
-	if n := strings.Count(log.String(), "traces cannot be exported"); n != 1 {
-		t.Errorf("%d log lines report the failed export, want 1:\n%s", n, log)
+	if n := strings.Count(log.String(), "traces cannot be exported"); n != 1 || !strings.Contains(log.String(), "refused") {
+		t.Errorf("%d log lines report the failed export, want 1 with the cause:\n%s", n, log)
 	}
 }
 
