@@ -26,6 +26,7 @@ func bans() []ban {
 		dir := path.Dir(file)
 		return !strings.HasSuffix(file, "_test.go") && slices.Contains([]string{"internal/key", "internal/ring", "internal/register"}, dir)
 	}
+	isTest := func(file string) bool { return strings.HasSuffix(file, "_test.go") }
 	return []ban{
 		{pure, findImports("os", "net", "log", "github.com/", "go.opentelemetry.io/")},
 		{pure, findCalls("time", "Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker")},
@@ -40,7 +41,8 @@ func bans() []ban {
 			return !isExecutable(file) && !strings.HasSuffix(file, "_test.go")
 		}, findCalls("os", "Exit")},
 		{func(file string) bool { return !isExecutable(file) }, findCalls("log", "Fatal", "Fatalf", "Fatalln", "Panic", "Panicf", "Panicln")},
-		{func(file string) bool { return strings.HasSuffix(file, "_test.go") }, findRealSleep},
+		{isTest, findRealSleep},
+		{isTest, findGlobalRand}, // tests take their seeds from testing/seeds
 	}
 }
 
@@ -185,6 +187,7 @@ func TestBansCatchViolations(t *testing.T) {
 		{"internal/store/store.go", `import "os"; func f() { os.Exit(1) }`, 1},
 		{"internal/store/main_test.go", `import "os"; func f() { os.Exit(1) }`, 0},
 		{"cmd/estorajed/main.go", `import "os"; func f() { os.Exit(1) }`, 0},
+		{"internal/api/api_test.go", `import "math/rand/v2"; var x = rand.Uint64()`, 1},
 		{"internal/api/api_test.go", `import "log"; func f() { log.Fatal() }`, 1},
 		{"internal/api/api_test.go", `import "time"; func f() { time.Sleep(1) }`, 1},
 		{"internal/api/api_test.go", `import clock "time"; func f() { clock.Sleep(1) }`, 1},

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/goleak"
 
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -28,6 +29,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "12"); err != nil {
 		panic(err)
 	}
+	wal.SegmentSizeBytes = 4 << 20 // each voter preallocates two; those of 64 MB would add up to gigabytes
 	m.Run()
 }
 

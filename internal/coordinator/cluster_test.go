@@ -20,6 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -27,8 +28,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // A cluster is several nodes in one process, each with an in-memory store.
 type cluster struct {
 	testing.TB
-	table atomic.Pointer[ring.Table]
-	nodes []*member
+	table  atomic.Pointer[ring.Table]
+	nodes  []*member
+	jitter *rng
 }
 
 // A member is one node of a cluster, with the faults that the test has chosen for it.
@@ -48,6 +50,7 @@ type member struct {
 	dead            chan struct{}                 // closed when this node has died
 	dieOnce         sync.Once
 	delegated       sync.WaitGroup // operations that other nodes have delegated to this one
+	jitter          *rng           // varies the delays; all members share it
 	rng             *rng           // if set, injects random faults into accepts, delegated writes and reports
 
 	delay        time.Duration // mean time that a message to or from this node takes
@@ -73,6 +76,13 @@ func (r *rng) shouldFail(percent int) bool {
 	return r.IntN(100) < percent
 }
 
+// upTo returns a random duration below limit.
+func (r *rng) upTo(limit time.Duration) time.Duration {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Duration(r.Int64N(int64(limit)))
+}
+
 var errLost = errors.New("the connection was reset")
 
 var errDown = fmt.Errorf("%w: the connection was refused", register.ErrUnreachable)
@@ -84,7 +94,7 @@ func newCluster(t testing.TB, n int, configure func(i int, c *coordinator.Config
 
 // newWideCluster makes n nodes. Nodes 1 to numReplicas hold every key, and the rest hold none.
 func newWideCluster(t testing.TB, n, numReplicas int, configure func(i int, c *coordinator.Config, s *replicatest.Store)) *cluster {
-	c := &cluster{TB: t}
+	c := &cluster{TB: t, jitter: &rng{Rand: rand.New(rand.NewPCG(seeds.First(t), 0))}}
 	c.table.Store(&ring.Table{Epoch: 1, Sets: make([]ring.Set, 4)})
 	var replicas []ring.NodeID
 	for i := range numReplicas {
@@ -94,7 +104,7 @@ func newWideCluster(t testing.TB, n, numReplicas int, configure func(i int, c *c
 		c.table.Load().Sets[p] = ring.Set{Epoch: 1, Current: replicas}
 	}
 	for i := range n {
-		m := &member{id: ring.NodeID(i + 1), store: &replicatest.Store{}, alwaysContended: true, dead: make(chan struct{})}
+		m := &member{id: ring.NodeID(i + 1), store: &replicatest.Store{}, alwaysContended: true, jitter: c.jitter, dead: make(chan struct{})}
 		m.shouldDrop = func(register.Message) bool { return true }
 		connect := func(node ring.NodeID) remote { return remote{c.nodes[node-1], m} }
 		config := coordinator.Config{
@@ -162,7 +172,7 @@ func (r remote) KeepsLineage() bool { return !r.firstRelease }
 // simulateDelay simulates the network delay between the two nodes.
 func (r remote) simulateDelay() {
 	if d := max(r.delay, r.from.delay); d > 0 && r.from != r.member {
-		<-time.After(d/2 + rand.N(d))
+		<-time.After(d/2 + r.jitter.upTo(d))
 	}
 }
 

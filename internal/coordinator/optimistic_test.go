@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -95,7 +94,7 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 				value := strings.Repeat("v", tc.size)
 				for burst := range 60 {
 					k := key.Key(fmt.Sprint(burst))
-					starts := []time.Duration{rand.N(4 * tc.farDelay), rand.N(4 * tc.farDelay), 0}
+					starts := []time.Duration{c.jitter.upTo(4 * tc.farDelay), c.jitter.upTo(4 * tc.farDelay), 0}
 					var created atomic.Int64
 					var wg sync.WaitGroup
 					for w := range tc.writers {
@@ -138,7 +137,7 @@ func TestCollidingWritesDoNotWaitForASilentReplica(t *testing.T) {
 			var wg sync.WaitGroup
 			for _, m := range c.nodes[:2] {
 				wg.Go(func() {
-					time.Sleep(rand.N(4 * time.Millisecond))
+					time.Sleep(c.jitter.upTo(4 * time.Millisecond))
 					m.mustPut(t, key.Key(fmt.Sprint(i)), "value")
 				})
 			}

@@ -101,9 +101,7 @@ func TestGarbageOnPortIsRefused(t *testing.T) {
 	network, seen, _ := startRecordingServer(t)
 	address, _ := network.address(2)
 	random := make([]byte, 4096)
-	for i := range random {
-		random[i] = byte(rand.Uint32())
-	}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
 	for i, garbage := range []string{"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "\x16\x03\x01\x02\x00\x01", string(random), preface[:10] + "x"} {
 		c, err := net.Dial("tcp", address)
 		if err != nil {

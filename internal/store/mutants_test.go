@@ -115,7 +115,7 @@ func TestMutants(t *testing.T) {
 	for _, m := range mutation.Select(t, mutants, func(m mutant) []mutation.Change { return []mutation.Change{m.change()} }) {
 		t.Run(m.name, func(t *testing.T) {
 			out, failed := runMutant(t, m)
-			caught := `after \d+ runs seed \d+ fails|panic: store: |panic: test timed out`
+			caught := `after \d+ seeds seed \d+ fails|panic: store: |panic: test timed out`
 			if m.caughtBy != "" {
 				caught += "|--- FAIL: " + m.caughtBy
 			}

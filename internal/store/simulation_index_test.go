@@ -6,7 +6,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
@@ -18,7 +17,7 @@ const indexSimKeys = 40
 
 // TestIndexSimulation is TestSimulation with more keys and many more checkpoints, so that runs pile up and are merged.
 func TestIndexSimulation(t *testing.T) {
-	simulate(t, time.Duration(*simSeconds)*time.Second/2, true, func(c *simCounts) bool { return slices.Min(c.index[:]) > 0 })
+	simulate(t, 60, true, func(c *simCounts) bool { return slices.Min(c.index[:]) > 0 })
 }
 
 // The events of the index that the simulation must cover.

@@ -1,9 +1,7 @@
 package store
 
 import (
-	"cmp"
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -17,17 +15,12 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/disktest"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 // The simulation runs the store's own code over a simulated disk, one step at a time. Random numbers from a seed choose
 // the order of the steps, which in production run on separate goroutines. The host may crash at any disk access, even
 // during recovery.
-
-var (
-	simSeed    = flag.Uint64("seed", 0, "replay the run of TestSimulation that has this seed")
-	simBase    = flag.Uint64("base", 0, "the first seed of TestSimulation; 0 derives it from the current time")
-	simSeconds = flag.Int("seconds", 10, "how long TestSimulation looks for a failure")
-)
 
 const (
 	simPartitions = 4
@@ -38,31 +31,27 @@ const (
 // TestSimulation checks that no acknowledged record is lost or torn, that reads never return an older record than the
 // acknowledged one, and that nothing discarded comes back.
 func TestSimulation(t *testing.T) {
-	simulate(t, time.Duration(*simSeconds)*time.Second, false, (*simCounts).coversAll)
+	simulate(t, 200, false, (*simCounts).coversAll)
 }
 
-// simulate tries seeds for the given time, and longer while some kind of event has not occurred.
-func simulate(t *testing.T, duration time.Duration, busyIndex bool, coversAll func(*simCounts) bool) {
-	if *simSeed != 0 {
-		w := runSim(t, *simSeed, busyIndex)
-		t.Log(strings.Join(w.trace, "\n"))
-		return
-	}
-	base := cmp.Or(*simBase, uint64(time.Now().UnixNano()))
+// simulate runs count seeds, and more while some kind of event has not occurred.
+func simulate(t *testing.T, count int, busyIndex bool, coversAll func(*simCounts) bool) {
 	var total simCounts
-	began, runs := time.Now(), uint64(0)
-	for ; time.Since(began) < duration || !coversAll(&total) && time.Since(began) < 10*duration; runs++ {
-		w := runSim(t, base+runs, busyIndex)
-		if t.Failed() {
-			t.Fatalf("after %d runs seed %d fails; its last steps:\n%s\nreplay with: make simulate-store SEED=%d",
-				runs+1, base+runs, strings.Join(w.trace[max(0, len(w.trace)-40):], "\n"), base+runs)
+	seeds.Run(t, count, 10*count, func(seed uint64) {
+		w := runSim(t, seed, busyIndex)
+		if seeds.Replaying() {
+			t.Log(strings.Join(w.trace, "\n"))
+		} else if t.Failed() {
+			t.Logf("the last steps:\n%s", strings.Join(w.trace[max(0, len(w.trace)-40):], "\n"))
 		}
 		total.add(w.counts)
-	}
-	t.Logf("%d runs from seed %d: %+v", runs, base, total)
-	if !coversAll(&total) {
-		t.Errorf("some kinds of event never occurred, so the runs prove too little: %+v", total)
-	}
+	}, func() []string {
+		if coversAll(&total) {
+			return nil
+		}
+		return []string{fmt.Sprintf("some kinds of event: %+v", total)}
+	})
+	t.Logf("%+v", total)
 }
 
 // TestSimulationIsDeterministic checks that a seed determines the whole run, so that a failure can be replayed.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -86,8 +87,9 @@ func TestPortSelectsOTLPProtocol(t *testing.T) {
 func listenOn(t *testing.T, port int) net.Listener {
 	t.Helper()
 	var lastErr error
+	rng := rand.New(rand.NewPCG(uint64(os.Getpid()), 0)) // other test processes try other addresses
 	for range 100 {
-		address := fmt.Sprintf("127.%d.%d.%d:%d", 100+rand.IntN(100), rand.IntN(256), 1+rand.IntN(254), port)
+		address := fmt.Sprintf("127.%d.%d.%d:%d", 100+rng.IntN(100), rng.IntN(256), 1+rng.IntN(254), port)
 		l, err := net.Listen("tcp", address)
 		if err == nil {
 			return l

@@ -12,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/rig"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 const elasticPartitions = 32
@@ -25,7 +26,7 @@ func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, released string) {
 		const initialNodes, maxNodes = 3, 6
 		adminFlag := rig.AdminFlag(t, maxNodes)
-		seed := newSeed(t)
+		seed := seeds.First(t)
 		c := newTestCluster(t, maxNodes, "-drain-delay="+rollingDrainDelay.String())
 		u := upgradeCluster{testCluster: c, balancer: c.startBalancer(), rng: rand.New(rand.NewPCG(seed, seed))}
 		all := c.Nodes

@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 // TestClustersFormInAnyOrder starts clusters of several sizes, launching the nodes in random order. It writes through
@@ -19,7 +20,7 @@ import (
 // everything again.
 func TestClustersFormInAnyOrder(t *testing.T) {
 	t.Parallel()
-	seed := newSeed(t)
+	seed := seeds.First(t)
 	for _, n := range []int{1, 2, 3, 5, 7} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()

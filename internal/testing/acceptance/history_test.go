@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 // An era is a short period of load with one fault. Each era's history is checked separately.
@@ -38,7 +39,7 @@ func TestHistoriesAreLinearizableUnderKillsAndStalls(t *testing.T) {
 // number, until there are enough operations for a meaningful result.
 func (c testCluster) checkHistoriesUnderFaults(eras int) {
 	c.t.Helper()
-	seed := newSeed(c.t)
+	seed := seeds.First(c.t)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	clients := repeatServer(c.startBalancer(), eraBalancerClients)
 	for _, d := range c.Nodes {

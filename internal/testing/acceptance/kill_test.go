@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 
 func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
-	seed := newSeed(t)
+	seed := seeds.First(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
 	s := newTestNode(t, t.TempDir())
 	s.start()

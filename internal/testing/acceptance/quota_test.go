@@ -17,6 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 func TestQuotaRefusesWritesButNoLockOrDelete(t *testing.T) {
@@ -115,7 +116,7 @@ func TestCacheEvictsOnFiveNodesDuringAMove(t *testing.T) {
 // onFull. The cache must stay near its quota, refuse next to nothing, and keep what is read or has no rule's deadline.
 func (c testCluster) churnCache(t *testing.T, nodes, times int, onFull func()) {
 	const writers = 4
-	clients, random := c.clients(writers)[:nodes], rand.New(rand.NewPCG(newSeed(t), 0))
+	clients, random := c.clients(writers)[:nodes], rand.New(rand.NewPCG(seeds.First(t), 0))
 	kept := []string{"/cache/hot", "/cache/lease?ttl=1h", "/cache/pinned?ttl=never"}
 	for _, target := range kept {
 		if got, err := sendTo(t, c.Nodes[0], "PUT", target, "v"); err != nil || got.Status > http.StatusCreated {

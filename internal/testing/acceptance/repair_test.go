@@ -2,6 +2,7 @@ package acceptance
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"flag"
 	"fmt"
@@ -150,10 +151,10 @@ func testCatchUp(t *testing.T, dropHints bool) {
 			return client.Delete(t.Context(), fmt.Sprint("before/", i))
 		case 1, 2:
 			missed.Add(missedValueSize)
-			return client.Put(t.Context(), fmt.Sprint("before/", i), randomValue())
+			return client.Put(t.Context(), fmt.Sprint("before/", i), randomValue(i))
 		default:
 			missed.Add(missedValueSize)
-			return client.Put(t.Context(), fmt.Sprint("new/", i), randomValue())
+			return client.Put(t.Context(), fmt.Sprint("new/", i), randomValue(i))
 		}
 	})
 	if dropHints {
@@ -188,12 +189,10 @@ func (c testCluster) idleBytesPerSecond() float64 {
 	return (c.sumMetric("estorajed_peer_bytes_total", "direction", "out") - sent) / time.Since(began).Seconds()
 }
 
-// randomValue returns a value that cannot be compressed.
-func randomValue() string {
+// randomValue returns the i-th value that cannot be compressed.
+func randomValue(i int) string {
 	b := make([]byte, missedValueSize)
-	for i := range b {
-		b[i] = byte(rand.Uint32())
-	}
+	_, _ = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, i))).Read(b)
 	return string(b)
 }
 

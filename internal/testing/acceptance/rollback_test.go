@@ -20,6 +20,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 // copyDataDir copies the i-th node's data directory and returns the path of the copy.
@@ -235,7 +236,7 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 			t.Parallel()
 			c := startTestCluster(t, n)
 			requireStatus(t, http.StatusCreated)(c.client(0, 1).Put(t.Context(), "key", "value"))
-			seed := newSeed(t)
+			seed := seeds.First(t)
 			for range 2 {
 				c.Kill()
 				order := rand.New(rand.NewPCG(seed, seed)).Perm(n)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/rig"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	seed := newSeed(t)
+	seed := seeds.First(t)
 	s := newTestNode(t, t.TempDir())
 	s.Wrap = []string{"prlimit", fmt.Sprintf("--nofile=%d:%[1]d", descriptorLimit)}
 	s.start()

@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 const (
@@ -53,7 +54,7 @@ func TestSystemPowerCutKeepsCertificatesAndTokens(t *testing.T) {
 func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	seed := newSeed(t)
+	seed := seeds.First(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
 	disk := newTestImage(t)
 	disk.must(disk.Mount())

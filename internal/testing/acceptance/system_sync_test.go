@@ -11,6 +11,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 const (
@@ -23,7 +24,7 @@ func TestSystemFailedSyncStopsAllLaterWrites(t *testing.T) {
 	needRoot(t)
 	for _, call := range []string{"fdatasync", "fsync,fdatasync,syncfs"} {
 		t.Run(call, func(t *testing.T) {
-			seed := newSeed(t)
+			seed := seeds.First(t)
 			s := newTestNode(t, t.TempDir())
 			s.start()
 			load := newWriters(harness.NewClient(s.Daemon, writerCount), writerCount, keysPerWriter, seed)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
 const (
@@ -61,7 +62,7 @@ func hasFlag(t *testing.T, binary, flag string) bool {
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
-		seed := newSeed(t)
+		seed := seeds.First(t)
 		c := newTestCluster(t, 3, "-drain-delay="+rollingDrainDelay.String())
 		for i := range c.Nodes {
 			c.Nodes[i].Binary = released

@@ -7,13 +7,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -262,18 +260,4 @@ func (w *writer) recordResponse(op int, ledger *harness.KeyLedger, got harness.R
 	}
 	w.acks[op].Add(1)
 	return nil
-}
-
-// newSeed logs and returns the test's random seed. Set ACCEPTANCE_SEED to use a fixed seed.
-func newSeed(t testing.TB) uint64 {
-	t.Helper()
-	seed := rand.Uint64N(1 << 32)
-	if text := os.Getenv("ACCEPTANCE_SEED"); text != "" {
-		var err error
-		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Logf("ACCEPTANCE_SEED=%d", seed)
-	return seed
 }

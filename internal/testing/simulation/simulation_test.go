@@ -1,7 +1,6 @@
 package simulation
 
 import (
-	"cmp"
 	"flag"
 	"os"
 	"runtime"
@@ -11,25 +10,20 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
-var (
-	simSeed    = flag.Uint64("seed", 0, "replay the run of TestSimulation that has this seed")
-	simBase    = flag.Uint64("base", 0, "the first seed of TestSimulation; 0 derives it from the current time")
-	simSeconds = flag.Int("seconds", defaultSeconds, "how long TestSimulation looks for a failure")
-	simSeeds   = flag.Uint64("seeds", 1<<62, "the maximum number of seeds that TestSimulation runs")
-	simProfile = flag.String("profile", "", "the fault profile of all runs; if empty, each seed picks one at random")
-)
+var simProfile = flag.String("profile", "", "the fault profile of all runs; if empty, each seed picks one at random")
 
 // TestSimulation checks that, under any faults, each key behaves like a single copy and no client gets a wrong answer.
 func TestSimulation(t *testing.T) {
-	if *simSeed != 0 {
-		replay(t, *simSeed)
+	base := seeds.First(t)
+	if seeds.Replaying() {
+		replay(t, base)
 		return
 	}
-	base := cmp.Or(*simBase, uint64(time.Now().UnixNano())%1_000_000_000_000)
-	total, failedSeed := searchSeeds(base, time.Now().Add(time.Duration(*simSeconds)*time.Second))
+	total, failedSeed := searchSeeds(base, seeds.Budget(500))
 	t.Logf("from seed %d, profile %q\n%v", base, *simProfile, total)
 	if failedSeed != 0 {
 		replay(t, failedSeed)
@@ -63,9 +57,9 @@ func profileArgument() string {
 	return " PROFILE='" + *simProfile + "'"
 }
 
-// searchSeeds runs seeds on all processors until the deadline, or until one fails. It returns the seed that failed, or
-// 0.
-func searchSeeds(base uint64, deadline time.Time) (*Counts, uint64) {
+// searchSeeds runs seeds on all processors until the budget is spent, or until one fails. It returns the seed that
+// failed, or 0.
+func searchSeeds(base uint64, spent func(done int) bool) (*Counts, uint64) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // runs are short and leave much garbage
 	var (
 		mu         sync.Mutex // guards total and failedSeed
@@ -77,9 +71,9 @@ func searchSeeds(base uint64, deadline time.Time) (*Counts, uint64) {
 	)
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
-			for !stop.Load() && time.Now().Before(deadline) {
+			for !stop.Load() {
 				n := next.Add(1) - 1
-				if n >= *simSeeds {
+				if spent(int(n)) {
 					return
 				}
 				w := newWorld(base+n, *simProfile)
@@ -107,7 +101,7 @@ func replay(t *testing.T, seed uint64) {
 	w.run()
 	t.Log(w.describe())
 	const tailLines = 400
-	if *simSeed != 0 {
+	if seeds.Replaying() {
 		t.Log("\n" + strings.Join(w.trace, "\n"))
 	} else {
 		t.Log("the end of the trace:\n" + strings.Join(w.trace[max(0, len(w.trace)-tailLines):], "\n"))

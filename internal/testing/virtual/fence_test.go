@@ -1,7 +1,6 @@
 package virtual
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"math"
@@ -23,26 +22,14 @@ import (
 // arrive later. The state must stay linearizable, and never go back to an earlier holder or an earlier save.
 // Every other seed runs under -keep, where each replaced state must have its copy.
 func TestFencing(t *testing.T) {
-	counts, began := NewCounts(), time.Now()
-	seed := cmp.Or(*seedFlag, *baseFlag, uint64(began.UnixNano())%1_000_000_000_000)
-	for seeds := 1; ; seeds, seed = seeds+1, seed+1 {
+	runSeeds(t, 4, 100, []string{"saves: 200", "saves: 409", "saves abandoned", "states kept"}, func(seed uint64, counts *Counts) {
 		p := leaseProfile(seed)
 		p.maxTTL, p.maxSkew, p.initialSkew, p.clients = 0, time.Second, 0, 3
 		if seed%2 == 0 {
 			p.rules.Keep = rules.List[time.Duration]{{Prefix: "state.", Value: 24 * time.Hour}}
 		}
-		if runWorld(t, seed, p, counts, raceRuns); t.Failed() {
-			t.Fatalf("after %d seeds seed %d fails; you can probably reproduce it with -run TestFencing -seed %d", seeds, seed, seed)
-		}
-		raced := counts.Get("saves: 200") > 0 && counts.Get("saves: 409") > 0 && counts.Get("saves abandoned") > 0 && counts.Get("states kept") > 0
-		if *seedFlag != 0 || raced && time.Since(began) > time.Duration(*secondsFlag)*time.Second/4 {
-			t.Logf("%d seeds: %v", seeds, counts)
-			return
-		}
-		if !raced && seeds == 100 {
-			t.Fatalf("saves do not both win and lose: %v", counts)
-		}
-	}
+		runWorld(t, seed, p, counts, raceRuns)
+	})
 }
 
 // A savedState says which save it is. Saves are ordered by the version of their run's lock, and then by serial.

@@ -22,21 +22,9 @@ import (
 // restart, freeze and join meanwhile. Then it judges each restore, date and destroy by what the clients have seen.
 func TestUndo(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400))
-	counts, began := NewCounts(), time.Now()
-	seed := cmp.Or(*seedFlag, *baseFlag, uint64(began.UnixNano())%1_000_000_000_000)
-	for seeds := 1; ; seeds, seed = seeds+1, seed+1 {
-		if runWorld(t, seed, undoProfile(seed), counts, raceUndo); t.Failed() {
-			t.Fatalf("after %d seeds seed %d fails; you can probably reproduce it with -run TestUndo -seed %d", seeds, seed, seed)
-		}
-		missing := slices.DeleteFunc(slices.Clone(undoEvents), func(event string) bool { return counts.Get(event) > 0 })
-		if *seedFlag != 0 || len(missing) == 0 && time.Since(began) > time.Duration(*secondsFlag)*time.Second*2/3 {
-			t.Logf("%d seeds: %v", seeds, counts)
-			return
-		}
-		if len(missing) > 0 && seeds >= 40 {
-			t.Fatalf("after %d seeds the runs lack %q: %v", seeds, missing, counts)
-		}
-	}
+	runSeeds(t, 6, 40, undoEvents, func(seed uint64, counts *Counts) {
+		runWorld(t, seed, undoProfile(seed), counts, raceUndo)
+	})
 }
 
 // undoEvents must all occur. A product that refuses everything, or names every key as a problem, breaks no other check.

@@ -1,7 +1,6 @@
 package virtual
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -24,23 +23,11 @@ import (
 // TestVersions races writes and deletes of one key under -keep, while nodes fail. The key must stay linearizable, and
 // each acknowledged value must end up current or as a version.
 func TestVersions(t *testing.T) {
-	counts, began := NewCounts(), time.Now()
-	seed := cmp.Or(*seedFlag, *baseFlag, uint64(began.UnixNano())%1_000_000_000_000)
-	for seeds := 1; ; seeds, seed = seeds+1, seed+1 {
+	runSeeds(t, 12, 100, []string{"versions found"}, func(seed uint64, counts *Counts) {
 		p := leaseProfile(seed)
 		p.maxTTL, p.maxSkew, p.initialSkew, p.clients, p.loadDuration, p.thinkTime = 0, time.Second, 0, 3, 8*time.Second, 200*ms
-		if runWorld(t, seed, p, counts, raceKeepers); t.Failed() {
-			t.Fatalf("after %d seeds seed %d fails; you can probably reproduce it with -run TestVersions -seed %d", seeds, seed, seed)
-		}
-		found := counts.Get("versions found") > 0
-		if *seedFlag != 0 || found && time.Since(began) > time.Duration(*secondsFlag)*time.Second/4 {
-			t.Logf("%d seeds: %v", seeds, counts)
-			return
-		}
-		if !found && seeds == 100 {
-			t.Fatalf("no value was kept: %v", counts)
-		}
-	}
+		runWorld(t, seed, p, counts, raceKeepers)
+	})
 }
 
 func raceKeepers(w *world) {
