@@ -13,11 +13,7 @@ package history
 import (
 	"fmt"
 	"math"
-	"os"
-	"slices"
 	"time"
-
-	"github.com/anishathalye/porcupine"
 )
 
 // Kind is the kind of an operation.
@@ -112,7 +108,10 @@ type state struct {
 }
 
 // A span is when an operation began and ended.
-type span struct{ call, end int64 }
+type span struct {
+	call, end int64
+	open      bool // its outcome is still unknown at the end of the history
+}
 
 // step is like apply, but lets the value expire first if that is allowed and needed. To expire a value as late as
 // possible rules out no order of the operations.
@@ -170,70 +169,4 @@ func (o *Operation) holds(current state) bool {
 		return o.Result != Refused // the current tag is unknown, so either answer may be right
 	}
 	return !current.renewed || current.etag == o.IfMatch
-}
-
-// model returns porcupine's model of one key with a single copy. It needs a history from withSpans.
-func model() porcupine.Model {
-	return porcupine.Model{
-		Partition: byKey,
-		Init:      func() any { return state{} },
-		Step: func(current, input, during any) (bool, any) {
-			o := input.(Operation)
-			ok, next := o.step(current.(state), during.(span))
-			return ok, next
-		},
-		DescribeOperation: func(input, _ any) string { o := input.(Operation); return o.String() },
-		DescribeState:     func(current any) string { return fmt.Sprint(current.(state).value) },
-	}
-}
-
-// withSpans returns a copy of ops in which each Output is the operation's span. Porcupine shows a model no times.
-func withSpans(ops []porcupine.Operation) []porcupine.Operation {
-	ops = slices.Clone(ops)
-	for i, op := range ops {
-		ops[i].Output = span{op.Call, op.Return}
-	}
-	return ops
-}
-
-func byKey(ops []porcupine.Operation) (parts [][]porcupine.Operation) {
-	index := map[string]int{}
-	for _, op := range ops {
-		k := op.Input.(Operation).Key
-		i, ok := index[k]
-		if !ok {
-			i = len(parts)
-			index[k] = i
-			parts = append(parts, nil)
-		}
-		parts[i] = append(parts[i], op)
-	}
-	return parts
-}
-
-// Check returns an error if a history is not linearizable. It also returns an error if porcupine reaches no verdict
-// within the timeout.
-func Check(ops []porcupine.Operation, timeout time.Duration) error {
-	switch porcupine.CheckOperationsTimeout(model(), withSpans(ops), timeout) {
-	case porcupine.Illegal:
-		return fmt.Errorf("the history of %d operations is not linearizable", len(ops))
-	case porcupine.Unknown:
-		return fmt.Errorf("porcupine has not decided within %v whether the history of %d operations is linearizable", timeout, len(ops))
-	}
-	return nil
-}
-
-// Visualize writes porcupine's HTML visualization of a history to a file.
-func Visualize(ops []porcupine.Operation, timeout time.Duration, file string) error {
-	m := model()
-	_, info := porcupine.CheckOperationsVerbose(m, withSpans(ops), timeout)
-	f, err := os.Create(file)
-	if err != nil {
-		return err
-	}
-	err = porcupine.Visualize(m, info, f)
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	return err
 }
