@@ -19,8 +19,8 @@ VULNDB    ?=
 SHOTS     ?=
 DATA      ?= data-cluster
 TREE      ?= bin/.debian
-# The commits of the releases 0.1 to 0.4. make test-upgrade checks that each works in a cluster with the current code.
-RELEASED  := acff133 7532159 79037c4 7e26c03d
+# The commits of the releases 0.1 to 0.5. make test-upgrade checks that each works in a cluster with the current code.
+RELEASED  := acff133 7532159 79037c4 7e26c03d 557fc61a
 # Go module versions of the third-party programs that are built below. They can differ from the release numbers: module
 # v0.316 is Prometheus 3.16, and module v1.75 contains Jaeger 2.12.
 CADDY     := v2.11.9
@@ -211,12 +211,13 @@ debian-tree: ## the Debian root file system that make test-package boots; TREE=f
 	}
 
 # The package of the last release, from its own files.
-bin/deb/v0-test0: | released nfpm
-	rm -rf bin/.package && mkdir -p bin/.package/bin/deb bin/.package/out bin/deb && git archive $(lastword $(RELEASED)) | tar -x -C bin/.package
+RELEASED_DEB := bin/deb/v0-test0/.$(lastword $(RELEASED))
+$(RELEASED_DEB): | released nfpm
+	rm -rf $(@D) bin/.package && mkdir -p bin/.package/bin/deb bin/.package/out bin/deb && git archive $(lastword $(RELEASED)) | tar -x -C bin/.package
 	cp bin/released/$(lastword $(RELEASED)) bin/.package/bin/deb/estorajed && cp bin/nfpm bin/.package/bin/
-	bin/.package/packaging/deb/build.sh $$(go env GOHOSTARCH) v0-test0 out && mv bin/.package/out $@ && rm -rf bin/.package
+	bin/.package/packaging/deb/build.sh $$(go env GOHOSTARCH) v0-test0 out && mv bin/.package/out $(@D) && rm -rf bin/.package && touch $@
 
-test-package: debian-tree caddy prometheus bin/deb/v0-test0 ## the Debian package on three machines, from install to purge, and the manual's first day (needs root, systemd-container, iproute2, curl, lintian and groff-base); TREE as above
+test-package: debian-tree caddy prometheus $(RELEASED_DEB) ## the Debian package on three machines, from install to purge, and the manual's first day (needs root, systemd-container, iproute2, curl, lintian and groff-base); TREE as above
 	go test -tags system -count=1 -run Roff ./internal/cli
 	@for version in v0-test1 v0-test2; do $(MAKE) -s deb ARCH=$$(go env GOHOSTARCH) VERSION=$$version DEBS=bin/deb/$$version || exit; done
 	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 15m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging

@@ -17,10 +17,10 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
-// TestUpgradeKeepsOlderReleasesFromThePolicy uses the last release, which accepts the most.
+// TestUpgradeKeepsOlderReleasesFromThePolicy uses the last release without a policy, which accepts the most.
 func TestUpgradeKeepsOlderReleasesFromThePolicy(t *testing.T) {
 	t.Parallel()
-	releases := strings.Fields(os.Getenv("RELEASED"))
+	releases := slices.DeleteFunc(strings.Fields(os.Getenv("RELEASED")), func(released string) bool { return hasFlag(t, released, "-markers") }) // new in 0.5
 	released, file := releases[len(releases)-1], filepath.Join(t.TempDir(), "tokens.yaml")
 	shop, leaked := makeToken(t, file, "shop", "-read="), makeToken(t, file, "leaked", "-read=")
 	adminPort := rig.AdminFlag(t, 4)

@@ -205,7 +205,7 @@ func (m *machine) testInitWithBrokenService() {
 	m.shell("rm -r " + dropIn + " && systemctl daemon-reload")
 }
 
-// testUpgradeFromRelease sets three nodes of 0.4 up with a token file, and a token for the backup.
+// testUpgradeFromRelease sets three nodes of the last release up with a token file, and a token for the backup.
 func (d *firstDay) testUpgradeFromRelease() {
 	first := d.machines[0]
 	for _, m := range d.machines {

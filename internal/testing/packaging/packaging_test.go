@@ -21,7 +21,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-// `make test-package` builds the packages in this order. The first is release 0.4; the others are of this commit.
+// `make test-package` builds the packages in this order. The first is the last release; the others are of this commit.
 const (
 	releasedVersion = "test0"
 	oldVersion      = "test1"
