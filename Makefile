@@ -97,6 +97,8 @@ nfpm: ## bin/nfpm, which makes the Debian package
 	$(call program,nfpm,github.com/goreleaser/nfpm/v2,$(NFPM),cmd/nfpm,-X main.version=$(NFPM))
 
 deb: nfpm ## bin/estorajed_VERSION_ARCH.deb, the Debian package; ARCH=amd64 builds only that architecture
+	@have=$$(go env GOVERSION); want=$$(sed -n 's/^toolchain //p' "$$(go list -m -f '{{.GoMod}}' go.etcd.io/etcd/server/v3)"); \
+		printf '%s\n' "$$want" "$$have" | sort -C -V || echo "warning: $$have lacks fixes of $$want, which etcd is built with; to use that: GOTOOLCHAIN=$$want make deb" >&2
 	@rm -f $(DEBS)/estorajed_*.deb; mkdir -p $(DEBS)
 	@for arch in $(ARCH); do \
 		$(MAKE) -s build BINARY=bin/deb/estorajed GOOS=linux GOARCH=$$arch && packaging/deb/build.sh $$arch '$(VERSION)' $(DEBS) || exit; \
