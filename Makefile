@@ -1,6 +1,6 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster test test-rules test-system test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster check test test-rules test-system test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint lint-format lint-vet lint-idioms lint-static lint-dead lint-modules rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
@@ -34,22 +34,30 @@ IMAGE     ?= estorajed
 RELEASE   := $(shell sed -n 's/^const release = "\(.*\)"$$/\1/p' internal/cli/version.go)
 VERSION    = $(RELEASE)+$(shell git describe --always --dirty --abbrev=7 --exclude '*' 2>/dev/null || echo unknown)
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
+# The tests take their seeds from the turn, so the same commit gets the same seeds.
+export TURN := $(or $(TURN),$(shell git show -s --format=%ct HEAD 2>/dev/null))
 TOOL      := go tool -modfile=.ci/tools.mod
 # What 'make cross' builds. These binaries only prove that the code compiles and works, so they are not optimised.
 PLATFORMS ?= linux/386 linux/arm darwin/arm64 darwin/amd64
 CROSS     := -gcflags='all=-N -l -dwarf=false -c=1'
 # The packages that have a portable way beside Linux's. The build tag 'portable' selects it on Linux.
 PORTABLE  := ./internal/archive ./internal/store/disk ./internal/datadir ./internal/exclusive ./internal/socket
-# The packages of 'make test'. The bench and the chaos campaign need Linux.
-ANYWHERE   = go list -e ./... | grep -v -e /internal/tools/bench -e /internal/tools/chaos
-TESTED     = $(if $(filter linux,$(shell go env GOOS)),./...,$(shell $(ANYWHERE)))
-# The packages that 'make race' tests. The excluded packages build and run a daemon, and depend on its timing.
-PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e /internal/tools/bench -e /internal/tools/devcluster)
+# The packages of 'make test'. The bench and the chaos campaign need Linux. The slowest start first.
+SLOWEST   := $(addprefix ./internal/,testing/acceptance store)
+TESTED     = $(SLOWEST) $(filter-out $(SLOWEST) $(if $(filter linux,$(shell go env GOOS)),,%/bench %/chaos),$(EVERY))
+EVERY      = $(subst $(shell go list -m),.,$(shell go list -e ./...))
+# The packages of 'make check': none that starts a node, and none that simulates whole clusters.
+CHECKED    = $(filter-out %/acceptance %/cluster %/node %/devcluster %/simulation %/virtual,$(TESTED))
+# The packages of 'make race'. The excluded packages build and run a daemon, and depend on its timing.
+RACED      = $(filter-out %/acceptance %/bench %/devcluster,$(TESTED))
+MUTATED    = $(call having,^func TestMutants)
+# $(call having,PATTERN) lists the packages with a test file that matches.
+having     = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go' '$1' ./cmd ./internal))))
 
 # Binaries for releases and benchmarks are optimised with the profile in cmd/estorajed/default.pgo. Using a profile
 # recompiles every package, so the targets on the next line turn it off and share the same cached packages. The tests of
 # the image, the Debian package and the dashboards keep the profile, because they run the build that is shipped.
-released test test-system test-upgrade test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
+released check test test-system test-upgrade test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
@@ -136,10 +144,23 @@ cluster: build caddy ## three nodes and Caddy on this machine, until Ctrl-C; DAT
 	@go build -o bin/devcluster ./internal/tools/devcluster
 	@exec bin/devcluster -former data/cluster -first 127.0.0.11 -data $(DATA) $(ARGS)
 
-# The acceptance tests take longest. So they start first, and run beside the other packages.
-test: caddy ## all tests that need neither root nor Debian packages
-	go vet $(TESTED)
-	go test -vet=off -timeout 20m -p $$(($$(nproc 2>/dev/null || getconf _NPROCESSORS_ONLN) + 1)) ./internal/testing/acceptance $(TESTED)
+# $(call go_test,PACKAGES,FLAGS) runs the tests of the packages. Those that bound real time come last, and have the
+# machine to themselves. They also run if another test has failed.
+define go_test
+	@go test -vet=off -timeout 30m $2 -skip '^Test(Timed|System)' -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $1; status=$$?; \
+	echo 'the timed tests, one at a time:'; \
+	go test -vet=off -timeout 30m $2 -run '^TestTimed' -p 1 $(filter $1,$(call having,^func TestTimed)) && exit $$status
+endef
+
+check: lint-format ## format, vet and the tests that start no daemon; about a minute
+	@go vet $(TESTED)
+	$(call go_test,$(CHECKED))
+	@echo 'each mutant still applies to the code:'
+	@go test -vet=off -tags mutants -run '^TestMutants$$/^$$' $(MUTATED)
+
+test: caddy ## all tests that need neither root nor Debian packages, except the heaviest; about six minutes
+	@go vet $(TESTED)
+	$(call go_test,$(TESTED))
 
 # Debian's promtool, unpacked but not installed, because its package would start a Prometheus.
 bin/promtool-debian:
@@ -154,7 +175,7 @@ test-rules: prometheus bin/promtool-debian ## each alert fires when it should, a
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
 	bin/promtool test rules dashboards/prometheus/rules_test.yml
 
-test-system: ## power cuts, full disks, slow tests, and other tests that need root and Debian packages (.ci/run installs them)
+test-system: caddy ## the heaviest tests, and those with power cuts and full disks; needs root and Debian packages (.ci/run installs them)
 	go test -tags system -count=1 -timeout 30m -run '^TestSystem' ./internal/testing/acceptance
 
 cross: ## bin/cross/OS-ARCH/estorajed, not optimised, for macOS and 32-bit Linux; PLATFORMS=darwin/arm64 builds only that one
@@ -176,7 +197,7 @@ test-platforms: bin/vmlinuz ## the portable code that a Mac runs, with power cut
 	go test -tags portable -vet=off $(PORTABLE)
 	go test -tags portable -vet=off -run 'Contract|Stray' ./internal/store
 	ACCEPTANCE_BINARY='$(CURDIR)/bin/portable/estorajed' go test -tags system -vet=off -count=1 ./internal/testing/acceptance \
-		-run '^Test(SystemPowerCutLosesNoAcknowledgedWrite|SystemFullDiskRefusesOnlyWrites|ClusterChangesItsCA|NodeSurvivesDamagedEtcdDatabase)$$|^TestSystemFailedSync/^fsync'
+		-run '^Test(SystemPowerCutLosesNoAcknowledgedWrite|SystemFullDiskRefusesOnlyWrites|SystemClusterChangesItsCA|NodeSurvivesDamagedEtcdDatabase)$$|^TestSystemFailedSync/^fsync'
 	OTHER_BUILDS='$(CURDIR)/bin/portable/estorajed $(CURDIR)/bin/cross/linux-arm/emulated' BUILD_386='$(CURDIR)/bin/cross/linux-386/estorajed' \
 		KERNEL='$(CURDIR)/bin/vmlinuz' go test -tags system -vet=off -count=1 -run '^TestPlatform' -v ./internal/testing/acceptance
 
@@ -251,7 +272,7 @@ test-install: ## 'go install' of HEAD from a repository, and basic use of the in
 	go test -tags system -count=1 -timeout 15m ./internal/testing/install
 
 race: ## the tests of all packages under the race detector, with invariants checked (needs a C compiler)
-	go test -race -gcflags='all=-dwarf=false -c=1' -vet=off -timeout 30m $(PACKAGES)
+	$(call go_test,$(RACED),-race -gcflags='all=-dwarf=false -c=1')
 
 simulate: ## a whole cluster in one process, with random faults from a seed; SEED=42 replays one run, SECONDS=600 runs longer, BASE=7000 begins with that seed
 	go test ./internal/testing/simulation -run '^TestSimulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED)) $(if $(PROFILE),-profile='$(PROFILE)')
@@ -267,7 +288,7 @@ chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root a
 	@exec bin/chaos -seconds=$(SECONDS) $(if $(SEED),-seed=$(SEED)) $(if $(PART),-part=$(PART)) $(ARGS)
 
 mutants: ## deliberate bugs, each of which a simulation, or a script, must catch; PART=3/7 runs every seventh, starting with the third
-	go test -tags mutants ./internal/testing/simulation ./internal/archive ./internal/expiry ./internal/listing ./internal/quota ./internal/watch ./internal/store ./internal/testing/virtual -run '^TestMutants$$' -count=1 -timeout 40m -v $(if $(PART),-args -part=$(PART))
+	go test -tags mutants $(MUTATED) -run '^TestMutants$$' -count=1 -timeout 40m -v $(if $(PART),-args -part=$(PART))
 
 fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting with the second, FUZZ=internal/key those of a folder
 	@tests=$$(grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' $(FUZZ) | sort | awk -F '/[^/]*:func ' -v part='$(or $(PART),1/1)' ' \
@@ -284,14 +305,30 @@ bench: ## the figures of internal/tools/bench/README.md, against etcd and file s
 profile: ## record cmd/estorajed/default.pgo, for profile-guided optimisation, from three nodes under load
 	go run ./internal/tools/bench -profile cmd/estorajed/default.pgo
 
-lint: ## format, vet, modern idioms, staticcheck, dead code, go.mod
-	@test -z "$$($(TOOL) gofumpt -l cmd internal | tee -a /dev/stderr)" || { echo 'gofumpt would change these: $(TOOL) gofumpt -w cmd internal'; exit 1; }
-	go vet -tags system,mutants,profile ./...
+lint: lint-format lint-vet lint-idioms lint-static lint-dead lint-modules ## format, vet, modern idioms, staticcheck, dead code, go.mod; make -k lint goes on after a finding
+
+# $(call silent,COMMAND,ADVICE) fails if the command fails or prints anything.
+silent = @out=$$($1) && test -z "$$out" || { printf '%s\n' "$$out" '$2'; exit 1; }
+ALL_TAGS := -tags system,mutants,profile
+
+lint-format:
+	$(call silent,$(TOOL) gofumpt -l cmd internal packaging,to format these files: $(TOOL) gofumpt -w cmd internal packaging)
+
+lint-vet:
+	go vet $(ALL_TAGS) ./...
 	go vet -tags unobserved ./internal/node
 	go vet -tags portable $(PORTABLE) ./internal/store ./internal/cluster ./internal/cli
-	@test -z "$$(go fix -tags system,mutants,profile -diff ./... | tee -a /dev/stderr)" || { echo 'there are newer idioms: go fix ./...'; exit 1; }
-	$(TOOL) staticcheck -tags system,mutants,profile ./...
-	@test -z "$$($(TOOL) deadcode -tags system,mutants,profile -test ./... | tee -a /dev/stderr)" || { echo 'these functions are unreachable'; exit 1; }
+
+lint-idioms:
+	$(call silent,go fix $(ALL_TAGS) -diff ./...,to use these newer idioms: go fix $(ALL_TAGS) ./...)
+
+lint-static:
+	$(TOOL) staticcheck $(ALL_TAGS) ./...
+
+lint-dead:
+	$(call silent,$(TOOL) deadcode $(ALL_TAGS) -test ./...,these functions are unreachable)
+
+lint-modules:
 	go mod tidy -diff
 
 rewrite: ## regenerate golden files and the tables in the .md pages; review the diff afterwards

@@ -94,24 +94,34 @@ func TestStateSurvivesRestarts(t *testing.T) {
 	}
 }
 
-func TestStartDoesNotWaitForOtherNodes(t *testing.T) {
+func TestTimedStartDoesNotWaitForOtherNodes(t *testing.T) {
+	nodes := runCluster(t, 3)
+	for _, n := range nodes {
+		n.stop()
+	}
+	began := time.Now()
+	nodes[1].restart()
+	if took := time.Since(began); took > 2*time.Second {
+		t.Errorf("the start took %v, want at most 2s", took)
+	}
+	nodes[0].restart() // a stop without a quorum is slow
+	waitConnected(t, nodes[:2]...)
+}
+
+func TestNodeWithoutAQuorumRemembersTheClusterAndStops(t *testing.T) {
 	t.Parallel()
 	nodes := runCluster(t, 3)
 	for _, n := range nodes {
 		n.stop()
 	}
 	alone := nodes[1]
-	began := time.Now()
 	alone.restart()
-	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("the start took %v, want at most 2s", took)
-	}
 	poll.UntilTrue(t, waitTimeout, "the node reports that it is not connected", func() bool { return alone.instance.Status().LastError != nil })
 	s := alone.instance.Status()
 	if s.Connected || s.HasLeader || !s.IsVoter || s.Epoch != 1 || s.Members != 3 || s.Primary+s.Replicas != 16 {
 		t.Errorf("the lone node's status is %+v; want a disconnected voter that remembers the members and the ring", s)
 	}
-	began = time.Now()
+	began := time.Now()
 	alone.stop()
 	if took := time.Since(began); took > 15*time.Second { // etcd has 10 s to stop
 		t.Errorf("the stop without a quorum took %v, want at most 15s", took)

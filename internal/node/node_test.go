@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"go.etcd.io/etcd/server/v3/storage/wal"
 	"go.uber.org/goleak"
 
 	"github.com/estorajed/estorajed/internal/datadir"
@@ -23,6 +24,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	wal.SegmentSizeBytes = 4 << 20 // each voter preallocates two; those of 64 MB take much of the disk of a test run
 	code := m.Run()
 	// A connection between two etcd members may outlive both by up to 5 seconds, its read timeout. So retry the leak
 	// check for a while.

@@ -116,7 +116,7 @@ func TestCancelledRequestEndsWorkAtPeer(t *testing.T) {
 	}
 }
 
-func TestDeadlinesArePassedToPeer(t *testing.T) {
+func TestTimedDeadlinesArePassedToPeer(t *testing.T) {
 	server, peer := startPair(t, nil)
 	began, _ := blockAsks(server)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // long enough for the request to be sent

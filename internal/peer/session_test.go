@@ -119,7 +119,7 @@ func checkUnreachable(t *testing.T, peer *Peer) {
 	}
 }
 
-func TestSilentPeerGoesDownWithinASecond(t *testing.T) {
+func TestTimedSilentPeerGoesDownWithinASecond(t *testing.T) {
 	server, peer, px, seen := startProxiedPair(t)
 	errs := sendBlockedRequests(t, server, peer, 100)
 	px.setSilent(true)
@@ -136,7 +136,7 @@ func TestSilentPeerGoesDownWithinASecond(t *testing.T) {
 	waitUp(t, peer)
 }
 
-func TestBrokenConnectionIsNoticedAtOnce(t *testing.T) {
+func TestTimedBrokenConnectionIsNoticedAtOnce(t *testing.T) {
 	server, peer, px, seen := startProxiedPair(t)
 	errs := sendBlockedRequests(t, server, peer, 100)
 	began := time.Now()
@@ -160,7 +160,7 @@ func TestBrokenConnectionCancelsPendingWork(t *testing.T) {
 	<-ended
 }
 
-func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
+func TestTimedRestartedPeerIsUsedAgainSoon(t *testing.T) {
 	network := newNetwork(t)
 	client := network.start(network.config(1, 1))
 	server := network.start(network.config(2, 1))
@@ -231,7 +231,7 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 	}
 }
 
-func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {
+func TestTimedHeartbeatsOvertakeQueuedMessages(t *testing.T) {
 	server, peer, _, seen := startProxiedPair(t)
 	blockAsks(server)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -256,7 +256,7 @@ func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {
 	wg.Wait()
 }
 
-func TestSlowPeerDoesNotDelayOthers(t *testing.T) {
+func TestTimedSlowPeerDoesNotDelayOthers(t *testing.T) {
 	network := newNetwork(t)
 	client := network.start(network.config(1, 1))
 	slow, quick := network.start(network.config(2, 1)), network.start(network.config(3, 1))

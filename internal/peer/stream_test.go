@@ -380,7 +380,7 @@ func isDown(err error) bool {
 	return ok
 }
 
-func TestHeartbeatsContinueDuringLongTransfers(t *testing.T) {
+func TestTimedHeartbeatsContinueDuringLongTransfers(t *testing.T) {
 	server, peer, _, seen := startProxiedPair(t)
 	serveBody(server, &patternReader{length: 1 << 40})
 	stop := make(chan struct{})

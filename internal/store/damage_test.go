@@ -86,6 +86,7 @@ func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
 // The file of a large value vanishes after it was renamed to its final path, while its entry is still in the journal.
 // The store must report the copy as damaged, and keep working.
 func TestVanishedLargeValueIsReportedAsDamage(t *testing.T) {
+	t.Parallel()
 	dir, copyDir := t.TempDir(), t.TempDir()
 	s := startStore(t, Config{FS: openDisk(t, dir), CacheBytes: -1})
 	s.mustPut("k", 1, pattern(300_000))

@@ -191,6 +191,7 @@ func TestRenamesOfInterruptedStartSurvivePowerCut(t *testing.T) {
 
 // An older release does not find a key's hashed file, and writes a second file for the key.
 func TestNewerOfTwoFilesOfOneKeySurvivesRenaming(t *testing.T) {
+	t.Parallel()
 	_, part := simLocate("Foo")
 	folder := folderName(part, 1)
 	hashed := key.HashedName("Foo")

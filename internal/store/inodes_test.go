@@ -75,6 +75,7 @@ func (f *inodeLimitFS) Usage() (vfs.Usage, error) {
 }
 
 func TestDeletesFreeInodes(t *testing.T) {
+	t.Parallel()
 	d := newSimDisk(t)
 	limited := newInodeLimitFS(d, 300)
 	s := startStore(t, Config{FS: limited})

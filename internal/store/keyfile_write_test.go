@@ -45,6 +45,7 @@ func TestFileThatCannotBeOverwrittenIsReplaced(t *testing.T) {
 
 // A small record is written into the existing file, which is truncated if the new record is shorter.
 func TestSmallRecordOverwritesExistingFile(t *testing.T) {
+	t.Parallel()
 	long := key.Key(strings.Repeat("long/", 100))
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d})
@@ -74,6 +75,7 @@ func TestSmallRecordOverwritesExistingFile(t *testing.T) {
 }
 
 func TestDiscardWaitsForFileBeingWritten(t *testing.T) {
+	t.Parallel()
 	fs := &hookedFS{FS: newSimDisk(t)}
 	s := startStore(t, Config{FS: fs})
 	k := key.Key("key/1")

@@ -65,6 +65,7 @@ func TestListingHasEveryKey(t *testing.T) {
 // the listing starts. Its file is written before the folder is listed, and is overwritten again while the listing reads
 // it.
 func TestListingHasKeyUnderConstantWrites(t *testing.T) {
+	t.Parallel()
 	fs := &overwriteHookFS{hookedFS: &hookedFS{FS: newSimDisk(t)}}
 	s := startStore(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})
 	writtenBack := func() bool { return s.Status().Pending == 0 }

@@ -17,6 +17,7 @@ import (
 // Values and tombstones have different paths, which a read tries in turn. The read must not miss a record that moves
 // from one path to the other between the two lookups.
 func TestReadFindsRecordWhoseFileMoves(t *testing.T) {
+	t.Parallel()
 	fs := &hookedFS{FS: newSimDisk(t)}
 	s := startStore(t, Config{FS: fs, CacheBytes: -1})
 	if err := s.remove("k", 1); err != nil {
@@ -117,6 +118,7 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 // A large value is read block by block. Its replacement is written to a new file, so a reader of the old value can
 // finish.
 func TestReadOfReplacedLargeValueFinishes(t *testing.T) {
+	t.Parallel()
 	s := startStore(t, Config{FS: newSimDisk(t)})
 	writtenBack := func() bool { return s.Status().Pending == 0 }
 	s.mustPut("k", 1, pattern(200_000))
@@ -177,6 +179,7 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 // A slow reader may still hold an old record when a newer one becomes durable. The old record must stay out of the
 // cache. It must also stay out of stripe.lastHead, where Head keeps the last record that it read from a file.
 func TestStaleRecordIsNotCached(t *testing.T) {
+	t.Parallel()
 	fs := &hookedFS{FS: newSimDisk(t)}
 	s := startStore(t, Config{FS: fs})
 	writtenBack := func() bool { return s.Status().Pending == 0 }
@@ -205,6 +208,7 @@ func TestStaleRecordIsNotCached(t *testing.T) {
 }
 
 func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
+	t.Parallel()
 	s := startStore(t, Config{FS: newSimDisk(t)})
 	s.mustPut("k", 1, []byte("small"))
 	poll.UntilTrue(t, waitTimeout, "the file is written", func() bool { return s.Status().Pending == 0 })
@@ -221,6 +225,7 @@ func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
 }
 
 func TestVersionIsReadFromItsFileOnlyOnce(t *testing.T) {
+	t.Parallel()
 	fs := &hookedFS{FS: newSimDisk(t)}
 	s := startStore(t, Config{FS: fs})
 	for ballot := uint64(1); ballot <= 2; ballot++ {
@@ -241,6 +246,7 @@ func TestVersionIsReadFromItsFileOnlyOnce(t *testing.T) {
 }
 
 func TestPeekReturnsOnlyWhatIsInMemory(t *testing.T) {
+	t.Parallel()
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d})
 	near := func(when string, k key.Key, ballot uint64, wantHead, wantValue bool) {

@@ -84,6 +84,7 @@ func (r *runningStore) checkpoint() {
 // One scrub pass detects that an operator or the disk has changed a key's file. The key then counts as damaged, even
 // after a restart, until it is repaired.
 func TestScrubDetectsChangedFiles(t *testing.T) {
+	t.Parallel()
 	const k, other = key.Key("k"), key.Key("other")
 	hash, part := simLocate(k)
 	value := filepath.Join(folderName(part, 1), key.FileName(k))

@@ -17,6 +17,7 @@ const indexSimKeys = 40
 
 // TestIndexSimulation is TestSimulation with more keys and many more checkpoints, so that runs pile up and are merged.
 func TestIndexSimulation(t *testing.T) {
+	t.Parallel()
 	simulate(t, 60, true, func(c *simCounts) bool { return slices.Min(c.index[:]) > 0 })
 }
 

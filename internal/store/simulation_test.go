@@ -31,6 +31,7 @@ const (
 // TestSimulation checks that no acknowledged record is lost or torn, that reads never return an older record than the
 // acknowledged one, and that nothing discarded comes back.
 func TestSimulation(t *testing.T) {
+	t.Parallel()
 	simulate(t, 200, false, (*simCounts).coversAll)
 }
 
@@ -56,6 +57,7 @@ func simulate(t *testing.T, count int, busyIndex bool, coversAll func(*simCounts
 
 // TestSimulationIsDeterministic checks that a seed determines the whole run, so that a failure can be replayed.
 func TestSimulationIsDeterministic(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(20) {
 		a, b := runSim(t, seed+1, seed%4 == 0), runSim(t, seed+1, seed%4 == 0)
 		if !slices.Equal(a.trace, b.trace) {

@@ -48,6 +48,7 @@ func TestFullDiskRefusesValuesAndAcceptsDeletes(t *testing.T) {
 }
 
 func TestWritebackIsRetriedAfterFullDisk(t *testing.T) {
+	t.Parallel()
 	d := newSimDisk(t)
 	var refused atomic.Int64
 	s := startStore(t, Config{FS: d})
@@ -67,6 +68,7 @@ func TestWritebackIsRetriedAfterFullDisk(t *testing.T) {
 }
 
 func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
+	t.Parallel()
 	d := newSimDisk(t)
 	s := startStore(t, Config{FS: d, CacheBytes: -1})
 	s.mustPut("a", 1, []byte("v"))
@@ -158,6 +160,7 @@ func TestStoreOpensOnFullDisk(t *testing.T) {
 }
 
 func TestImpossibleFileNameStopsAllLaterWrites(t *testing.T) {
+	t.Parallel()
 	d := newSimDisk(t)
 	failed := make(chan error, 1)
 	s := startStore(t, Config{FS: d, Events: Events{Failed: func(err error) { failed <- err }}})

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"io/fs"
@@ -24,7 +25,12 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	if err := flag.Set("test.parallel", "8"); err != nil { // the parallel tests mostly wait for the store's timers
+		panic(err)
+	}
+	goleak.VerifyTestMain(m)
+}
 
 // runningStore is a store whose Run is active.
 type runningStore struct {

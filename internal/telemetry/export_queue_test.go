@@ -43,7 +43,7 @@ func newHangingCollector(t *testing.T) string {
 	return s.URL
 }
 
-func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
+func TestTimedHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 	const queue, spans = 64, 1000
 	tracer, m, _ := newLoggingTracer(t, newHangingCollector(t), env{"OTEL_BSP_MAX_QUEUE_SIZE": "64"})
 	endSpans(t, tracer, spans)
@@ -75,7 +75,7 @@ func TestBatchSizeFollowsTheEnvironment(t *testing.T) {
 	}
 }
 
-func TestDelayAndTimeoutFollowTheEnvironment(t *testing.T) {
+func TestTimedDelayAndTimeoutFollowTheEnvironment(t *testing.T) {
 	tracer, m, _ := newLoggingTracer(t, newHangingCollector(t), env{"OTEL_BSP_SCHEDULE_DELAY": "10", "OTEL_BSP_EXPORT_TIMEOUT": "10"})
 	start := time.Now()
 	endSpans(t, tracer, 1)

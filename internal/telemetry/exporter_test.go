@@ -146,7 +146,7 @@ func TestInvalidVariablesAreLoggedAndIgnored(t *testing.T) {
 	}
 }
 
-func TestUnreachableCollectorDelaysNoSpan(t *testing.T) {
+func TestTimedUnreachableCollectorDelaysNoSpan(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

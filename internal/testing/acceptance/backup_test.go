@@ -51,7 +51,7 @@ func (o operator) run(stdin []byte, code int, text string, args ...string) []byt
 
 var awkwardKeys = []string{"a", "a.txt", "a/b", "a//b", "a/", "/root", "../up", "nul\x00", "line\n\x1b[2J", "\xff", "é +%41?#;", strings.Repeat("n", 1024)}
 
-func TestBackupUnderLoadOutlivesANodeAndTheCluster(t *testing.T) {
+func TestSystemBackupUnderLoadOutlivesANodeAndTheCluster(t *testing.T) {
 	t.Parallel()
 	tree := t.TempDir()
 	for _, part := range []string{"net", "go", "time"} {

@@ -167,7 +167,7 @@ func TestBalancerStreamsBothWays(t *testing.T) {
 	}
 }
 
-func TestBalancerForwardsEarlyRefusals(t *testing.T) {
+func TestTimedBalancerForwardsEarlyRefusals(t *testing.T) {
 	n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("If-Match") != "" {
 			w.WriteHeader(http.StatusPreconditionFailed)

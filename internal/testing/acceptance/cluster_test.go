@@ -39,6 +39,7 @@ func newTestCluster(t testing.TB, n int, flags ...string) testCluster {
 	if err := dependOnSource(); err != nil {
 		t.Fatal(err)
 	}
+	reserveNodes(t, n)
 	return testCluster{rig.NewCluster(t, binary, t.TempDir(), n, append([]string{"-drain-delay=0s"}, flags...)...), t}
 }
 

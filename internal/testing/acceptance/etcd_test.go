@@ -115,9 +115,10 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 	}
 }
 
-// TestNodeSurvivesFatalErrorOfEtcd moves etcd's WAL directory away while the node runs. When etcd creates its next WAL
-// file, it hits an error that would normally exit the process. The test then restarts the node with corrupt WAL files.
-func TestNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
+// TestSystemNodeSurvivesFatalErrorOfEtcd moves etcd's WAL directory away while the node runs. When etcd creates its
+// next WAL file, it hits an error that would normally exit the process. The test then restarts the node with corrupt
+// WAL files.
+func TestSystemNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
 	broken := c.Nodes[0]

@@ -15,10 +15,10 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/seeds"
 )
 
-// TestClustersFormInAnyOrder starts clusters of several sizes, launching the nodes in random order. It writes through
-// each node and reads everything from each node. Then it stops all nodes, starts them in another order, and reads
-// everything again.
-func TestClustersFormInAnyOrder(t *testing.T) {
+// TestSystemClustersFormInAnyOrder starts clusters of several sizes, launching the nodes in random order. It writes
+// through each node and reads everything from each node. Then it stops all nodes, starts them in another order, and
+// reads everything again.
+func TestSystemClustersFormInAnyOrder(t *testing.T) {
 	t.Parallel()
 	seed := seeds.First(t)
 	for _, n := range []int{1, 2, 3, 5, 7} {

@@ -18,9 +18,9 @@ func coordinatorOf(resp harness.Response) (coordinator, hops string) {
 	return resp.Header.Get("Estorajed-Coordinator"), resp.Header.Get("Estorajed-Hops")
 }
 
-// TestRequestsAreForwardedAtMostOnce writes and reads at each of five nodes, of which three hold a key. A node with a
-// copy coordinates the first write of a key itself. Forwarded writes go to the key's first replica.
-func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
+// TestTimedRequestsAreForwardedAtMostOnce writes and reads at each of five nodes, of which three hold a key. A node
+// with a copy coordinates the first write of a key itself. Forwarded writes go to the key's first replica.
+func TestTimedRequestsAreForwardedAtMostOnce(t *testing.T) {
 	c := startTestCluster(t, 5)
 	c.awaitMembers()
 	forwarded := 0
@@ -101,10 +101,10 @@ func (c testCluster) writeBursts() {
 	}
 }
 
-// TestOneTraceCoversAForwardedWrite writes through the balancer to a node without a copy. One trace must lead from the
-// client through the balancer, entry node and coordinator down to the journal sync of each replica in the write's
+// TestTimedOneTraceCoversAForwardedWrite writes through the balancer to a node without a copy. One trace must lead from
+// the client through the balancer, entry node and coordinator down to the journal sync of each replica in the write's
 // quorum.
-func TestOneTraceCoversAForwardedWrite(t *testing.T) {
+func TestTimedOneTraceCoversAForwardedWrite(t *testing.T) {
 	sink := newSpanSink(t)
 	c := startTestCluster(t, 5, "-otlp-endpoint="+sink.url, "-trace-sample=0")
 	c.awaitMembers()

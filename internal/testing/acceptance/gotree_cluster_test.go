@@ -14,10 +14,10 @@ import (
 
 const maxTreeFailures = 4 * treeConns
 
-// TestGoSourceTreeThroughTheBalancer uploads Go's source tree through the balancer into three nodes. One node is
+// TestSystemGoSourceTreeThroughTheBalancer uploads Go's source tree through the balancer into three nodes. One node is
 // killed after a third of the files, and started again after two thirds. Then the test verifies half of the files at
 // each node, and deletes that half. Each node must then return 404 for the deleted files and still serve the rest.
-func TestGoSourceTreeThroughTheBalancer(t *testing.T) {
+func TestSystemGoSourceTreeThroughTheBalancer(t *testing.T) {
 	root := goSource(t)
 	files := readTree(t, root)
 	c := startTestCluster(t, 3)

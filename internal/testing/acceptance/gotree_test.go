@@ -34,10 +34,10 @@ type sourceFile struct {
 	acked atomic.Bool // its write was acknowledged
 }
 
-// TestGoSourceTree uploads Go's source tree over 16 connections, while the daemon is killed three times. It
+// TestSystemGoSourceTree uploads Go's source tree over 16 connections, while the daemon is killed three times. It
 // deletes half of the files and kills the daemon once more. Then it compares the remaining values with the original
 // files: first over HTTP, then with standard tools in the stopped daemon's data directory.
-func TestGoSourceTree(t *testing.T) {
+func TestSystemGoSourceTree(t *testing.T) {
 	root := goSource(t)
 	files := readTree(t, root)
 	s := newTestNode(t, t.TempDir())

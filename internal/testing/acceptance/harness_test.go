@@ -19,9 +19,8 @@ import (
 // binary is the daemon that all tests run: built once by TestMain, or given by ACCEPTANCE_BINARY.
 var binary = os.Getenv("ACCEPTANCE_BINARY")
 
-// parallelTests is the default for -parallel. It may exceed the number of CPUs because most tests spend their time
-// waiting for timeouts or for nodes to start.
-const parallelTests = "8"
+// parallelTests is the default for -parallel. It is no limit, because reserveNodes sets one.
+const parallelTests = "1000"
 
 func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", parallelTests); err != nil {
@@ -78,6 +77,7 @@ func newTestNode(t testing.TB, dir string, flags ...string) testNode {
 	if err := dependOnSource(); err != nil {
 		t.Fatal(err)
 	}
+	reserveNodes(t, 1)
 	return testNode{rig.NewNode(t, binary, dir, append([]string{"-name", "n1", "-drain-delay", "0s"}, flags...)...), t}
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
-// TestNodesAreKilledWhilePartitionsMove adds a fourth node and removes it again, under load. Meanwhile it kills and
-// restarts every node except the first, which the clients use. No request may fail, and no key may be lost.
-func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
+// TestSystemNodesAreKilledWhilePartitionsMove adds a fourth node and removes it again, under load. Meanwhile it kills
+// and restarts every node except the first, which the clients use. No request may fail, and no key may be lost.
+func TestSystemNodesAreKilledWhilePartitionsMove(t *testing.T) {
 	adminFlag := rig.AdminFlag(t, 4)
 	c := newTestCluster(t, 4, "-partitions=64", adminFlag)
 	for i, d := range c.Nodes {

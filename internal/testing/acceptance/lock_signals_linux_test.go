@@ -41,8 +41,8 @@ func processTree(pid int) []int {
 	return tree
 }
 
-func TestLockedCommandGetsEachSignalOnce(t *testing.T) {
-	t.Parallel()
+// The command tells one signal from two by the time between them, so the sender must not be held up.
+func TestTimedLockedCommandGetsEachSignalOnce(t *testing.T) {
 	node := newTestNode(t, t.TempDir())
 	node.start()
 	var wg sync.WaitGroup

@@ -15,9 +15,9 @@ const (
 	streamedValueSize = 1 << 20   // large enough that nodes send the value to each other on a separate stream
 )
 
-// TestClusterMemoryDoesNotGrowWithValueSize writes and reads values of 64 MiB at nodes that hold them and at
+// TestSystemClusterMemoryDoesNotGrowWithValueSize writes and reads values of 64 MiB at nodes that hold them and at
 // nodes that do not.
-func TestClusterMemoryDoesNotGrowWithValueSize(t *testing.T) {
+func TestSystemClusterMemoryDoesNotGrowWithValueSize(t *testing.T) {
 	c := startTestCluster(t, 4)
 	clients := c.clients(clusterHugeValues)
 	for round := range 2 { // first created, then replaced

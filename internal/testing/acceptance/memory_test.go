@@ -28,7 +28,7 @@ const (
 	requestTimeout = 5 * time.Second  // timeout for a normal request while the idle connections are open
 )
 
-func TestMemoryDoesNotGrowWithValueSize(t *testing.T) {
+func TestSystemMemoryDoesNotGrowWithValueSize(t *testing.T) {
 	s := newTestNode(t, t.TempDir())
 	s.start()
 	c := harness.NewClient(s.Daemon, hugeClients)

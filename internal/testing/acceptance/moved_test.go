@@ -49,7 +49,7 @@ func (c testCluster) awaitValue() {
 	}
 }
 
-func TestNodesComeBackWithAnyAddresses(t *testing.T) {
+func TestSystemNodesComeBackWithAnyAddresses(t *testing.T) {
 	t.Parallel()
 	hosts := harness.Hosts(6)
 	c := newTestCluster(t, len(hosts), "-partitions=16")
@@ -111,7 +111,7 @@ func TestSingleNodeGrowsAfterItsHostChanged(t *testing.T) {
 	c.awaitValue()
 }
 
-func TestCloneDoesNotTakeOver(t *testing.T) {
+func TestSystemCloneDoesNotTakeOver(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 4, "-partitions=16")
 	clone := c.node(3)

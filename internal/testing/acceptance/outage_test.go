@@ -29,9 +29,10 @@ const (
 	outageTimeout    = 20 * time.Second       // general timeout for recovery
 )
 
-// TestClusterServesWithOneOfThreeNodesDown takes a node down under load. Every request sent to the other nodes from
-// then on must succeed. Requests in the first second may be delayed by a second; later requests must not be delayed.
-func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
+// TestTimedClusterServesWithOneOfThreeNodesDown takes a node down under load. Every request sent to the other nodes
+// from then on must succeed. Requests in the first second may be delayed by a second; later requests must not be
+// delayed.
+func TestTimedClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 	shared := startTestCluster(t, 3)
 	for _, tc := range []struct {
 		name      string
@@ -214,8 +215,7 @@ func maxLatencies(requests []requestResult, downAt time.Time) (baseline, first, 
 	return baseline, first, later
 }
 
-func TestClusterRefusesWithTwoOfThreeNodesDown(t *testing.T) {
-	t.Parallel()
+func TestTimedClusterRefusesWithTwoOfThreeNodesDown(t *testing.T) {
 	c := startTestCluster(t, 3)
 	client := c.client(0, 1)
 	requireStatus(t, http.StatusCreated)(client.Put(t.Context(), "key", "value"))

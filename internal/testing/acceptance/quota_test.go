@@ -104,7 +104,7 @@ func TestCacheEvictsWithANodeDown(t *testing.T) {
 	c.churnCache(t, 2, 2, func() {})
 }
 
-func TestCacheEvictsOnFiveNodesDuringAMove(t *testing.T) {
+func TestSystemCacheEvictsOnFiveNodesDuringAMove(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 5, append(cacheFlags, "-repair-rate=4MiB")...)
 	c.churnCache(t, 4, 3, func() {

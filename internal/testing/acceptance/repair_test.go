@@ -21,7 +21,7 @@ import (
 
 // To test with a million keys:
 //
-//	go test ./internal/testing/acceptance -run TestReplicaCatchesUpAfterRestart -timeout 1h \
+//	go test ./internal/testing/acceptance -run TestSystemReplicaCatchesUpAfterRestart -timeout 1h \
 //		-args -repair-keys=1000000 -repair-writes=10000
 var (
 	repairKeys   = flag.Int("repair-keys", 20_000, "number of keys written before a node goes down")
@@ -130,10 +130,10 @@ func (c testCluster) writeConcurrently(n int, fn func(client harness.Client, i i
 
 // A node is down while clients write. After its restart it soon gets exactly the missing records, because the
 // other nodes keep hints about them.
-func TestReplicaCatchesUpAfterRestart(t *testing.T) { testCatchUp(t, false) }
+func TestSystemReplicaCatchesUpAfterRestart(t *testing.T) { testCatchUp(t, false) }
 
 // The other nodes lose their hints if they restart, too. A comparison of digests must then find the missing records.
-func TestReplicaCatchesUpAfterRestartWithoutHints(t *testing.T) { testCatchUp(t, true) }
+func TestSystemReplicaCatchesUpAfterRestartWithoutHints(t *testing.T) { testCatchUp(t, true) }
 
 func testCatchUp(t *testing.T, dropHints bool) {
 	t.Parallel()

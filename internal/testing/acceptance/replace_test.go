@@ -76,9 +76,9 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	c.requireColdKeys(t, 0)
 }
 
-// TestPausedReplacementCountsAsMissing replaces a disk while moves are paused, so the new node stays empty. Then one
-// more node fails. With real amounts of data, these states last long even without a pause.
-func TestPausedReplacementCountsAsMissing(t *testing.T) {
+// TestSystemPausedReplacementCountsAsMissing replaces a disk while moves are paused, so the new node stays empty. Then
+// one more node fails. With real amounts of data, these states last long even without a pause.
+func TestSystemPausedReplacementCountsAsMissing(t *testing.T) {
 	t.Parallel()
 	adminFlag := rig.AdminFlag(t, 3)
 	c := startTestCluster(t, 3, "-partitions=16", adminFlag)
@@ -107,9 +107,9 @@ func TestPausedReplacementCountsAsMissing(t *testing.T) {
 	}
 }
 
-// TestRestartInMidFillStillShowsMissingCopies restarts a replacement that has only some of its keys. The new process
-// must not take those for all.
-func TestRestartInMidFillStillShowsMissingCopies(t *testing.T) {
+// TestSystemRestartInMidFillStillShowsMissingCopies restarts a replacement that has only some of its keys. The new
+// process must not take those for all.
+func TestSystemRestartInMidFillStillShowsMissingCopies(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
 	c.putColdKeys(t)

@@ -22,9 +22,9 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
-// TestOneDiskIsLeft wipes the disks of two of three nodes. After 'estorajed rescue', the survivor runs alone with all
-// keys, and the other two rejoin it.
-func TestOneDiskIsLeft(t *testing.T) {
+// TestSystemOneDiskIsLeft wipes the disks of two of three nodes. After 'estorajed rescue', the survivor runs alone with
+// all keys, and the other two rejoin it.
+func TestSystemOneDiskIsLeft(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
 	c.putColdKeys(t)
@@ -80,9 +80,9 @@ func TestOneDiskIsLeft(t *testing.T) {
 	}
 }
 
-// TestLostNodeOfTwoIsReplaced wipes one node of a two-node cluster. Every key was on both nodes, so the survivor has
-// all data. But it has no quorum until the lost node is replaced.
-func TestLostNodeOfTwoIsReplaced(t *testing.T) {
+// TestSystemLostNodeOfTwoIsReplaced wipes one node of a two-node cluster. Every key was on both nodes, so the survivor
+// has all data. But it has no quorum until the lost node is replaced.
+func TestSystemLostNodeOfTwoIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2)
 	c.Nodes[0].Flags = append(c.Nodes[0].Flags, "-partitions=16", "-initialCluster="+c.initialClusterEntry(0))
@@ -215,9 +215,9 @@ func TestRescueWithoutNamesClearsAnAlarm(t *testing.T) {
 	}
 }
 
-// TestForgetNamesWhatTwoLostDisksCost kills two of five nodes. Losing either disk alone loses no data, but losing both
-// may. 'estorajed forget' must report the combined loss before the user gives up the first node.
-func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
+// TestSystemForgetNamesWhatTwoLostDisksCost kills two of five nodes. Losing either disk alone loses no data, but losing
+// both may. 'estorajed forget' must report the combined loss before the user gives up the first node.
+func TestSystemForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	t.Parallel()
 	adminFlag := rig.AdminFlag(t, 5)
 	c := startTestCluster(t, 5, "-partitions=16", adminFlag)

@@ -25,10 +25,10 @@ const (
 	intentKey   = "/estorajed/agreed/wishes"
 )
 
-// TestRingChangesFailNoRequest changes the ring table repeatedly under load. Each change reorders the holders of some
-// partitions. The test then prevents one node from saving the table to disk. That node must leave requests to the
+// TestTimedRingChangesFailNoRequest changes the ring table repeatedly under load. Each change reorders the holders of
+// some partitions. The test then prevents one node from saving the table to disk. That node must leave requests to the
 // others, and take part again once it can save the table.
-func TestRingChangesFailNoRequest(t *testing.T) {
+func TestTimedRingChangesFailNoRequest(t *testing.T) {
 	c := startTestCluster(t, 3)
 	etcd := c.etcdClient(t)
 	if _, err := etcd.Put(t.Context(), intentKey, `{"hold":"paused"}`); err != nil { // pause rebalancing, which would undo the test's changes

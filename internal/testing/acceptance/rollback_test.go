@@ -88,7 +88,7 @@ func (c testCluster) checkRefusesDataDir(t *testing.T, i int, dataPath string, w
 // node_2 may learn that progress from node_1, and refuse node_3 before node_1 does.
 var refusedAsOlder = regexp.MustCompile(`according to node_[12], `)
 
-func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
+func TestSystemNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
 	firstClient, lastClient := c.client(0, 1), c.client(2, 1)
@@ -229,7 +229,7 @@ func TestDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	c.node(2).start()
 }
 
-func TestRestartedNodesWaitForAMajority(t *testing.T) {
+func TestSystemRestartedNodesWaitForAMajority(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{2, 3} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {

@@ -14,19 +14,19 @@ import (
 // probes once a second, so it has time to stop sending requests there.
 const rollingDrainDelay = 2 * time.Second
 
-// TestReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for timers.
-// They tolerate no failed request, and the package's other parallel tests overload the machine. So this test does not
-// call t.Parallel.
-func TestReconfigurationFailsNoRequest(t *testing.T) {
+// TestSystemReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for
+// timers. They tolerate no failed request, and the package's other parallel tests overload the machine. So this test
+// does not call t.Parallel.
+func TestSystemReconfigurationFailsNoRequest(t *testing.T) {
 	t.Run("drain", testDrainUnderLoad)
 	t.Run("join", testOneNodeBecomesFour)
 	t.Run("replace and remove", testNodesAreReplacedAndRemoved)
 	t.Run("change to TLS", testClusterChangesToTLS)
 }
 
-// TestRollingRestartFailsNoRequest stops each of three nodes with SIGTERM and starts it again, under load through the
-// balancer.
-func TestRollingRestartFailsNoRequest(t *testing.T) {
+// TestTimedRollingRestartFailsNoRequest stops each of three nodes with SIGTERM and starts it again, under load through
+// the balancer.
+func TestTimedRollingRestartFailsNoRequest(t *testing.T) {
 	c := startTestCluster(t, 3, "-drain-delay="+rollingDrainDelay.String())
 	load := newTraffic(t)
 	load.add(harness.NewClient(c.startBalancer(), 2*outageClients), 2*outageClients)
@@ -50,9 +50,9 @@ func TestRollingRestartFailsNoRequest(t *testing.T) {
 	}
 }
 
-// TestAllNodesAvoidDrainingNodeAtOnce checks that all nodes stop listing a node as soon as it announces that it is
+// TestTimedAllNodesAvoidDrainingNodeAtOnce checks that all nodes stop listing a node as soon as it announces that it is
 // draining.
-func TestAllNodesAvoidDrainingNodeAtOnce(t *testing.T) {
+func TestTimedAllNodesAvoidDrainingNodeAtOnce(t *testing.T) {
 	c := startTestCluster(t, 3, "-drain-delay=3s")
 	leaving := c.Nodes[0]
 	stopped := make(chan error, 1)

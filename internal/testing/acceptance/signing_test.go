@@ -39,7 +39,7 @@ func (c testCluster) mustWriteAtEach(client *http.Client) {
 	}
 }
 
-func TestCertificatesRenewThemselves(t *testing.T) {
+func TestSystemCertificatesRenewThemselves(t *testing.T) {
 	t.Parallel()
 	const lifetime = 24 * time.Second // half of it must outlast the node's polls on a busy machine
 	c := newTestCluster(t, 3, "-partitions=16", "-allow-host=store.example")
@@ -116,7 +116,7 @@ func (c testCluster) removeOverTLS(i int) (out string) {
 	return out
 }
 
-func TestCAIsChangedAfterALostDiskAsPrinted(t *testing.T) {
+func TestSystemCAIsChangedAfterALostDiskAsPrinted(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../packaging/docs/tls.md")
 	_, section, _ := strings.Cut(string(page), "\n## Change the CA after a lost disk\n")

@@ -72,7 +72,7 @@ func (c testCluster) checkMemberState(i, other int, state string) error {
 	return fmt.Errorf("%s says %+v, want %s %s", harness.NodeName(i), s.Members, harness.NodeName(other), state)
 }
 
-func TestNodesReportEachOthersState(t *testing.T) {
+func TestTimedNodesReportEachOthersState(t *testing.T) {
 	c := startTestCluster(t, 3)
 	var ids []string
 	for i := range 3 {

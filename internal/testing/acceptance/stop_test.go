@@ -94,7 +94,7 @@ func TestNodeThatWasFrozenCountsAsIncomplete(t *testing.T) {
 	}
 }
 
-func TestForgetTakesSeveralNodesAndNamesTheRest(t *testing.T) {
+func TestSystemForgetTakesSeveralNodesAndNamesTheRest(t *testing.T) {
 	t.Parallel()
 	c := newAdminCluster(t, 5, "-partitions=32", "-max-voters=1")
 	c.start(nil)

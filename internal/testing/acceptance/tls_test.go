@@ -160,8 +160,9 @@ func testClusterChangesToTLS(t *testing.T) {
 	c.checkOnlyNodeCertsAccepted(certs)
 }
 
-// TestNodesJoinOverTLS adds two nodes to a single-node cluster. It then wipes both new nodes and rescues the cluster.
-func TestNodesJoinOverTLS(t *testing.T) {
+// TestSystemNodesJoinOverTLS adds two nodes to a single-node cluster. It then wipes both new nodes and rescues the
+// cluster.
+func TestSystemNodesJoinOverTLS(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, "-partitions=16")
 	certs := filepath.Join(t.TempDir(), "certs")
@@ -208,9 +209,9 @@ func TestNodesJoinOverTLS(t *testing.T) {
 	}
 }
 
-// TestClusterChangesItsCA forms a cluster over TLS, and rotates the CA as the manual describes. The nodes first trust
-// both CAs, then get certificates from the new CA, and finally trust only the new CA.
-func TestClusterChangesItsCA(t *testing.T) {
+// TestSystemClusterChangesItsCA forms a cluster over TLS, and rotates the CA as the manual describes. The nodes first
+// trust both CAs, then get certificates from the new CA, and finally trust only the new CA.
+func TestSystemClusterChangesItsCA(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
 	certs, renewed := c.enableTLS(), filepath.Join(t.TempDir(), "new")

@@ -17,11 +17,13 @@ import (
 // perTurn is the distance between the first seeds of two turns.
 const perTurn = 1_000_000
 
-// flags says which seeds run. The zero value selects those of the turn.
-var flags struct {
+// A selection says which seeds run. The zero value selects those of the turn.
+type selection struct {
 	seed, base     uint64
 	count, seconds int
 }
+
+var flags selection
 
 func init() {
 	flag.Uint64Var(&flags.seed, "seed", 0, "run only this seed")
