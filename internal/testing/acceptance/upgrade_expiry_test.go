@@ -75,7 +75,7 @@ func TestUpgradeKeepsVersionsOnlyWhereNoNodeWouldShowThem(t *testing.T) {
 func TestUpgradeSaysWhatUndatedVersionsAndOlderNodesLeaveOpen(t *testing.T) {
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, released string) {
-		if !hasFlag(t, released, "-keep") || hasFlag(t, released, "-markers") {
+		if !hasFlag(t, released, "-keep") || hasPolicy(t, released) {
 			return // only release 0.4 keeps versions without dates and markers
 		}
 		c := newTestCluster(t, 3, "-partitions=16", "-keep=f/=1h")

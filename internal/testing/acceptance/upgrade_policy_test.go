@@ -20,7 +20,7 @@ import (
 // TestUpgradeKeepsOlderReleasesFromThePolicy uses the last release without a policy, which accepts the most.
 func TestUpgradeKeepsOlderReleasesFromThePolicy(t *testing.T) {
 	t.Parallel()
-	releases := slices.DeleteFunc(strings.Fields(os.Getenv("RELEASED")), func(released string) bool { return hasFlag(t, released, "-markers") }) // new in 0.5
+	releases := slices.DeleteFunc(strings.Fields(os.Getenv("RELEASED")), func(released string) bool { return hasPolicy(t, released) })
 	released, file := releases[len(releases)-1], filepath.Join(t.TempDir(), "tokens.yaml")
 	shop, leaked := makeToken(t, file, "shop", "-read="), makeToken(t, file, "leaked", "-read=")
 	adminPort := rig.AdminFlag(t, 4)

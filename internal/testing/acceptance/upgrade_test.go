@@ -57,6 +57,9 @@ func hasFlag(t *testing.T, binary, flag string) bool {
 	return strings.Contains(string(help), flag)
 }
 
+// hasPolicy reports whether a binary is of release 0.5 or later.
+func hasPolicy(t *testing.T, binary string) bool { return hasFlag(t, binary, "policy [ACTION]") }
+
 // TestUpgradeNodeByNode upgrades three nodes from a released version to the current build, under load through the
 // balancer. One node is then downgraded and upgraded again. No request may fail, and no key may be lost.
 func TestUpgradeNodeByNode(t *testing.T) {

@@ -39,7 +39,7 @@ func TestFirstDay(t *testing.T) {
 		{"a dead machine is replaced", d.testReplacement},
 		{"a node signs anew in its sandbox", d.testRenewal},
 		{"the nightly backup brings a lost cluster back", d.testRestore},
-		{"a cluster of 0.4 is upgraded, and keeps its backup", d.testUpgradeFromRelease},
+		{"a cluster of the last release is upgraded, and keeps its backup", d.testUpgradeFromRelease},
 	})
 }
 
