@@ -4,6 +4,7 @@ package store
 
 import (
 	"cmp"
+	"fmt"
 	"regexp"
 	"testing"
 	"time"
@@ -133,6 +134,7 @@ func runMutant(t *testing.T, m mutant) (string, bool) {
 	if m.caughtBy != "" {
 		limit = 30 * time.Second // a mutant may make the test hang
 	}
+	search := limit - 15*time.Second // it must end before the limit, because a timeout counts as caught
 	binary := mutation.Build(t, "store", m.change())
-	return mutation.Run(t, "store", binary, "^"+cmp.Or(m.caughtBy, "TestSimulation$"), limit, "-base=1", "-seconds=60")
+	return mutation.Run(t, "store", binary, "^"+cmp.Or(m.caughtBy, "TestSimulation$"), limit, "-base=1", fmt.Sprint("-seconds=", search.Seconds()))
 }
