@@ -1,7 +1,8 @@
 # How .ci/run runs its steps and reports on them. The function 'steps' there says what they are.
 
 logs=bin/ci
-jobs=() # the process IDs of the background jobs
+jobs=()      # the process IDs of the background jobs
+failed=false # this decides the exit code; no file does, because the disk may be full
 
 # run_steps [NAME...] runs the named steps, or all of them, and exits.
 run_steps() {
@@ -43,6 +44,7 @@ step() {
 		code=$?
 		printf '%5d s  %s\n' $((SECONDS - began)) "$name" >>"$state/timings"
 		if [ $code != 0 ]; then
+			failed=true
 			echo "$line" >>"$state/failed"
 			echo "== $name FAILED with exit code $code"
 		fi
@@ -75,7 +77,7 @@ background() {
 		return
 	fi
 	set -m # a process group of its own, so that finish ends its children, too
-	"$@" </dev/null >"$state/job${#jobs[@]}" 2>&1 &
+	{ failed=false; "$@"; ! $failed; } </dev/null >"$state/job${#jobs[@]}" 2>&1 &
 	jobs+=($!)
 	set +m
 }
@@ -83,7 +85,7 @@ background() {
 await_background() {
 	local i
 	for i in "${!jobs[@]}"; do
-		wait "${jobs[i]}" || echo "background         was killed: see $logs" >>"$state/failed"
+		wait "${jobs[i]}" || { failed=true; echo '== a job in the background FAILED or was killed:'; }
 		cat "$state/job$i"
 	done
 	jobs=()
@@ -91,7 +93,7 @@ await_background() {
 
 # finish prints the timings and the failed steps, also after an interruption. It sets the exit code.
 finish() {
-	local i name command code=0
+	local i name command
 	for i in "${!jobs[@]}"; do
 		kill -- "-${jobs[i]}" 2>/dev/null
 	done
@@ -99,16 +101,18 @@ finish() {
 	cat "$state/timings"
 	printf '%5d s  total\n' $SECONDS
 	while read -r name command; do
-		code=1
 		printf '\n== FAILED: %s\n   command: %s\n   again:   TURN=%s .ci/run %s\n   log:     %s\n' \
 			"$name" "$command" "$TURN" "$name" "$logs/$name.log"
 		{ grep -a -m 10 -e '^ *--- FAIL' -e '^FAIL.' "$logs/$name.log" || tail -n 5 "$logs/$name.log"; } | sed 's/^/   | /'
 	done <"$state/failed"
-	if ! ${complete:-false}; then
-		code=1
-		printf '\n== the run was interrupted\n'
-	fi
-	[ $code != 0 ] || printf '\n== no step failed\n'
 	rm -rf "$state"
-	exit $code
+	if ! ${complete:-false}; then
+		printf '\n== the run was interrupted\n'
+		exit 1
+	elif $failed; then
+		printf '\n== the run failed\n'
+		exit 1
+	fi
+	printf '\n== no step failed\n'
+	exit 0
 }

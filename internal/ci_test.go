@@ -11,9 +11,10 @@ import (
 	"testing"
 )
 
-// fakeMake notes its arguments, and fails for the targets in $BROKEN.
+// fakeMake notes its arguments, and fails for the targets in $BROKEN. A broken race also removes CI's own records.
 const fakeMake = `#!/bin/sh
 echo "$*" >>"$CALLS"
+case "$* $BROKEN" in "race race") rm -r "${TMPDIR:?}"/tmp.*; esac
 for target in $BROKEN; do
 	case " $* " in *" $target "*) echo "--- FAIL: a test of $target"; exit 2; esac
 done
@@ -28,7 +29,7 @@ func runCI(t *testing.T, broken string, args ...string) (out, calls string, code
 		t.Fatal(err)
 	}
 	cmd := exec.CommandContext(t.Context(), "bash", append([]string{dir + "/clone/.ci/run"}, args...)...)
-	cmd.Env = append(os.Environ(), "TURN=7", "BROKEN="+broken, "CALLS="+dir+"/calls", "PATH="+dir+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "TURN=7", "TMPDIR="+dir, "BROKEN="+broken, "CALLS="+dir+"/calls", "PATH="+dir+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	text, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
 		t.Fatal(err)
@@ -47,6 +48,7 @@ func TestCIReportsEveryFailedStep(t *testing.T) {
 		{"a step in the background counts", "test-package test-install test-page", "test-package", 3, 1, []string{"test-package: nice make test-package"}},
 		{"nothing follows a failed build", "build test", "build", 1, 1, []string{"build: env GOGC=400 GOMEMLIMIT=4GiB make build"}},
 		{"a step that cannot run here fails", "released", "", 0, 1, []string{"released: "}},
+		{"a failure that cannot be recorded counts", "race", "race", 1, 1, nil},
 		{"an unknown step runs nothing", "test tset", "", 0, 2, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
