@@ -4,11 +4,12 @@ import (
 	"path"
 	"sync"
 	"testing"
+	"time"
 )
 
 // nodesMax is how many nodes the parallel tests have together. Each node preallocates about 270 MB of disk, and too
 // many starve each other of processor time.
-const nodesMax = 10
+const nodesMax = 9
 
 var capacity = struct {
 	*sync.Cond
@@ -21,9 +22,11 @@ var capacity = struct {
 func reserveNodes(t testing.TB, n int) {
 	capacity.L.Lock()
 	defer capacity.L.Unlock()
+	began := time.Now()
 	for capacity.used > 0 && capacity.used+n > nodesMax && !hasNodes(t.Name()) {
 		capacity.Wait()
 	}
+	t.Logf("%s waited %.2f s for its nodes", t.Name(), time.Since(began).Seconds()) // .ci/cost reads this
 	capacity.used += n
 	capacity.byTest[t.Name()] += n
 	t.Cleanup(func() {

@@ -267,7 +267,7 @@ func TestNodeThatWasDownLearnsThePolicyWithoutEtcd(t *testing.T) {
 	down.sudoSays(false, "nothing was changed", "revoke", "shop-2")
 }
 
-func TestNoAccidentOpensACluster(t *testing.T) {
+func TestSystemNoAccidentOpensACluster(t *testing.T) {
 	t.Parallel()
 	c, shop := startWithPolicy(t, 5)
 	c.neverAnswers("", isServed)

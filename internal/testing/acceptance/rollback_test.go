@@ -219,7 +219,7 @@ func TestSystemNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 	})
 }
 
-func TestDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
+func TestSystemDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	t.Parallel()
 	other := startTestCluster(t, 3)
 	other.stop()

@@ -14,7 +14,7 @@ import (
 // probes once a second, so it has time to stop sending requests there.
 const rollingDrainDelay = 2 * time.Second
 
-// TestSystemReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for
+// TestSystemReconfigurationFailsNoRequest runs four long tests, two at a time, because each of them mostly waits for
 // timers. They tolerate no failed request, and the package's other parallel tests overload the machine. So this test
 // does not call t.Parallel.
 func TestSystemReconfigurationFailsNoRequest(t *testing.T) {
@@ -71,7 +71,6 @@ func TestTimedAllNodesAvoidDrainingNodeAtOnce(t *testing.T) {
 	if err := mixedOperation(t.Context(), c.client(0, 1), 0); err != nil {
 		t.Errorf("a request to the draining node failed, want it to be served: %v", err)
 	}
-	t.Parallel() // called late, after the timing-sensitive checks
 	if err := <-stopped; err != nil {
 		t.Fatal(err)
 	}

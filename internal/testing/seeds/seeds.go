@@ -1,7 +1,7 @@
 // Package seeds gives randomized tests their seeds.
 //
-// A test runs a fixed number of consecutive seeds. The first follows from $TURN, which the Makefile derives from the
-// commit. So the same commit gets the same seeds on any machine, and the next commit gets others. Flags of the test
+// A test runs a fixed number of consecutive seeds. The first follows from $TURN, which the Makefile sets to the time
+// of the commit. So the same commit gets the same seeds on any machine, and later commits get others. Flags of the test
 // binary replay one seed, or search through new ones.
 package seeds
 
