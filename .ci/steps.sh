@@ -6,7 +6,7 @@ failed=false # this decides the exit code; no file does, because the disk may be
 
 # run_steps [NAME...] runs the named steps, or all of them, and exits.
 run_steps() {
-	state=$(mktemp -d) || exit # in files, because background jobs report there too
+	state=$(mktemp -d "${TMPDIR:-/tmp}/ci.XXXXXX") || exit # in files, because background jobs report there too
 	trap 'rm -rf "$state"' EXIT
 	touch "$state/failed" "$state/timings"
 	local name list

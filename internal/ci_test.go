@@ -14,7 +14,7 @@ import (
 // fakeMake notes its arguments, and fails for the targets in $BROKEN. A broken race also removes CI's own records.
 const fakeMake = `#!/bin/sh
 echo "$*" >>"$CALLS"
-case "$* $BROKEN" in "race race") rm -r "${TMPDIR:?}"/tmp.*; esac
+case "$* $BROKEN" in "race race") rm -r "${TMPDIR:?}"/ci.*; esac
 for target in $BROKEN; do
 	case " $* " in *" $target "*) echo "--- FAIL: a test of $target"; exit 2; esac
 done
