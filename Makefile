@@ -207,7 +207,8 @@ released: ## bin/released/COMMIT, the daemon of each released version
 		git cat-file -e "$$commit^{commit}" 2>/dev/null || { echo "this clone lacks the commit of the released version $$commit: git fetch --unshallow"; exit 1; }; \
 		echo "building the released version $$commit"; \
 		rm -rf bin/.released && mkdir -p bin/.released && git archive "$$commit" | tar -x -C bin/.released && \
-		go build -C bin/.released -buildvcs=false -ldflags "-X main.version=$$commit" -o ../released/$$commit ./cmd/estorajed || exit; \
+		number=$$(sed -n 's/^const release = "\(.*\)"$$/\1+/p' bin/.released/internal/cli/*.go 2>/dev/null || true) && \
+		go build -C bin/.released -buildvcs=false -ldflags "-X main.version=$$number$$commit" -o ../released/$$commit ./cmd/estorajed || exit; \
 		rm -rf bin/.released; \
 	done
 
@@ -217,8 +218,8 @@ ROLLING_FROM  = $(shell printf '%s\n' $(RELEASED) | awk -v part='$(or $(PART),1/
 upgrade       = RELEASED='$(addprefix $(CURDIR)/bin/released/,$1)' go test -tags system -count=1 -timeout 30m -v ./internal/testing/acceptance
 
 test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start; PART=1/2 replaces only every second version, and the last
-	$(call upgrade,$(RELEASED)) -run '^TestUpgrade' -skip '$(ROLLING)'
-	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)'
+	$(call upgrade,$(RELEASED)) -run '^TestUpgrade' -skip '$(ROLLING)'; status=$$?; \
+	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)' && exit $$status
 
 test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for missing images (needs Docker, docker-compose, busybox-static)
 	@# An interrupted test must not leave its stand-ins under the official names, where 'make start' would use them.

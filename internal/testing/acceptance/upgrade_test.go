@@ -32,7 +32,7 @@ const (
 	mixedTimeout      = time.Minute
 )
 
-// forEachRelease runs a subtest for each released binary listed in $RELEASED. A binary's file name is its version.
+// forEachRelease runs a subtest for each released binary listed in $RELEASED. A binary's file name is its commit.
 func forEachRelease(t *testing.T, fn func(t *testing.T, released string)) {
 	binaries := strings.Fields(os.Getenv("RELEASED"))
 	if len(binaries) == 0 {
@@ -162,11 +162,12 @@ func (c testCluster) versions() (all []string) {
 			c.t.Fatalf("%s is not a member: %+v", harness.NodeName(i), s)
 		}
 		version := s.Members[j].Version
-		if (version == filepath.Base(d.Binary)) != (d.Binary != binary) {
+		commit := version[strings.Index(version, "+")+1:] // from 0.4 on, the release's number comes first
+		if (commit == filepath.Base(d.Binary)) != (d.Binary != binary) {
 			c.t.Errorf("%s runs %s but reports version %q", harness.NodeName(i), d.Binary, version)
 		}
 		// Only a node of this release knows the numbers.
-		release := cmp.Or(map[string]string{"acff133": "0.1", "7532159": "0.2", "79037c4": "0.3", "7e26c03d": "0.4"}[version], "0.5")
+		release := cmp.Or(map[string]string{"acff133": "0.1", "7532159": "0.2", "79037c4": "0.3", "7e26c03d": "0.4"}[commit], "0.5")
 		if got := s.Members[j].Release; c.Nodes[0].Binary == binary && got != release {
 			c.t.Errorf("%s has the version %s and the release %q, want %s", harness.NodeName(i), version, got, release)
 		}
