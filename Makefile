@@ -214,12 +214,13 @@ released: ## bin/released/COMMIT, the daemon of each released version
 
 # The rolling upgrades take longest, and tolerate no failed request. So they do not share the machine with the other tests.
 ROLLING      := ^TestUpgrade(NodeByNode|ThreeNodesBecomeSixAndThree)$$
-ROLLING_FROM  = $(shell printf '%s\n' $(RELEASED) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2] || NR == $(words $(RELEASED))')
+ROLLING_FROM  = $(shell printf '%s\n' $(RELEASED) | awk -v part='$(or $(PART),1/1)' 'BEGIN { split(part, p, "/") } NR % p[2] == p[1] % p[2]')
 upgrade       = RELEASED='$(addprefix $(CURDIR)/bin/released/,$1)' go test -tags system -count=1 -timeout 30m -v ./internal/testing/acceptance
 
 test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start; PART=1/2 replaces only every second version, and the last
 	$(call upgrade,$(RELEASED)) -run '^TestUpgrade' -skip '$(ROLLING)'; status=$$?; \
-	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)' && exit $$status
+	$(call upgrade,$(sort $(ROLLING_FROM) $(lastword $(RELEASED)))) -run '^TestUpgradeNodeByNode$$' || status=1; \
+	$(call upgrade,$(ROLLING_FROM)) -run '$(ROLLING)' -skip NodeByNode && exit $$status
 
 test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for missing images (needs Docker, docker-compose, busybox-static)
 	@# An interrupted test must not leave its stand-ins under the official names, where 'make start' would use them.
