@@ -152,13 +152,13 @@ define go_test
 	go test -vet=off -timeout 30m $2 -run '^TestTimed' -p 1 $(filter $1,$(call having,^func TestTimed)) && exit $$status
 endef
 
-check: lint-format ## format, vet and the tests that start no daemon; about a minute
+check: lint-format ## format, vet and the tests that start no daemon
 	@go vet $(TESTED)
 	$(call go_test,$(CHECKED))
 	@echo 'each mutant still applies to the code:'
 	@go test -vet=off -tags mutants -run '^TestMutants$$/^$$' $(MUTATED)
 
-test: caddy ## all tests that need neither root nor Debian packages, except the heaviest; about six minutes
+test: caddy ## all tests that need neither root nor Debian packages, except the heaviest
 	@go vet $(TESTED)
 	$(call go_test,$(TESTED))
 
