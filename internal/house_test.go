@@ -47,7 +47,8 @@ func layers() map[string][]string {
 		"cluster":       {"exclusive", "release", "ring", "security", "sleep"},
 		"datadir":       {"exclusive", "ring"},
 		"exclusive":     {},
-		"security":      {"rules", "socket", "textfile", "sleep"},
+		"atomicfile":    {},
+		"security":      {"atomicfile", "rules", "socket", "textfile", "sleep"},
 		"policy":        {"key", "rules", "security", "textfile"},
 		"socket":        {},
 		"textfile":      {},
@@ -77,7 +78,7 @@ func layers() map[string][]string {
 		"client":  {"api/errcode", "api/apitypes", "sleep"},
 		"archive": {"api/errcode", "client", "archive/tarfile", "api/apitypes", "datadir", "key", "sleep"},
 		"config":  {"register", "rules", "ring", "security", "textfile"},
-		"cli":     {"archive/tarfile", "api/errcode", "health", "key", "policy", "quota", "rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry", "tether", "exclusive", "textfile", "sleep"},
+		"cli":     {"atomicfile", "archive/tarfile", "api/errcode", "health", "key", "policy", "quota", "rules", "archive", "client", "config", "node", "admin", "api/apitypes", "overview", "cluster", "datadir", "observe", "security", "telemetry", "tether", "exclusive", "textfile", "sleep"},
 		// for tests and tools: the daemon's packages must not import these
 		"store/disktest":      {anyPackage},
 		"replica/replicatest": {anyPackage},

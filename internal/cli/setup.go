@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/atomicfile"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/exclusive"
@@ -195,7 +196,7 @@ func (s *setup) prepare(ctx context.Context, isOwn func() bool, findHost func() 
 		func() error { return d.Save(datadir.PolicyFile, got.policy) },
 		func() error { return d.MarkPolicy(true) },
 		func() error { return os.RemoveAll(certs) }, // of an earlier attempt
-		func() error { return security.WriteFile(s.file, []byte(s.text), 0o644) },
+		func() error { return atomicfile.Write(s.file, []byte(s.text), 0o644) },
 		func() error { return security.InstallCA(certs, got.ca, got.caKey) }, // with it, an enabled service starts
 	} {
 		if err := step(); err != nil {

@@ -24,6 +24,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/atomicfile"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 
@@ -276,10 +277,10 @@ func (creds *credentials) writeForEtcd(folder string) error {
 		pair = append(pair, encodeCertificate(der)...)
 	}
 	pair = append(pair, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})...)
-	if err := WriteFile(filepath.Join(folder, caFile), creds.caPEM, 0o600); err != nil {
+	if err := atomicfile.Write(filepath.Join(folder, caFile), creds.caPEM, 0o600); err != nil {
 		return err
 	}
-	return WriteFile(filepath.Join(folder, etcdPairFile), pair, 0o600)
+	return atomicfile.Write(filepath.Join(folder, etcdPairFile), pair, 0o600)
 }
 
 // CAsChanged reports whether the CAs have changed since the last call of Copy.

@@ -15,8 +15,9 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/atomicfile"
 )
 
 // caKeyFile holds the CA's private key, which signs new certificates. Only a node with a Signer needs it.
@@ -126,7 +127,7 @@ func (a *authority) issue(folder string, h Holder) error {
 	if err := writePair(folder, keyFile, keyPEM, certificateFile, certificate); err != nil {
 		return err
 	}
-	return WriteFile(filepath.Join(folder, caFile), a.bundle, 0o644)
+	return atomicfile.Write(filepath.Join(folder, caFile), a.bundle, 0o644)
 }
 
 // sign returns the holder's certificate as PEM.
@@ -162,47 +163,11 @@ func newKey() (key crypto.Signer, asPEM []byte, err error) {
 
 // writePair stores a certificate and its private key. The key file is readable only by its owner.
 func writePair(folder, keyName string, key []byte, certName string, certificate []byte) error {
-	if err := makeFolder(folder); err != nil {
+	if err := atomicfile.MakeFolder(folder); err != nil {
 		return err
 	}
-	if err := WriteFile(filepath.Join(folder, keyName), key, 0o600); err != nil {
+	if err := atomicfile.Write(filepath.Join(folder, keyName), key, 0o600); err != nil {
 		return err
 	}
-	return WriteFile(filepath.Join(folder, certName), certificate, 0o644)
-}
-
-// WriteFile replaces a file by renaming a temporary one, so readers see either the old or the new contents.
-func WriteFile(path string, contents []byte, mode fs.FileMode) error {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(contents)
-	if err = errors.Join(err, setAccess(f, path, mode), f.Sync(), f.Close()); err == nil {
-		err = renameDurably(f.Name(), path)
-	}
-	if err != nil {
-		os.Remove(f.Name())
-	}
-	return err
-}
-
-// renameDurably renames a file and syncs its folder. Without the sync, a power cut could undo the rename.
-func renameDurably(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
-		return err
-	}
-	return syncFolder(filepath.Dir(to))
-}
-
-func syncFolder(path string) error {
-	folder, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer folder.Close()
-	if err := folder.Sync(); !errors.Is(err, syscall.EINVAL) { // some shared file systems cannot sync folders
-		return err
-	}
-	return nil
+	return atomicfile.Write(filepath.Join(folder, certName), certificate, 0o644)
 }

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/atomicfile"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 
@@ -50,15 +51,15 @@ func InstallCA(folder string, certificate, key []byte) error {
 			return err
 		}
 	}
-	if err := makeFolder(folder); err != nil {
+	if err := atomicfile.MakeFolder(folder); err != nil {
 		return err
 	}
 	for _, f := range files {
-		if err := WriteFile(filepath.Join(folder, f.name), f.contents, f.mode); err != nil {
+		if err := atomicfile.Write(filepath.Join(folder, f.name), f.contents, f.mode); err != nil {
 			return err
 		}
 	}
-	giveToService(filepath.Join(folder, caKeyFile)) // unlike the key of a CA from Issue, the node needs this one
+	atomicfile.GiveToService(filepath.Join(folder, caKeyFile)) // unlike the key of a CA from Issue, the node needs this one
 	return nil
 }
 
@@ -119,7 +120,7 @@ func (s Signer) Renew(now time.Time) (why string, err error) {
 	key, err := parseKey(keyPEM)
 	if err != nil {
 		if key, keyPEM, err = newKey(); err == nil {
-			err = WriteFile(keyPath, keyPEM, 0o600)
+			err = atomicfile.Write(keyPath, keyPEM, 0o600)
 		}
 		if err != nil {
 			return "", err
@@ -130,7 +131,7 @@ func (s Signer) Renew(now time.Time) (why string, err error) {
 		return "", err
 	}
 	// The CA goes along, for clients that know only its hash.
-	return why, WriteFile(path, append(certificate, encodeCertificate(ca.certificate.Raw)...), 0o644)
+	return why, atomicfile.Write(path, append(certificate, encodeCertificate(ca.certificate.Raw)...), 0o644)
 }
 
 // whyRenew says what is wrong with a node's certificate, or returns "".
@@ -173,5 +174,5 @@ func (s Signer) Erase(etcdFolder string) error {
 			return err
 		}
 	}
-	return syncFolder(s.Folder)
+	return atomicfile.SyncFolder(s.Folder)
 }

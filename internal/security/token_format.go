@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"golang.org/x/sys/unix"
 
+	"github.com/estorajed/estorajed/internal/atomicfile"
 	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/textfile"
 )
@@ -288,7 +289,7 @@ func AddToken(path string, t Token) (token string, err error) {
 	if all, err := updated.parse(); err != nil || len(all) != len(existing)+1 {
 		return "", old.errorf("no entry can be appended: remove any enclosing {}, and begin each entry with 'NAME:' at the start of a line")
 	}
-	if err := WriteFile(path, []byte(updated.text), 0o600); err != nil {
+	if err := atomicfile.Write(path, []byte(updated.text), 0o600); err != nil {
 		return "", updated.errorf("it cannot be written: %w; no token was issued", err)
 	}
 	return token, nil

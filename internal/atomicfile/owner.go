@@ -1,4 +1,4 @@
-package security
+package atomicfile
 
 import (
 	"errors"
@@ -23,8 +23,8 @@ const (
 func setAccess(f *os.File, path string, mode fs.FileMode) error {
 	var old, made unix.Stat_t
 	if unix.Stat(path, &old) != nil {
-		if filepath.Base(path) != caKeyFile { // a node gets that key only from InstallCA
-			giveToService(f.Name())
+		if filepath.Base(path) != "ca.key" { // a node gets the CA's key only from security.InstallCA
+			GiveToService(f.Name())
 		}
 		return f.Chmod(mode)
 	}
@@ -40,11 +40,11 @@ func setAccess(f *os.File, path string, mode fs.FileMode) error {
 	return f.Chmod(fs.FileMode(old.Mode & 0o777))
 }
 
-// makeFolder creates a private folder and its parents, unless they exist.
-func makeFolder(path string) error {
+// MakeFolder creates a private folder and its parents, unless they exist.
+func MakeFolder(path string) error {
 	err := os.Mkdir(path, 0o700)
 	if parent := filepath.Dir(path); errors.Is(err, fs.ErrNotExist) && parent != path {
-		if err = makeFolder(parent); err == nil {
+		if err = MakeFolder(parent); err == nil {
 			err = os.Mkdir(path, 0o700)
 		}
 	}
@@ -52,14 +52,14 @@ func makeFolder(path string) error {
 		return nil
 	}
 	if err == nil {
-		giveToService(path)
+		GiveToService(path)
 	}
 	return err
 }
 
-// giveToService gives what root has just created to the owner of its folder, or within serviceFolder to serviceUser.
+// GiveToService gives what root has just created to the owner of its folder, or within serviceFolder to serviceUser.
 // Some file systems have no owners, so a failure is no error.
-func giveToService(path string) {
+func GiveToService(path string) {
 	var folder unix.Stat_t
 	if os.Geteuid() != 0 || unix.Stat(filepath.Dir(path), &folder) != nil {
 		return
