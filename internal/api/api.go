@@ -40,6 +40,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/cas"
@@ -49,7 +50,6 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/versions"
 )
 
@@ -90,8 +90,8 @@ type Config struct {
 	TLS       *tls.Config
 	PlainText bool // also accept plain HTTP on the TLS port
 
-	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
-	OpenMetrics bool             // leave /metrics open to clients without a token
+	Tokens      *token.Tokens // clients' permissions; nil allows everything without a token
+	OpenMetrics bool          // leave /metrics open to clients without a token
 	// Admit holds a request until the node knows the cluster's present tokens and rules, or refuses it.
 	Admit   func(context.Context) error
 	Policy  Policy  // implements /_policy

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // A grant returns an error unless the client may send the request. It runs before the route's limit and handler, so a
@@ -21,7 +21,7 @@ func public(*exchange) error { return nil }
 
 // anyToken allows every valid token, whatever its scopes.
 func anyToken(x *exchange) error {
-	return x.checkToken(func(*security.Token) error { return nil })
+	return x.checkToken(func(*token.Token) error { return nil })
 }
 
 // readKey allows the tokens that may read the request's key.
@@ -37,7 +37,7 @@ func readKeyNamed(x *exchange, k key.Key) error {
 
 // reader is token, for a request that reads only keys with this prefix. If they are public, both results are nil. A
 // wider list always needs a token: a client that waits to be asked for its password would take a part for the whole.
-func (x *exchange) reader(prefix string) (*security.Token, error) {
+func (x *exchange) reader(prefix string) (*token.Token, error) {
 	t, err := x.token()
 	if (t != nil || err != nil) && x.isPublic(prefix) {
 		x.isAnonymous = t == nil
@@ -53,12 +53,12 @@ func (x *exchange) isPublic(prefix string) bool {
 
 // writeKey allows the tokens that may write the request's key.
 func writeKey(x *exchange) error {
-	return x.checkToken(func(t *security.Token) error { return checkPrefixes(t, "write", t.Write, string(x.key)) })
+	return x.checkToken(func(t *token.Token) error { return checkPrefixes(t, "write", t.Write, string(x.key)) })
 }
 
 // locateKey allows the tokens that may read the key in the path's parameter.
 func locateKey(x *exchange) error {
-	return x.checkToken(func(t *security.Token) error {
+	return x.checkToken(func(t *token.Token) error {
 		k, err := x.keyToLocate()
 		if err != nil {
 			return refuse(errcode.BadKey, "%v", err)
@@ -97,7 +97,7 @@ func watchKeys(x *exchange) error {
 
 // confineQuery limits q to the keys that the token may read, and returns an error if none are left. A nil token may
 // read all keys.
-func confineQuery(q *listing.Query, t *security.Token) error {
+func confineQuery(q *listing.Query, t *token.Token) error {
 	if t == nil {
 		return nil
 	}
@@ -113,7 +113,7 @@ func readMetrics(x *exchange) error {
 	if x.server.config.OpenMetrics {
 		return nil
 	}
-	return x.checkToken(func(t *security.Token) error {
+	return x.checkToken(func(t *token.Token) error {
 		if !t.Metrics && !t.Admin && !t.Read.Match("") {
 			return forbidden(t, "lacks the scope metrics")
 		}
@@ -154,7 +154,7 @@ func (x *exchange) checkAdmin(textIfOpen string) error {
 
 // checkToken returns an error unless the client has a valid token that passes check. If clients need no token, every
 // request is permitted.
-func (x *exchange) checkToken(check func(*security.Token) error) error {
+func (x *exchange) checkToken(check func(*token.Token) error) error {
 	t, err := x.token()
 	if t == nil {
 		return err
@@ -163,15 +163,15 @@ func (x *exchange) checkToken(check func(*security.Token) error) error {
 }
 
 // token returns the client's token, or an error if it has no valid one. If it needs none, both results are nil.
-func (x *exchange) token() (*security.Token, error) {
+func (x *exchange) token() (*token.Token, error) {
 	if !x.server.config.Tokens.Required() {
 		return nil, nil
 	}
 	return x.sentToken()
 }
 
-func (x *exchange) sentToken() (*security.Token, error) {
-	secret, ok := security.SentToken(x.request.Header["Authorization"])
+func (x *exchange) sentToken() (*token.Token, error) {
+	secret, ok := token.Sent(x.request.Header["Authorization"])
 	if !ok {
 		return nil, x.unauthorized(bearerChallenge, "a token is needed: give it as the password of any user name, or send the header 'Authorization: Bearer TOKEN'")
 	}
@@ -187,12 +187,12 @@ func (x *exchange) sentToken() (*security.Token, error) {
 }
 
 // recheckToken is checkToken for a request that has waited since its grant. Its token may have been revoked meanwhile.
-func (x *exchange) recheckToken(check func(*security.Token) error) error {
+func (x *exchange) recheckToken(check func(*token.Token) error) error {
 	tokens := x.server.config.Tokens
 	if !tokens.Required() {
 		return nil
 	}
-	secret, _ := security.SentToken(x.request.Header["Authorization"])
+	secret, _ := token.Sent(x.request.Header["Authorization"])
 	if t := tokens.Find(secret); t != nil {
 		return check(t)
 	}
@@ -200,7 +200,7 @@ func (x *exchange) recheckToken(check func(*security.Token) error) error {
 }
 
 // recheckReader is recheckToken, unless the keys with this prefix are public.
-func (x *exchange) recheckReader(prefix string, check func(*security.Token) error) error {
+func (x *exchange) recheckReader(prefix string, check func(*token.Token) error) error {
 	if x.isPublic(prefix) {
 		return nil
 	}
@@ -226,11 +226,11 @@ func (x *exchange) unauthorized(challenge, text string) *refusal {
 
 // refuseWrongToken answers at once. A secret is too long to guess, so a delay would only slow down the builds of those
 // whose token was revoked.
-func (x *exchange) refuseWrongToken(token string) error {
-	if end := x.server.config.Tokens.EndOf(token); !end.IsZero() {
+func (x *exchange) refuseWrongToken(secret string) error {
+	if end := x.server.config.Tokens.EndOf(secret); !end.IsZero() {
 		return x.unauthorized(invalidTokenChallenge, "this token expired at "+end.Format(time.RFC3339))
 	}
-	if !security.LooksLikeToken(token) {
+	if !token.IsWellFormed(secret) {
 		return x.unauthorized(invalidTokenChallenge, "this token is not known here, and is incomplete or no token at all: a token is esto_NAME_ and 64 hexadecimal digits")
 	}
 	return x.unauthorized(invalidTokenChallenge, "this token is not known here; it may have been revoked")
@@ -238,7 +238,7 @@ func (x *exchange) refuseWrongToken(token string) error {
 
 // checkPrefixes returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or
 // "write".
-func checkPrefixes(t *security.Token, scope string, prefixes security.Prefixes, k string) error {
+func checkPrefixes(t *token.Token, scope string, prefixes token.Prefixes, k string) error {
 	if prefixes.Match(k) {
 		return nil
 	}
@@ -252,6 +252,6 @@ func checkPrefixes(t *security.Token, scope string, prefixes security.Prefixes, 
 	return forbidden(t, fmt.Sprintf("may only %s keys that begin with %.500s", scope, strings.Join(quoted, " or ")))
 }
 
-func forbidden(t *security.Token, reason string) error {
+func forbidden(t *token.Token, reason string) error {
 	return refuse(errcode.TokenDenied, "the token %s %s; nothing was done", t.Name, reason)
 }

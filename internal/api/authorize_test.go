@@ -13,25 +13,25 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/token"
 )
 
 // configWithTokens returns a configuration that enables all endpoints and accepts the given tokens. It also returns the
 // Authorization header for each token, by token name.
-func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.Token) (c Config, bearer map[string]http.Header) {
+func configWithTokens(t *testing.T, events *eventRecorder, tokens ...token.Token) (c Config, bearer map[string]http.Header) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	bearer = map[string]http.Header{}
-	for _, token := range tokens {
-		secret, err := security.AddToken(path, token)
+	for _, entry := range tokens {
+		secret, err := token.Add(path, entry)
 		if err != nil {
 			t.Fatal(err)
 		}
-		bearer[token.Name] = headers("Authorization", "Bearer "+secret)
+		bearer[entry.Name] = headers("Authorization", "Bearer "+secret)
 	}
 	c = testConfig(&memKeys{}, events)
 	var err error
-	if c.Tokens, err = security.OpenTokens(path); err != nil {
+	if c.Tokens, err = token.Open(path); err != nil {
 		t.Fatal(err)
 	}
 	return c, bearer
@@ -39,10 +39,10 @@ func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.To
 
 func TestTokenDecidesWhatARequestMayDo(t *testing.T) {
 	c, bearer := configWithTokens(t, new(eventRecorder),
-		security.Token{Name: "reader", Read: security.Prefixes{""}},
-		security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a b"}, Write: security.Prefixes{"orders/"}},
-		security.Token{Name: "prometheus", Metrics: true},
-		security.Token{Name: "ops", Admin: true},
+		token.Token{Name: "reader", Read: token.Prefixes{""}},
+		token.Token{Name: "shop", Read: token.Prefixes{"orders/", "a b"}, Write: token.Prefixes{"orders/"}},
+		token.Token{Name: "prometheus", Metrics: true},
+		token.Token{Name: "ops", Admin: true},
 	)
 	s := newTestServer(t, c)
 	const noToken = ""
@@ -94,7 +94,7 @@ func TestTokenDecidesWhatARequestMayDo(t *testing.T) {
 
 func TestRefusalsNameWhatIsMissing(t *testing.T) {
 	events := new(eventRecorder)
-	c, bearer := configWithTokens(t, events, security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a\"\n"}})
+	c, bearer := configWithTokens(t, events, token.Token{Name: "shop", Read: token.Prefixes{"orders/", "a\"\n"}})
 	addr := startServer(t, c)
 	for _, tc := range []struct {
 		method, path string
@@ -121,7 +121,7 @@ func TestRefusalsNameWhatIsMissing(t *testing.T) {
 }
 
 func TestRefusedUploadIsNotAskedFor(t *testing.T) {
-	c, _ := configWithTokens(t, nil, security.Token{Name: "ops", Admin: true})
+	c, _ := configWithTokens(t, nil, token.Token{Name: "ops", Admin: true})
 	r := sendRaw(t, startServer(t, c), "PUT", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
 	if r.StatusCode != 401 {
 		t.Errorf("PUT without a token = %d %s, want 401", r.StatusCode, r.body)
@@ -144,12 +144,12 @@ func TestWrongTokenIsRefusedAtOnce(t *testing.T) {
 func TestRevokedTokenIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "tokens.yaml")
-		secret, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
+		secret, err := token.Add(path, token.Token{Name: "a", Read: token.Prefixes{""}})
 		if err != nil {
 			t.Fatal(err)
 		}
 		c := testConfig(&memKeys{}, nil)
-		if c.Tokens, err = security.OpenTokens(path); err != nil {
+		if c.Tokens, err = token.Open(path); err != nil {
 			t.Fatal(err)
 		}
 		changed := make(chan error)
@@ -174,13 +174,13 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 // Authenticated connections stay open.
 func TestUnauthenticatedClientsDoNotKeepOthersOut(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
-	secret, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
+	secret, err := token.Add(path, token.Token{Name: "a", Read: token.Prefixes{""}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := testConfig(&memKeys{}, nil)
 	c.Limits.Connections, c.Limits.HeaderTimeout, c.Limits.IdleTimeout = 3, time.Minute, time.Minute
-	if c.Tokens, err = security.OpenTokens(path); err != nil {
+	if c.Tokens, err = token.Open(path); err != nil {
 		t.Fatal(err)
 	}
 	addr := startServer(t, c)

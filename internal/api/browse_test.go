@@ -8,15 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // serverWithFolders has the keys, of which those in pub/ and empty/ are public. Its lists do not fold keys.
 func serverWithFolders(t *testing.T, keys ...key.Key) (open func(who, path, accept string) *httptest.ResponseRecorder) {
-	c, bearer := configWithTokens(t, new(eventRecorder), security.Token{Name: "owner", Read: security.Prefixes{""}, Write: security.Prefixes{""}})
+	c, bearer := configWithTokens(t, new(eventRecorder), token.Token{Name: "owner", Read: token.Prefixes{""}, Write: token.Prefixes{""}})
 	c.Rules = fixedRules(rules.Table{Public: rules.List[struct{}]{{Prefix: "empty/"}, {Prefix: "pub/"}}})
 	c.List = func(_ context.Context, q listing.Query, yield func(listing.Page) error) error {
 		found := slices.DeleteFunc(slices.Sorted(slices.Values(keys)), func(k key.Key) bool { return !strings.HasPrefix(string(k), q.Prefix) || string(k) <= q.After })

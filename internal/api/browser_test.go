@@ -7,10 +7,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/token"
 )
 
-var rootToken = security.Token{Name: "root", Read: security.Prefixes{""}, Write: security.Prefixes{""}, Admin: true}
+var rootToken = token.Token{Name: "root", Read: token.Prefixes{""}, Write: token.Prefixes{""}, Admin: true}
 
 // asPassword returns the headers with their bearer token turned into a Basic login, and with further pairs.
 func asPassword(bearer http.Header, pairs ...string) http.Header {
@@ -19,11 +19,11 @@ func asPassword(bearer http.Header, pairs ...string) http.Header {
 }
 
 func TestPasswordWorksWhereverABearerTokenDoes(t *testing.T) {
-	c, bearer := configWithTokens(t, nil, rootToken, security.Token{Name: "stranger", Read: security.Prefixes{"other/"}})
+	c, bearer := configWithTokens(t, nil, rootToken, token.Token{Name: "stranger", Read: token.Prefixes{"other/"}})
 	s := newTestServer(t, c)
 	table := withOptions(routes())
 	for i := range table {
-		table[i].handle = func(x *exchange) error { return x.recheckToken(func(*security.Token) error { return nil }) }
+		table[i].handle = func(x *exchange) error { return x.recheckToken(func(*token.Token) error { return nil }) }
 	}
 	setRoutes(t, s, table)
 	for _, row := range table {
@@ -115,7 +115,7 @@ func TestValuesAreConfinedWhereBrowsersLogIn(t *testing.T) {
 func TestForeignPageCannotWrite(t *testing.T) {
 	c, bearer := configWithTokens(t, nil, rootToken)
 	c.AllowOrigins = []string{"https://app.test"}
-	for _, tokens := range []*security.Tokens{c.Tokens, nil} {
+	for _, tokens := range []*token.Tokens{c.Tokens, nil} {
 		c.Tokens = tokens
 		s := newTestServer(t, c)
 		table := routes()

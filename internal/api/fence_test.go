@@ -9,9 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/tfstate"
 )
 
@@ -178,7 +178,7 @@ func md5Of(text string) string {
 func TestRefusedSaveNamesTheHolderOnlyToThoseWhoMayReadTheLock(t *testing.T) {
 	events := new(eventRecorder)
 	c, bearer := configWithTokens(t, events,
-		security.Token{Name: "team", Read: security.Prefixes{"s"}, Write: security.Prefixes{"s"}}, security.Token{Name: "blind", Write: security.Prefixes{"s"}})
+		token.Token{Name: "team", Read: token.Prefixes{"s"}, Write: token.Prefixes{"s"}}, token.Token{Name: "blind", Write: token.Prefixes{"s"}})
 	s := newTestServer(t, c)
 	callHandler(s, "LOCK", "/s.lock", bearer["team"], strings.NewReader(bob))
 	for name, header := range bearer {

@@ -18,13 +18,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/httpconn"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/versions"
 )
 
@@ -157,8 +157,8 @@ func TestListRefusesWhatItDoesNotUnderstand(t *testing.T) {
 
 func TestListIsConfinedToWhatTheTokenMayRead(t *testing.T) {
 	c, bearer := configWithTokens(t, nil,
-		security.Token{Name: "photos", Read: security.Prefixes{"photos/", "thumbs/"}, Write: security.Prefixes{""}},
-		security.Token{Name: "writer", Write: security.Prefixes{""}, Admin: true},
+		token.Token{Name: "photos", Read: token.Prefixes{"photos/", "thumbs/"}, Write: token.Prefixes{""}},
+		token.Token{Name: "writer", Write: token.Prefixes{""}, Admin: true},
 	)
 	var within []string
 	c.List = func(_ context.Context, q listing.Query, _ func(listing.Page) error) error {

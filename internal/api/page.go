@@ -5,11 +5,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/api/ui"
 	"github.com/estorajed/estorajed/internal/key"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // pageEntrance is the path that redirects to the page.
@@ -44,18 +44,18 @@ func (x *exchange) pageFile() error {
 // grants tells a client what its token may do, so that the page offers nothing else.
 func (x *exchange) grants() error {
 	c := &x.server.config
-	token := &security.Token{Read: security.Prefixes{""}, Write: security.Prefixes{""}}
-	if err := x.recheckToken(func(t *security.Token) error { token = t; return nil }); err != nil {
+	own := &token.Token{Read: token.Prefixes{""}, Write: token.Prefixes{""}}
+	if err := x.recheckToken(func(t *token.Token) error { own = t; return nil }); err != nil {
 		return err
 	}
 	x.sendReport(apitypes.Grants{
-		Required: c.Tokens.Required(), Name: token.Name, Read: escapePrefixes(token.Read), Write: escapePrefixes(token.Write),
-		Metrics: readMetrics(x) == nil, Admin: token.Admin, MaxValueSize: c.MaxValueSize,
+		Required: c.Tokens.Required(), Name: own.Name, Read: escapePrefixes(own.Read), Write: escapePrefixes(own.Write),
+		Metrics: readMetrics(x) == nil, Admin: own.Admin, MaxValueSize: c.MaxValueSize,
 	})
 	return nil
 }
 
-func escapePrefixes(prefixes security.Prefixes) []string {
+func escapePrefixes(prefixes token.Prefixes) []string {
 	escaped := make([]string, len(prefixes))
 	for i, p := range prefixes {
 		escaped[i] = string(appendEscaped(nil, key.Key(p)))

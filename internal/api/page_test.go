@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/token"
 )
 
 func TestBrowserIsLedToThePage(t *testing.T) {
-	c, bearer := configWithTokens(t, nil, security.Token{Name: "reader", Read: security.Prefixes{""}})
+	c, bearer := configWithTokens(t, nil, token.Token{Name: "reader", Read: token.Prefixes{""}})
 	s := newTestServer(t, c)
 	browser := headers("Accept", "text/html,application/xhtml+xml,*/*;q=0.8")
 	for _, path := range []string{"/", "/_ui"} {
@@ -35,8 +35,8 @@ func TestBrowserIsLedToThePage(t *testing.T) {
 
 func TestTokenLearnsItsGrants(t *testing.T) {
 	c, bearer := configWithTokens(t, nil,
-		security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a b%"}, Write: security.Prefixes{""}},
-		security.Token{Name: "ops", Admin: true})
+		token.Token{Name: "shop", Read: token.Prefixes{"orders/", "a b%"}, Write: token.Prefixes{""}},
+		token.Token{Name: "ops", Admin: true})
 	open, openMetrics := c, c
 	open.Tokens, openMetrics.OpenMetrics = nil, true
 	for _, tc := range []struct {

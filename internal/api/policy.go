@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/rules"
 )
 

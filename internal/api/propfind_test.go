@@ -11,10 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // list implements Config.List. Its first page is empty, as after a round that met only deleted keys.
@@ -28,7 +28,7 @@ func (m *memKeys) list(_ context.Context, q listing.Query, yield func(listing.Pa
 			item = listing.Item{Summary: inventory.Summary{Key: key.Key(folder)}, Folder: true}
 		}
 		isNew := len(page.Items) == 0 || page.Items[len(page.Items)-1].Key != item.Key
-		if isNew && record.Present() && security.Prefixes(q.Ranges()).Match(string(k)) && (q.Limit == 0 || len(page.Items) < q.Limit) {
+		if isNew && record.Present() && token.Prefixes(q.Ranges()).Match(string(k)) && (q.Limit == 0 || len(page.Items) < q.Limit) {
 			page.Items = append(page.Items, item)
 		}
 	}
@@ -94,7 +94,7 @@ func describeMultistatus(t *testing.T, body string) string {
 }
 
 func TestPropfindShowsKeysAsFilesAndFolders(t *testing.T) {
-	c, bearer := configWithTokens(t, nil, rootToken, security.Token{Name: "team", Read: security.Prefixes{"d/sub/", "new/"}})
+	c, bearer := configWithTokens(t, nil, rootToken, token.Token{Name: "team", Read: token.Prefixes{"d/sub/", "new/"}})
 	s, _ := serverWithKeys(t, c, "/both", "/both/in", "/d/a%20%26%01%FF", "/d/sub/b", "/dd", "/odd/", "/odd/../x", "/odd/.", "/odd//x")
 	callHandler(s, "PUT", "/marked/", bearer["root"], nil)
 	for _, tc := range []struct {
@@ -175,7 +175,7 @@ func TestPropfindTakesABodyThatDeclaresAnotherCharset(t *testing.T) {
 }
 
 func TestPropfindHidesAFileThatIsNamedLikeTheTokensFolder(t *testing.T) {
-	c, bearer := configWithTokens(t, nil, security.Token{Name: "team", Read: security.Prefixes{"d/"}})
+	c, bearer := configWithTokens(t, nil, token.Token{Name: "team", Read: token.Prefixes{"d/"}})
 	s, _ := serverWithKeys(t, c, "/d", "/d/a")
 	r := callHandler(s, "PROPFIND", "/d", asPassword(bearer["team"], "Depth", "1"), nil)
 	if got := describeMultistatus(t, r.Body.String()); got != "/d/ /d/a=5" {

@@ -5,13 +5,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 func TestEverybodyReadsAPublicPrefixAndNothingElse(t *testing.T) {
 	c, bearer := configWithTokens(t, new(eventRecorder),
-		security.Token{Name: "owner", Write: security.Prefixes{""}}, security.Token{Name: "other", Read: security.Prefixes{"x/"}})
+		token.Token{Name: "owner", Write: token.Prefixes{""}}, token.Token{Name: "other", Read: token.Prefixes{"x/"}})
 	bearer["nobody"], bearer["revoked"] = nil, headers("Authorization", "Bearer wrong")
 	table := &rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}}
 	c.Rules = func() *rules.Table { return table }
@@ -80,7 +80,7 @@ func TestBrowserIsRefusedUnderAForeignName(t *testing.T) {
 }
 
 func TestStrangersLeaveRoomForClientsWithTokens(t *testing.T) {
-	c, bearer := configWithTokens(t, new(eventRecorder), security.Token{Name: "team", Read: security.Prefixes{"pub/"}})
+	c, bearer := configWithTokens(t, new(eventRecorder), token.Token{Name: "team", Read: token.Prefixes{"pub/"}})
 	c.Rules, c.Limits.Lists = fixedRules(rules.Table{Public: rules.List[struct{}]{{Prefix: "pub/"}}}), 2
 	s := newTestServer(t, c)
 	s.lists <- struct{}{} // a slow list

@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/versions"
 )
 
@@ -84,7 +84,7 @@ func TestDestroyOfASpareCopyLosesNoValue(t *testing.T) {
 
 func TestImportTellsOnlyAReaderThatNothingHasChanged(t *testing.T) {
 	c, bearer := configWithTokens(t, nil,
-		security.Token{Name: "team", Read: security.Prefixes{""}, Write: security.Prefixes{""}}, security.Token{Name: "blind", Write: security.Prefixes{""}})
+		token.Token{Name: "team", Read: token.Prefixes{""}, Write: token.Prefixes{""}}, token.Token{Name: "blind", Write: token.Prefixes{""}})
 	s, sum := newTestServer(t, c), sha256.Sum256([]byte("value"))
 	for name, header := range bearer {
 		before := callHandler(s, "PUT", "/k", header, strings.NewReader("value")).Header().Get("ETag")

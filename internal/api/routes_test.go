@@ -8,7 +8,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/token"
 )
 
 // examplePath returns a path that the pattern matches.
@@ -26,8 +26,8 @@ func TestEveryRouteIsGuarded(t *testing.T) {
 	needNoScope := []string{"/_nodes_discovery", "/_nodes_discovery_plain", "/_cluster_status", "/_token", "/_overview", "OPTIONS " + keyPattern, "PROPFIND /"}
 	events := new(eventRecorder)
 	c, bearer := configWithTokens(t, events,
-		security.Token{Name: "stranger", Read: security.Prefixes{"other/"}, Write: security.Prefixes{"other/"}},
-		security.Token{Name: "root", Read: security.Prefixes{""}, Write: security.Prefixes{""}, Metrics: true, Admin: true},
+		token.Token{Name: "stranger", Read: token.Prefixes{"other/"}, Write: token.Prefixes{"other/"}},
+		token.Token{Name: "root", Read: token.Prefixes{""}, Write: token.Prefixes{""}, Metrics: true, Admin: true},
 	)
 	s := newTestServer(t, c)
 	table := withOptions(routes())
@@ -78,7 +78,7 @@ func setRoutes(t *testing.T, s *Server, table []route) {
 }
 
 func TestRequestWithoutARowIsRefused(t *testing.T) {
-	c, bearer := configWithTokens(t, nil, security.Token{Name: "root", Read: security.Prefixes{""}, Write: security.Prefixes{""}, Admin: true})
+	c, bearer := configWithTokens(t, nil, token.Token{Name: "root", Read: token.Prefixes{""}, Write: token.Prefixes{""}, Admin: true})
 	s := newTestServer(t, c)
 	table := withOptions(routes())
 	paths := []string{"/_none", "/_health/"}
@@ -132,7 +132,7 @@ func TestFaultyRowIsRefused(t *testing.T) {
 
 func TestNewRouteIsOneRow(t *testing.T) {
 	c, bearer := configWithTokens(t, nil,
-		security.Token{Name: "reader", Read: security.Prefixes{""}}, security.Token{Name: "writer", Write: security.Prefixes{"a/"}})
+		token.Token{Name: "reader", Read: token.Prefixes{""}}, token.Token{Name: "writer", Write: token.Prefixes{"a/"}})
 	s := newTestServer(t, c)
 	echo := func(x *exchange) error {
 		x.sendJSON(http.StatusOK, string(x.key)+x.params.ByName("file"))
@@ -165,7 +165,7 @@ func TestNewRouteIsOneRow(t *testing.T) {
 
 // Operators and load balancers must get answers from an overloaded node.
 func TestOverloadRefusesOnlyOperationsOnKeys(t *testing.T) {
-	c, _ := configWithTokens(t, nil, security.Token{Name: "unused", Admin: true})
+	c, _ := configWithTokens(t, nil, token.Token{Name: "unused", Admin: true})
 	c.Tokens, c.Limits.InFlight = nil, 1
 	synctest.Test(t, func(t *testing.T) {
 		s := newTestServer(t, c)

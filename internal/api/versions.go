@@ -7,13 +7,13 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/expiry"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/versions"
 )
 
@@ -22,7 +22,7 @@ const etagParameter = "etag"
 // readVersions allows the tokens that may read the key in the path's parameter. -public does not apply: what was
 // replaced may have been published by mistake.
 func readVersions(x *exchange) error {
-	return x.checkVersionedKey(func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
+	return x.checkVersionedKey(func(t *token.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
 }
 
 // restoreKey allows the tokens that may read and write that key.
@@ -30,11 +30,11 @@ func restoreKey(x *exchange) error { return cmp.Or(readVersions(x), writeKey(x))
 
 // destroyVersions allows admins.
 func destroyVersions(x *exchange) error {
-	return cmp.Or(x.checkVersionedKey(func(*security.Token) error { return nil }), admin(x))
+	return cmp.Or(x.checkVersionedKey(func(*token.Token) error { return nil }), admin(x))
 }
 
 // checkVersionedKey is checkToken, after it has made the path's parameter the request's key.
-func (x *exchange) checkVersionedKey(check func(*security.Token) error) (err error) {
+func (x *exchange) checkVersionedKey(check func(*token.Token) error) (err error) {
 	if x.key, err = x.keyToLocate(); err != nil {
 		return cmp.Or(anyToken(x), refuse(errcode.BadKey, "%v; nothing was done", err))
 	}

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/watch"
 )
 
@@ -100,7 +100,7 @@ func (x *exchange) wait() error {
 		defer value.Close()
 	}
 	if err == nil {
-		err = x.recheckReader(string(x.key), func(t *security.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
+		err = x.recheckReader(string(x.key), func(t *token.Token) error { return checkPrefixes(t, "read", t.Read, string(x.key)) })
 	}
 	switch {
 	case err != nil:

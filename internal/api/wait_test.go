@@ -14,13 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/watch"
 )
 
@@ -248,8 +248,8 @@ func TestStreamIsServerSentEvents(t *testing.T) {
 
 func TestRevokedTokenLearnsNothingMore(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
-	secret, err := security.AddToken(path, security.Token{Name: "app", Read: security.Prefixes{"app/"}})
-	tokens, openErr := security.OpenTokens(path)
+	secret, err := token.Add(path, token.Token{Name: "app", Read: token.Prefixes{"app/"}})
+	tokens, openErr := token.Open(path)
 	if err := cmp.Or(err, openErr); err != nil {
 		t.Fatal(err)
 	}

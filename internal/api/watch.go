@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/release"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/watch"
 )
 
@@ -119,7 +119,7 @@ func (x *exchange) sendEvents(events []watch.Event) error {
 }
 
 // grantsWatched returns an error unless the token selects the same keys as at the stream's start.
-func (x *exchange) grantsWatched(t *security.Token) error {
+func (x *exchange) grantsWatched(t *token.Token) error {
 	now := listing.Query{Prefix: x.watched.Prefix}
 	if err := confineQuery(&now, t); err != nil {
 		return err

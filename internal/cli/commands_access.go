@@ -13,7 +13,7 @@ func accessCommands() []command {
 	dryRun := config.Flag{Name: "dry-run", Description: "show what would change, and change nothing"}
 	return withTarget(nodeFlags(), []command{
 		{
-			name: "token", args: "NAME", run: token, example: tokenExample + " -ttl 90d",
+			name: "token", args: "NAME", run: makeToken, example: tokenExample + " -ttl 90d",
 			summary: "make a token for a client, and print it",
 			details: needsAdmin + "If the nodes have token files of their own, it adds the token's hash to such a file instead.",
 			flags: []config.Flag{

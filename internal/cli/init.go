@@ -10,10 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/rules"
 	"github.com/estorajed/estorajed/internal/security"
 )
@@ -67,8 +68,8 @@ func (s *setup) handOut(ctx context.Context) error {
 		}
 		joins = append(joins, "  "+joinLine(s.config, invitation)+"\n")
 	}
-	all := security.Prefixes{""}
-	secret, err := addToPolicy(ctx, quiet, t, security.Token{Name: "admin", Read: all, Write: all, Admin: true})
+	all := token.Prefixes{""}
+	secret, err := addToPolicy(ctx, quiet, t, token.Token{Name: "admin", Read: all, Write: all, Admin: true})
 	if secret == "" {
 		return err
 	}

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/policy"
 )
 
 // policyCommand prints the policy, or does what its first argument says.

@@ -12,10 +12,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/policy"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 
@@ -120,7 +120,7 @@ func (r *review) approve(ctx context.Context, old, next *policy.Policy) error {
 }
 
 func hasAdmin(p *policy.Policy) bool {
-	return slices.ContainsFunc(p.Sorted(), func(t *security.Token) bool { return t.Admin && !t.Ended(time.Now()) })
+	return slices.ContainsFunc(p.Sorted(), func(t *token.Token) bool { return t.Admin && !t.Ended(time.Now()) })
 }
 
 func printSpread(in *invocation, s apitypes.Spread) {

@@ -9,8 +9,8 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/rules"
 )
 

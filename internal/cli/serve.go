@@ -16,12 +16,13 @@ import (
 	"github.com/coreos/go-systemd/v22/journal"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/observe"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
@@ -264,11 +265,11 @@ func checkCertificates(c config.Config, certificates *security.Certificates) err
 }
 
 // openTokens opens the token file. It returns nil if -token-file is not set.
-func openTokens(c config.Config) (*security.Tokens, error) {
+func openTokens(c config.Config) (*token.Tokens, error) {
 	if c.TokenFile == "" {
 		return nil, nil
 	}
-	tokens, err := security.OpenTokens(c.TokenFile)
+	tokens, err := token.Open(c.TokenFile)
 	if hasPolicy(c) {
 		err = nil // the file is ignored
 	}

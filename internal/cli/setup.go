@@ -12,11 +12,11 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/atomicfile"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/exclusive"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/textfile"
 )

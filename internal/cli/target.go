@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/archive"
@@ -178,12 +179,12 @@ func (in *invocation) clientToken() (string, error) {
 		}
 		text = textfile.Decode(file)
 	}
-	token := strings.Join(strings.Fields(text), "") // a copy from a terminal may have line breaks
-	token = security.CleanToken(strings.TrimPrefix(security.CleanToken(token), "Bearer"))
-	if path != "" && (!security.LooksLikeToken(token) || strings.Contains(token, ":")) {
+	secret := strings.Join(strings.Fields(text), "") // a copy from a terminal may have line breaks
+	secret = token.Clean(strings.TrimPrefix(token.Clean(secret), "Bearer"))
+	if path != "" && (!token.IsWellFormed(secret) || strings.Contains(secret, ":")) {
 		return "", usagef("the token's file %s must hold one token as 'estorajed token' prints it, and nothing else", config.Quote(path))
 	}
-	return token, nil
+	return secret, nil
 }
 
 // givenURL returns the URL that the user gave, or "". Flags that select a node override the environment's URL.

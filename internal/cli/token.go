@@ -10,19 +10,19 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 const tokenExample = "token shop -read= -write=orders/"
 
-// token makes a token, adds its hash to the cluster's policy or to a token file, and prints the token.
-func token(ctx context.Context, in *invocation) error {
+// makeToken makes a token, adds its hash to the cluster's policy or to a token file, and prints the token.
+func makeToken(ctx context.Context, in *invocation) error {
 	a := in.args
-	t := security.Token{Name: in.words[0], Read: a.Own["read"], Write: a.Own["write"], Metrics: a.On("metrics"), Admin: a.On("admin")}
+	t := token.Token{Name: in.words[0], Read: a.Own["read"], Write: a.Own["write"], Metrics: a.On("metrics"), Admin: a.On("admin")}
 	checked := t
 	checked.Metrics = t.Metrics || a.Own["like"] != nil
 	if err := checked.Validate(); err != nil {
@@ -113,11 +113,11 @@ func tokenFile(in *invocation) (string, error) {
 	return c.TokenFile, nil
 }
 
-func addToFile(in *invocation, file string, t security.Token) error {
+func addToFile(in *invocation, file string, t token.Token) error {
 	if !t.Expires.IsZero() || in.args.Own["like"] != nil || in.args.On("export") {
 		return usagef("-ttl, -like and -export do not work with a token file: 'sudo estorajed policy adopt' moves the tokens into the cluster")
 	}
-	secret, err := security.AddToken(file, t)
+	secret, err := token.Add(file, t)
 	if err != nil {
 		return usageError{err}
 	}
@@ -127,7 +127,7 @@ func addToFile(in *invocation, file string, t security.Token) error {
 }
 
 // addToPolicy returns the secret, which never leaves this process. It also does so if the outcome is unknown.
-func addToPolicy(ctx context.Context, in *invocation, node *target, t security.Token) (secret string, err error) {
+func addToPolicy(ctx context.Context, in *invocation, node *target, t token.Token) (secret string, err error) {
 	secret = t.NewSecret()
 	err = editPolicy(ctx, in, node, func(p *policy.Policy) error {
 		made := t

@@ -12,20 +12,20 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/admin"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 func TestTokenGetsTheGrantsOfItsFlags(t *testing.T) {
-	for args, want := range map[string]security.Token{
-		"token shop -read= -write=orders/ -write carts/": {Name: "shop", Read: security.Prefixes{""}, Write: security.Prefixes{"orders/", "carts/"}},
+	for args, want := range map[string]token.Token{
+		"token shop -read= -write=orders/ -write carts/": {Name: "shop", Read: token.Prefixes{""}, Write: token.Prefixes{"orders/", "carts/"}},
 		"--admin token shop --metrics":                   {Name: "shop", Metrics: true, Admin: true},
-		"token --read x read -admin=false":               {Name: "read", Read: security.Prefixes{"x"}},
+		"token --read x read -admin=false":               {Name: "read", Read: token.Prefixes{"x"}},
 	} {
 		path := filepath.Join(t.TempDir(), "tokens.yaml")
 		var out strings.Builder
 		Run(t.Context(), Build{}, strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null", "ESTORAJED_TOKEN_FILE=" + path}, nil, &out, io.Discard)
-		tokens, err := security.OpenTokens(path)
+		tokens, err := token.Open(path)
 		if err != nil {
 			t.Fatalf("%s: %v", args, err)
 		}
@@ -42,7 +42,7 @@ func TestTokenIsPrintedOnce(t *testing.T) {
 	if code := Run(t.Context(), Build{}, []string{"token", "shop", "-read=", "-token-file", path}, nil, nil, &out, &stderr); code != exitSuccess {
 		t.Fatalf("exit code %d: %s", code, stderr.String())
 	}
-	tokens, err := security.OpenTokens(path)
+	tokens, err := token.Open(path)
 	if err != nil || tokens.Find(strings.TrimSuffix(out.String(), "\n")) == nil || strings.Contains(stderr.String(), "esto_") {
 		t.Errorf("error %v, stdout %q, stderr %q; want a valid token on stdout only", err, out.String(), stderr.String())
 	}

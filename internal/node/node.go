@@ -33,6 +33,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/chain"
@@ -78,11 +79,11 @@ type Config struct {
 	Mutual       bool                   // the API's clients must have a certificate
 	Network      *security.Network      // TLS between nodes; nil means plain text
 
-	Tokens         *security.Tokens // of the token file; nil if there is none
-	LocalAddresses []string         // at which commands on this machine reach the API
-	OpenMetrics    bool             // /metrics needs no token
-	AllowOrigins   []string         // the foreign origins whose pages may use the API
-	AllowHosts     []string         // see api.Config.AllowHosts
+	Tokens         *token.Tokens // of the token file; nil if there is none
+	LocalAddresses []string      // at which commands on this machine reach the API
+	OpenMetrics    bool          // /metrics needs no token
+	AllowOrigins   []string      // the foreign origins whose pages may use the API
+	AllowHosts     []string      // see api.Config.AllowHosts
 
 	MaxValueSize int64         // bytes
 	CacheSize    int64         // bytes

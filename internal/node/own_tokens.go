@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // This file has what a node does not get from the cluster: its own token, its token file and the rules of its flags.
@@ -17,11 +17,11 @@ import (
 // initTokens makes the node's own token. No other name begins with @. A full disk must not keep the node from starting.
 func (n *Node) initTokens() {
 	if n.config.Tokens == nil {
-		n.config.Tokens = &security.Tokens{}
+		n.config.Tokens = &token.Tokens{}
 	}
 	t := n.config.Tokens
 	t.Now = n.now
-	t.Node = &security.Token{Name: "@" + n.identity.Name, Read: security.Prefixes{""}, Write: security.Prefixes{""}, Metrics: true, Admin: true}
+	t.Node = &token.Token{Name: "@" + n.identity.Name, Read: token.Prefixes{""}, Write: token.Prefixes{""}, Metrics: true, Admin: true}
 	if err := n.config.Directory.SaveToken(n.config.LocalAddresses, t.Node.NewSecret()); err != nil {
 		n.logger.Warn("commands on this machine need a token until the next start", "error", err)
 	}
@@ -121,7 +121,7 @@ func (n *Node) ownSettings() apitypes.OwnSettings {
 }
 
 type ownSettingsCache struct {
-	file  *security.TokenSet
+	file  *token.Set
 	rules *rules.Table
 	apitypes.OwnSettings
 }

@@ -11,13 +11,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 
@@ -126,11 +126,11 @@ func (h *policyHolder) obey(held *heldPolicy) {
 	h.inForce.Store(held)
 }
 
-func (held *heldPolicy) tokens() *security.TokenSet {
+func (held *heldPolicy) tokens() *token.Set {
 	if !held.Held() {
 		return nil
 	}
-	return &security.TokenSet{Tokens: held.policy.Tokens, Open: held.policy.Open, Digest: fmt.Sprint(held.Serial)}
+	return &token.Set{Tokens: held.policy.Tokens, Open: held.policy.Open, Digest: fmt.Sprint(held.Serial)}
 }
 
 func (h *policyHolder) rulesOf(held *heldPolicy) *rules.Table {

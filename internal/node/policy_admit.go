@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/policy"
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 

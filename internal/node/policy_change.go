@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/cluster"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/sleep"
 )

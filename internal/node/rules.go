@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/chain"
 	"github.com/estorajed/estorajed/internal/datadir"
@@ -11,7 +12,6 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
-	"github.com/estorajed/estorajed/internal/policy"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/rules"

@@ -20,6 +20,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/cas"
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -37,7 +38,6 @@ import (
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/store/disktest"
 	"github.com/estorajed/estorajed/internal/telemetry"
@@ -119,7 +119,7 @@ func freshStatus() observe.Status {
 		Watch:         func() (watch.Status, int, int) { return watch.Status{}, 1, 1 },
 		Connections:   func() (int, int) { return 1, 2 },
 		TokensRefused: func() bool { return false },
-		EndingTokens:  func() []*security.Token { return []*security.Token{{Name: "ci", Expires: time.Unix(2e9, 0)}} },
+		EndingTokens:  func() []*token.Token { return []*token.Token{{Name: "ci", Expires: time.Unix(2e9, 0)}} },
 		PolicySerial:  func() uint64 { return 0 },
 		CertExpiry:    func() time.Time { return time.Time{} },
 		Rebalancer:    func() rebalance.Status { return rebalance.Status{} },

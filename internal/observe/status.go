@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/expiry"
@@ -15,7 +16,6 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/store"
 	"github.com/estorajed/estorajed/internal/telemetry"
 	"github.com/estorajed/estorajed/internal/watch"
@@ -37,8 +37,8 @@ type Status struct {
 	CertExpiry    func() time.Time                       // when the node's TLS certificate expires; zero without TLS
 	Verdict       func() (a ring.Assessment, known bool) // known is false while the node starts
 	Connections   func() (open, limit int)
-	TokensRefused func() (refused bool)    // whether a change of the node's token file has had no effect
-	EndingTokens  func() []*security.Token // see security.Tokens.Ending
+	TokensRefused func() (refused bool) // whether a change of the node's token file has had no effect
+	EndingTokens  func() []*token.Token // see token.Tokens.Ending
 	PolicySerial  func() uint64
 }
 

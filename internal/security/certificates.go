@@ -1,13 +1,10 @@
-// Package security handles authentication and authorization: the tokens of clients, and the certificates of nodes.
+// Package security makes and loads the certificates of nodes and clients, and speaks TLS between nodes.
 //
 // Certificates are files in one folder, named as in Kubernetes and cert-manager: ca.crt, tls.crt and tls.key. The
 // function [Issue] creates such folders. OpenCertificates loads a folder, and Watch reloads it when the files change.
 // credentials.go checks the files, and pem.go reads their formats. network.go implements TLS between nodes. With the
 // CA's key in its folder, a node signs its own certificate (signer.go), and clients need only the CA's hash (pin.go).
-//
-// The token file holds each token's hash and permissions, never its secret (token_format.go). Tokens.Find looks up a
-// client's token (token_lookup.go), and package api enforces the permissions. limiter.go keeps unauthenticated clients
-// from using up a port's connections.
+// limiter.go keeps unauthenticated clients from using up a port's connections.
 package security
 
 import (

@@ -213,31 +213,6 @@ func TestSpeaksTLS(t *testing.T) {
 	}
 }
 
-func TestTokensAreReadHoweverTheyWereSaved(t *testing.T) {
-	path := writeTokenFile(t, string(inUTF16([]byte(tokenEntry("a")+"  read: [é/]\r\n"))))
-	token, err := AddToken(path, Token{Name: "b", Admin: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	tokens, err := OpenTokens(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if a := tokens.Find("esto_a_" + testSecret); a == nil || !a.Read.Match("é/1") {
-		t.Errorf("the token from the UTF-16 file is %+v", a)
-	}
-	for _, saved := range []string{"\ufeff" + token, "\xff\xfe" + token + "\r", `"` + token + `"`} {
-		if sent, _ := SentToken([]string{"Bearer " + saved}); tokens.Find(sent) == nil {
-			t.Errorf("%q is refused", saved)
-		}
-	}
-	for text, want := range map[string]string{token + "\n": "it holds a client's token", tokenEntry("a") + "  read: [\xe9/]\n": "not UTF-8"} {
-		if _, err := OpenTokens(writeTokenFile(t, text)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
-	}
-}
-
 func decodePEM(text []byte) []byte {
 	block, _ := pem.Decode(text)
 	return block.Bytes

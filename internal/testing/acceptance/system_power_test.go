@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
@@ -42,11 +43,11 @@ func TestSystemPowerCutKeepsCertificatesAndTokens(t *testing.T) {
 		t.Errorf("the certificates after a power cut: %v", err)
 	}
 
-	if _, err := security.AddToken(tokens, security.Token{Name: "prometheus", Metrics: true}); err != nil {
+	if _, err := token.Add(tokens, token.Token{Name: "prometheus", Metrics: true}); err != nil {
 		t.Fatal(err)
 	}
 	cutPower()
-	if got, err := security.OpenTokens(tokens); err != nil || got.Count() != 1 {
+	if got, err := token.Open(tokens); err != nil || got.Count() != 1 {
 		t.Errorf("the token is missing after a power cut (%v)", err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 func TestFolderIsCountedAndDeleted(t *testing.T) {
@@ -56,7 +56,7 @@ func TestFolderIsCountedAndDeleted(t *testing.T) {
 
 func TestRulesAreShownAsFarAsTheTokenMayRead(t *testing.T) {
 	t.Parallel()
-	n, secrets, _ := startGuardedNode(t, []security.Token{{Name: "ci", Read: []string{"ccache/"}}},
+	n, secrets, _ := startGuardedNode(t, []token.Token{{Name: "ci", Read: []string{"ccache/"}}},
 		"-expire=ccache/=30d,renew", "-quota=ccache/=1MiB,evict", "-quota=files/=64KiB")
 	n.put("ccache/a/1", strings.Repeat("v", 252<<10))
 	n.put("files/big", strings.Repeat("v", 56<<10))

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 	"github.com/estorajed/estorajed/internal/testing/rig"
@@ -46,13 +46,13 @@ func startNode(t *testing.T, flags ...string) *node {
 }
 
 // startGuardedNode starts a node with tokens. It returns their secrets by name; "all" may read and write every key.
-func startGuardedNode(t *testing.T, tokens []security.Token, flags ...string) (n *node, secrets map[string]string, file string) {
+func startGuardedNode(t *testing.T, tokens []token.Token, flags ...string) (n *node, secrets map[string]string, file string) {
 	t.Helper()
 	file, secrets = filepath.Join(t.TempDir(), "tokens.yaml"), map[string]string{}
-	for _, token := range append([]security.Token{{Name: "all", Read: []string{""}, Write: []string{""}}}, tokens...) {
-		secret, err := security.AddToken(file, token)
+	for _, entry := range append([]token.Token{{Name: "all", Read: []string{""}, Write: []string{""}}}, tokens...) {
+		secret, err := token.Add(file, entry)
 		check(t, err)
-		secrets[token.Name] = secret
+		secrets[entry.Name] = secret
 	}
 	n = startNode(t, append(flags, "-token-file="+file)...)
 	n.login = []string{"Authorization", "Bearer " + secrets["all"]}

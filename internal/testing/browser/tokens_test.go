@@ -12,7 +12,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
-	"github.com/estorajed/estorajed/internal/security"
+	"github.com/estorajed/estorajed/internal/access/token"
 )
 
 func (p *tab) signIn(token string) {
@@ -24,7 +24,7 @@ func (p *tab) signIn(token string) {
 
 func TestPageShowsOnlyWhatTheTokenMaySee(t *testing.T) {
 	t.Parallel()
-	n, secrets, file := startGuardedNode(t, []security.Token{{Name: "shop", Read: []string{"orders/"}}})
+	n, secrets, file := startGuardedNode(t, []token.Token{{Name: "shop", Read: []string{"orders/"}}})
 	n.put("orders/1", "a book")
 	n.put("salaries/boss", "secret")
 	p := openPage(t, n.URL("_ui/#keys"))

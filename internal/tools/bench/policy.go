@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/policy"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
@@ -24,7 +24,7 @@ func (b *bench) measurePolicy(ctx context.Context) error {
 	}
 	defer collector.stop()
 	file := filepath.Join(b.dir, "tokens.yaml")
-	secret, err := security.AddToken(file, security.Token{Name: "load", Read: []string{""}, Write: []string{""}, Admin: true})
+	secret, err := token.Add(file, token.Token{Name: "load", Read: []string{""}, Write: []string{""}, Admin: true})
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func addTeams(ctx context.Context, api client.Client, n int) error {
 	var quotas []string
 	for i := range n {
 		prefix := fmt.Sprintf("team-%d/", i)
-		t := &security.Token{Name: prefix[:len(prefix)-1], Read: []string{prefix}, Write: []string{prefix}}
+		t := &token.Token{Name: prefix[:len(prefix)-1], Read: []string{prefix}, Write: []string{prefix}}
 		t.NewSecret()
 		p.Tokens[t.Name], quotas = t, append(quotas, prefix+"=1MiB")
 	}

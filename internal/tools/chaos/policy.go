@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/client"
-	"github.com/estorajed/estorajed/internal/policy"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
@@ -26,7 +26,7 @@ type access struct{ tokenFile, secret string }
 
 func newAccess(dir string) (a access, err error) {
 	a.tokenFile = filepath.Join(dir, "tokens.yaml")
-	a.secret, err = security.AddToken(a.tokenFile, security.Token{Name: "clients", Read: []string{""}, Write: []string{""}, Admin: true})
+	a.secret, err = token.Add(a.tokenFile, token.Token{Name: "clients", Read: []string{""}, Write: []string{""}, Admin: true})
 	return a, err
 }
 
@@ -77,7 +77,7 @@ func (c *campaign) changePolicy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	token := &security.Token{Name: "changing", Read: []string{""}}
+	token := &token.Token{Name: "changing", Read: []string{""}}
 	change := policyChange{p.attempts, token.NewSecret(), fmt.Sprintf("public/%d/", p.attempts)}
 	next.Tokens[token.Name] = token
 	if err := next.Rules.Set("public", change.public); err != nil {

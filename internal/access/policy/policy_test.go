@@ -9,9 +9,9 @@ import (
 	"time"
 	"unicode/utf16"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 func mustParse(t *testing.T, text string) *Policy {
@@ -32,9 +32,9 @@ func randomPrefix(rng *rand.Rand) (prefix string) {
 }
 
 func randomPolicy(t *testing.T, rng *rand.Rand) *Policy {
-	p := &Policy{Open: rng.IntN(4) == 0, Tokens: map[string]*security.Token{}}
+	p := &Policy{Open: rng.IntN(4) == 0, Tokens: map[string]*token.Token{}}
 	for i := range rng.IntN(4) {
-		token := &security.Token{Name: fmt.Sprint("t", i), Read: []string{randomPrefix(rng)}, Admin: rng.IntN(2) == 0}
+		token := &token.Token{Name: fmt.Sprint("t", i), Read: []string{randomPrefix(rng)}, Admin: rng.IntN(2) == 0}
 		if token.NewSecret(); rng.IntN(2) == 0 {
 			token.Expires = time.Unix(rng.Int64N(1<<32), 0).UTC()
 		}
@@ -134,9 +134,9 @@ func TestRevokedTokenComesBackOnlyIfRevived(t *testing.T) {
 }
 
 func TestChangeBeyondTheLimitsIsRefused(t *testing.T) {
-	large, many := &Policy{Tokens: map[string]*security.Token{}}, ""
+	large, many := &Policy{Tokens: map[string]*token.Token{}}, ""
 	for i := range BytesMax / 64 {
-		token := &security.Token{Name: fmt.Sprint("t", i), Metrics: true}
+		token := &token.Token{Name: fmt.Sprint("t", i), Metrics: true}
 		token.NewSecret()
 		if large.Tokens[token.Name] = token; i <= prefixesMax {
 			many += " " + token.Name

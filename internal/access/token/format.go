@@ -1,4 +1,7 @@
-package security
+// Package token makes the tokens of clients, and looks them up. Package api enforces their permissions.
+//
+// A token file holds each token's hash and permissions, never its secret.
+package token
 
 import (
 	"crypto/rand"
@@ -87,7 +90,7 @@ func (t *Token) NewSecret() string {
 	rand.Read(random) // never fails
 	secret := hex.EncodeToString(random)
 	t.SHA256 = sha256.Sum256([]byte(secret))
-	return TokenPrefix + t.Name + "_" + secret
+	return Prefix + t.Name + "_" + secret
 }
 
 // Ended reports whether the token's lifetime is over.
@@ -159,7 +162,7 @@ func (tf tokenFile) parse() (map[string]*Token, error) {
 	}
 	tokens := map[string]*Token{}
 	text := textfile.Decode([]byte(tf.text))
-	if strings.HasPrefix(CleanToken(text), TokenPrefix) && !strings.Contains(text, ":") {
+	if strings.HasPrefix(Clean(text), Prefix) && !strings.Contains(text, ":") {
 		return nil, tf.errorf("it holds a client's token, but a node needs the file of hashes that 'estorajed token' writes")
 	}
 	if err := DecodeYAML([]byte(tf.text), &tokens, "sha256, read, write, metrics or admin"); err != nil {
@@ -249,9 +252,9 @@ func indentHint(text string) string {
 const tokenFileHeader = `# The tokens of estorajed's clients. To revoke a token, remove its entry: the nodes notice it within seconds.
 `
 
-// AddToken generates a secret for t, and appends t to the token file. It returns the token that the client must send.
-// The rest of the file stays as it is. Several processes may call AddToken concurrently.
-func AddToken(path string, t Token) (token string, err error) {
+// Add generates a secret for t, and appends t to the token file. It returns the token that the client must send.
+// The rest of the file stays as it is. Several processes may call Add concurrently.
+func Add(path string, t Token) (token string, err error) {
 	if err := t.Validate(); err != nil {
 		return "", err
 	}

@@ -1,4 +1,4 @@
-package security
+package token
 
 import (
 	"cmp"
@@ -16,11 +16,12 @@ import (
 	"unicode/utf8"
 
 	"github.com/estorajed/estorajed/internal/sleep"
+	"github.com/estorajed/estorajed/internal/textfile"
 )
 
-// TokenPrefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find
+// Prefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find
 // tokens that were published by mistake.
-const TokenPrefix = "esto_"
+const Prefix = "esto_"
 
 // tokenPollInterval is the interval at which Watch polls the token file.
 const tokenPollInterval = time.Second
@@ -33,30 +34,30 @@ type Tokens struct {
 	Now  func() time.Time // decides whether a token has ended
 
 	path       string
-	lastParsed tokenFile // the last version parsed, valid or not; only OpenTokens and Watch use it
-	current    atomic.Pointer[TokenSet]
+	lastParsed tokenFile // the last version parsed, valid or not; only Open and Watch use it
+	current    atomic.Pointer[Set]
 	refused    atomic.Bool
 
-	held     atomic.Pointer[TokenSet] // the cluster's; nil if it holds none
-	lastUsed sync.Map                 // digest → time.Time, for tokens that have an end
+	held     atomic.Pointer[Set] // the cluster's; nil if it holds none
+	lastUsed sync.Map            // digest → time.Time, for tokens that have an end
 }
 
-// A TokenSet is one version of the token file, or of the cluster's tokens. It is never modified.
-type TokenSet struct {
+// A Set is one version of the token file, or of the cluster's tokens. It is never modified.
+type Set struct {
 	Tokens map[string]*Token
 	Digest string // equal on nodes that have the same version
 	Open   bool   // clients need no token
 }
 
 // Hold replaces the file's tokens by the cluster's. With nil, the file counts again.
-func (t *Tokens) Hold(set *TokenSet) { t.held.Store(set) }
+func (t *Tokens) Hold(set *Set) { t.held.Store(set) }
 
 // OfFile returns the tokens of the file, or nil if there is no file.
-func (t *Tokens) OfFile() *TokenSet { return t.current.Load() }
+func (t *Tokens) OfFile() *Set { return t.current.Load() }
 
-var noTokens = TokenSet{Open: true}
+var noTokens = Set{Open: true}
 
-func (t *Tokens) inUse() *TokenSet {
+func (t *Tokens) inUse() *Set {
 	if t == nil {
 		return &noTokens
 	}
@@ -66,23 +67,23 @@ func (t *Tokens) inUse() *TokenSet {
 // Required reports whether clients need a token. t may be nil.
 func (t *Tokens) Required() bool { return !t.inUse().Open }
 
-// OpenTokens reads the token file. Errors are one-line messages for the user. After one, the result accepts no token.
-func OpenTokens(path string) (*Tokens, error) {
+// Open reads the token file. Errors are one-line messages for the user. After one, the result accepts no token.
+func Open(path string) (*Tokens, error) {
 	t := &Tokens{path: path, lastParsed: readTokenFile(path)}
-	t.current.Store(&TokenSet{Digest: "none"})
+	t.current.Store(&Set{Digest: "none"})
 	return t, t.reload()
 }
 
 // reload parses t.lastParsed and, if it is valid, makes it the current version.
 func (t *Tokens) reload() error {
 	tokens, err := t.lastParsed.parse()
-	if err == nil && len(tokens) == 0 && t.Count() > 0 && isBlank([]byte(t.lastParsed.text)) {
+	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(textfile.Decode([]byte(t.lastParsed.text))) == "" {
 		err = t.lastParsed.errorf("it is empty; to revoke all tokens, write {} into it")
 	}
 	t.refused.Store(err != nil)
 	if err == nil {
 		sum := sha256.Sum256([]byte(t.lastParsed.text))
-		t.current.Store(&TokenSet{Tokens: tokens, Digest: hex.EncodeToString(sum[:8])})
+		t.current.Store(&Set{Tokens: tokens, Digest: hex.EncodeToString(sum[:8])})
 	}
 	return err
 }
@@ -167,7 +168,7 @@ func (t *Tokens) Ending() (list []*Token) {
 }
 
 func (t *Tokens) find(token string) *Token {
-	rest, prefixed := strings.CutPrefix(token, TokenPrefix)
+	rest, prefixed := strings.CutPrefix(token, Prefix)
 	sep := max(0, strings.LastIndexByte(rest, '_'))
 	entry, known := t.inUse().Tokens[rest[:sep]]
 	switch {
@@ -187,9 +188,9 @@ func (t *Tokens) find(token string) *Token {
 	return entry
 }
 
-// SentToken returns the token in a request's Authorization header. That is a bearer token (RFC 6750), or the password of
+// Sent returns the token in a request's Authorization header. That is a bearer token (RFC 6750), or the password of
 // Basic authentication (RFC 7617), whose user name is ignored. There must be exactly one such header.
-func SentToken(authorization []string) (token string, ok bool) {
+func Sent(authorization []string) (token string, ok bool) {
 	if len(authorization) != 1 {
 		return "", false
 	}
@@ -204,18 +205,18 @@ func SentToken(authorization []string) (token string, ok bool) {
 	case !strings.EqualFold(scheme, "Bearer"):
 		return "", false
 	}
-	token = CleanToken(token)
+	token = Clean(token)
 	return token, token != ""
 }
 
-// CleanToken removes what files and editors put around a token: line ends, byte-order marks and quotes.
-func CleanToken(token string) string {
+// Clean removes what files and editors put around a token: line ends, byte-order marks and quotes.
+func Clean(token string) string {
 	return strings.TrimFunc(token, func(r rune) bool {
 		return r == utf8.RuneError || unicode.In(r, unicode.White_Space, unicode.Cf, unicode.Quotation_Mark)
 	})
 }
 
-// LooksLikeToken reports whether token has the form of those that AddToken makes.
-func LooksLikeToken(token string) bool {
-	return strings.HasPrefix(token, TokenPrefix) && len(token)-strings.LastIndexByte(token, '_')-1 == secretDigits
+// IsWellFormed reports whether token has the form of those that Add makes.
+func IsWellFormed(token string) bool {
+	return strings.HasPrefix(token, Prefix) && len(token)-strings.LastIndexByte(token, '_')-1 == secretDigits
 }

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // Diff returns a line for each token and rule that goes ("-") or comes ("+").
@@ -51,7 +51,7 @@ func (p *Policy) lines() map[string]string {
 }
 
 // Grants returns what a token may do, as the flags of 'estorajed token'.
-func Grants(t *security.Token) (flags []string) {
+func Grants(t *token.Token) (flags []string) {
 	for _, prefix := range t.Read {
 		flags = append(flags, "-read="+rules.Quote(prefix))
 	}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 )
 
 // A Record is one version of a cluster's policy, as etcd, the peers and the data directory have it. The zero value
@@ -41,7 +41,7 @@ func (r *Record) Encode() []byte {
 }
 
 // revocation is a token's entry in Policy.Revoked.
-func revocation(t *security.Token) string { return t.Name + " " + t.SHA256.String()[:16] }
+func revocation(t *token.Token) string { return t.Name + " " + t.SHA256.String()[:16] }
 
 // WasRevoked reports whether a token of this name was revoked.
 func (p *Policy) WasRevoked(name string) bool {

@@ -14,8 +14,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/rules"
-	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/textfile"
 )
 
@@ -29,21 +29,21 @@ const (
 // A Policy is the parsed text. The zero value lets no client in.
 type Policy struct {
 	Open    bool // clients need no token, except for changes of the cluster
-	Tokens  map[string]*security.Token
+	Tokens  map[string]*token.Token
 	Rules   rules.Table
 	Revoked []string // the name and the start of the hash of each revoked token, oldest first
 }
 
 // A document is the YAML of a Policy.
 type document struct {
-	Open    bool                       `yaml:"open,omitempty"`
-	Tokens  map[string]*security.Token `yaml:"tokens"`
-	Expire  list                       `yaml:"expire,omitempty"`
-	Quota   list                       `yaml:"quota,omitempty"`
-	Keep    list                       `yaml:"keep,omitempty"`
-	Audit   list                       `yaml:"audit,omitempty"`
-	Public  list                       `yaml:"public,omitempty"`
-	Revoked list                       `yaml:"revoked,omitempty"`
+	Open    bool                    `yaml:"open,omitempty"`
+	Tokens  map[string]*token.Token `yaml:"tokens"`
+	Expire  list                    `yaml:"expire,omitempty"`
+	Quota   list                    `yaml:"quota,omitempty"`
+	Keep    list                    `yaml:"keep,omitempty"`
+	Audit   list                    `yaml:"audit,omitempty"`
+	Public  list                    `yaml:"public,omitempty"`
+	Revoked list                    `yaml:"revoked,omitempty"`
 }
 
 const fields = "open, tokens, expire, quota, keep, audit, public or revoked; a token has sha256, expires, read, write, metrics or admin"
@@ -77,13 +77,13 @@ func Parse(file []byte) (*Policy, error) {
 		return nil, fmt.Errorf("it was cut short: its last line must be %q", lastLine)
 	}
 	var d *document
-	if err := security.DecodeYAML(file, &d, fields); err != nil {
+	if err := token.DecodeYAML(file, &d, fields); err != nil {
 		return nil, err
 	}
 	if d == nil {
 		return nil, errors.New("it is empty; to remove all tokens and rules, write 'tokens: {}'")
 	}
-	p := &Policy{Open: d.Open, Tokens: map[string]*security.Token{}, Revoked: d.Revoked}
+	p := &Policy{Open: d.Open, Tokens: map[string]*token.Token{}, Revoked: d.Revoked}
 	for name, t := range d.Tokens {
 		if t != nil {
 			t = new(*t) // entries may be aliases of each other
@@ -91,7 +91,7 @@ func Parse(file []byte) (*Policy, error) {
 		}
 		p.Tokens[name] = t
 	}
-	if err := security.CheckTokens(p.Tokens, file); err != nil {
+	if err := token.CheckTokens(p.Tokens, file); err != nil {
 		return nil, err
 	}
 	for i, kind := range rules.Kinds {
@@ -115,12 +115,12 @@ func (p *Policy) Text() string {
 	for i, kind := range rules.Kinds {
 		*d.rules()[i] = p.Rules.Sorted(kind)
 	}
-	return firstLine + security.EncodeYAML(d) + lastLine + "\n"
+	return firstLine + token.EncodeYAML(d) + lastLine + "\n"
 }
 
 // TokenFile returns a token file that grants what the policy's tokens grant now. It cannot hold their ends.
 func (p *Policy) TokenFile(now time.Time) string {
-	tokens := map[string]security.Token{}
+	tokens := map[string]token.Token{}
 	for name, t := range p.Tokens {
 		if !t.Ended(now) {
 			entry := *t
@@ -128,10 +128,10 @@ func (p *Policy) TokenFile(now time.Time) string {
 			tokens[name] = entry
 		}
 	}
-	return security.EncodeYAML(tokens)
+	return token.EncodeYAML(tokens)
 }
 
 // Sorted returns the tokens in the order of their names.
-func (p *Policy) Sorted() []*security.Token {
-	return slices.SortedFunc(maps.Values(p.Tokens), func(a, b *security.Token) int { return strings.Compare(a.Name, b.Name) })
+func (p *Policy) Sorted() []*token.Token {
+	return slices.SortedFunc(maps.Values(p.Tokens), func(a, b *token.Token) int { return strings.Compare(a.Name, b.Name) })
 }

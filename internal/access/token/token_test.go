@@ -1,9 +1,10 @@
-package security
+package token
 
 import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"unicode/utf16"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -40,15 +42,15 @@ func writeTokenFile(t testing.TB, text string) (path string) {
 
 func TestAddedTokenIsFound(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
-	shop, err := AddToken(path, Token{Name: "my_shop", Read: Prefixes{""}, Write: Prefixes{"orders/", "carts/"}})
+	shop, err := Add(path, Token{Name: "my_shop", Read: Prefixes{""}, Write: Prefixes{"orders/", "carts/"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ops, err := AddToken(path, Token{Name: "ops", Admin: true})
+	ops, err := Add(path, Token{Name: "ops", Admin: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	tokens, err := OpenTokens(path)
+	tokens, err := Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,11 +85,11 @@ func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
 		"no last newline": strings.TrimSuffix(two, "\n"), "comments": "# a\n\n" + two + "# b",
 	} {
 		path := writeTokenFile(t, text)
-		if _, err := AddToken(path, Token{Name: "c", Admin: true}); err != nil {
+		if _, err := Add(path, Token{Name: "c", Admin: true}); err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		tokens, err := OpenTokens(path)
+		tokens, err := Open(path)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -100,8 +102,37 @@ func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
 		}
 	}
 	for _, empty := range []string{"", "# nothing\n", "\n"} {
-		if tokens, err := OpenTokens(writeTokenFile(t, empty)); err != nil || tokens.Find("esto_a_"+testSecret) != nil {
+		if tokens, err := Open(writeTokenFile(t, empty)); err != nil || tokens.Find("esto_a_"+testSecret) != nil {
 			t.Errorf("%q: %v", empty, err)
+		}
+	}
+}
+
+func TestTokensAreReadHoweverTheyWereSaved(t *testing.T) {
+	var wide []byte
+	for _, unit := range utf16.Encode([]rune("\ufeff" + tokenEntry("a") + "  read: [é/]\r\n")) {
+		wide = binary.LittleEndian.AppendUint16(wide, unit)
+	}
+	path := writeTokenFile(t, string(wide))
+	token, err := Add(path, Token{Name: "b", Admin: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	tokens, err := Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if a := tokens.Find("esto_a_" + testSecret); a == nil || !a.Read.Match("é/1") {
+		t.Errorf("the token from the UTF-16 file is %+v", a)
+	}
+	for _, saved := range []string{"\ufeff" + token, "\xff\xfe" + token + "\r", `"` + token + `"`} {
+		if sent, _ := Sent([]string{"Bearer " + saved}); tokens.Find(sent) == nil {
+			t.Errorf("%q is refused", saved)
+		}
+	}
+	for text, want := range map[string]string{token + "\n": "it holds a client's token", tokenEntry("a") + "  read: [\xe9/]\n": "not UTF-8"} {
+		if _, err := Open(writeTokenFile(t, text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
 		}
 	}
 }
@@ -127,29 +158,29 @@ func TestBrokenTokenFileIsRefused(t *testing.T) {
 		{tokenEntry("a") + "  admin: true\n---\n" + tokenEntry("b") + "  admin: true\n", "second document"},
 	} {
 		path := writeTokenFile(t, tc.text)
-		_, err := OpenTokens(path)
+		_, err := Open(path)
 		if err == nil || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s%v\nwant %s", tc.text, err, tc.want)
 		}
-		if _, err := AddToken(path, Token{Name: "new", Admin: true}); err == nil {
-			t.Errorf("AddToken succeeded, want an error for this broken file:\n%s", tc.text)
+		if _, err := Add(path, Token{Name: "new", Admin: true}); err == nil {
+			t.Errorf("Add succeeded, want an error for this broken file:\n%s", tc.text)
 		}
 	}
-	if _, err := OpenTokens(filepath.Join(t.TempDir(), "none")); err == nil || !strings.Contains(err.Error(), "'estorajed token' makes it") {
+	if _, err := Open(filepath.Join(t.TempDir(), "none")); err == nil || !strings.Contains(err.Error(), "'estorajed token' makes it") {
 		t.Errorf("no file: %v", err)
 	}
-	if _, err := OpenTokens(t.TempDir()); err == nil || !strings.Contains(err.Error(), "is a directory") {
+	if _, err := Open(t.TempDir()); err == nil || !strings.Contains(err.Error(), "is a directory") {
 		t.Errorf("a directory: %v", err)
 	}
 }
 
 func TestAddRefusesWhatItCannotAppendTo(t *testing.T) {
 	path := writeTokenFile(t, "{}\n")
-	if _, err := AddToken(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "no entry can be appended") {
+	if _, err := Add(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "no entry can be appended") {
 		t.Error(err)
 	}
 	path = writeTokenFile(t, tokenEntry("a")+"  admin: true\n")
-	if _, err := AddToken(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "it already has a token named a:") {
+	if _, err := Add(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "it already has a token named a:") {
 		t.Error(err)
 	}
 }
@@ -172,13 +203,13 @@ func TestTokensAddedAtOnceAreAllKept(t *testing.T) {
 	for i := range count {
 		wg.Go(func() {
 			var err error
-			if added[i], err = AddToken(link, Token{Name: fmt.Sprint(i), Admin: true}); err != nil {
+			if added[i], err = Add(link, Token{Name: fmt.Sprint(i), Admin: true}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	wg.Wait()
-	tokens, err := OpenTokens(path)
+	tokens, err := Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -202,7 +233,7 @@ func TestNewVersionsAreLoadedAndBrokenOnesRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, b := tokenEntry("a")+"  admin: true\n", tokenEntry("b")+"  admin: true\n"
 		path := writeTokenFile(t, a)
-		tokens, err := OpenTokens(path)
+		tokens, err := Open(path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -261,13 +292,13 @@ func TestAnyGrantSurvivesTheFile(t *testing.T) {
 		want := map[string]Token{}
 		for _, name := range []string{"null", "1e3", "-", "true", "a.b_c"} {
 			grant := Token{Name: name, Read: randomPrefixes(), Write: randomPrefixes(), Metrics: random.IntN(2) == 0, Admin: true}
-			token, err := AddToken(path, grant)
+			token, err := Add(path, grant)
 			if err != nil {
 				t.Fatalf("seed %d: %+v: %v", seed, grant, err)
 			}
 			want[token] = grant
 		}
-		tokens, err := OpenTokens(path)
+		tokens, err := Open(path)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
@@ -306,8 +337,8 @@ func TestTokenIsBearerOrPassword(t *testing.T) {
 		{[]string{basic("x:y"), "Bearer y"}, ""},
 		{[]string{"Bearer x", "Bearer x"}, ""},
 	} {
-		if got, ok := SentToken(tc.headers); ok != (tc.want != "") || ok && got != tc.want {
-			t.Errorf("SentToken(%q) = %q, %v; want %q", tc.headers, got, ok, tc.want)
+		if got, ok := Sent(tc.headers); ok != (tc.want != "") || ok && got != tc.want {
+			t.Errorf("Sent(%q) = %q, %v; want %q", tc.headers, got, ok, tc.want)
 		}
 	}
 }
@@ -333,12 +364,12 @@ func FuzzSentToken(f *testing.F) {
 	for _, seed := range []string{"", "Bearer esto_a_" + testSecret, "bearer  esto_b_" + testSecret, "Bearer esto_a_", "Basic x", basic("u:esto_a_" + testSecret), "Bearer _", "Bearer esto__"} {
 		f.Add(seed)
 	}
-	tokens, err := OpenTokens(writeTokenFile(f, tokenEntry("a")+"  admin: true\n"))
+	tokens, err := Open(writeTokenFile(f, tokenEntry("a")+"  admin: true\n"))
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, header string) {
-		token, ok := SentToken([]string{header})
+		token, ok := Sent([]string{header})
 		if found := tokens.Find(token); found != nil && (!ok || token != "esto_a_"+testSecret) {
 			t.Fatalf("%q was wrongly accepted as token %s", header, found.Name)
 		}
