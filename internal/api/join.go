@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api/errcode"
 )
 
-// An Inviter lets machines join the cluster. The errors come from Refuse.
+// An Inviter lets machines join the cluster. Errors: *errcode.Error.
 type Inviter interface {
 	// Invite makes an invitation. If name is not empty, the machine gets that name, and replaces a member that has it.
 	Invite(name string) (apitypes.Invitation, error)

@@ -16,7 +16,7 @@ import (
 )
 
 // Policy holds the cluster's tokens and rules. A change returns once the reachable nodes obey it. by names the token
-// that makes the change. The errors come from Refuse.
+// that makes the change. Errors: *errcode.Error.
 type Policy interface {
 	Held() bool // whether the cluster holds any
 	// Current returns what this node obeys. The policy is nil unless the record is held.
@@ -26,11 +26,6 @@ type Policy interface {
 	// Adopt makes a policy of what the nodes use now, and Drop returns to that.
 	Adopt(ctx context.Context, by string) (apitypes.Spread, error)
 	Drop(ctx context.Context, by string) (apitypes.Spread, error)
-}
-
-// Refuse returns an error that the client gets with this code.
-func Refuse(code errcode.Code, format string, args ...any) error {
-	return refuse(code, format, args...)
 }
 
 var errNoPolicy = refuse(errcode.NotFound, "each node of this cluster has its own tokens and rules: 'sudo estorajed policy adopt' on a node moves them into the cluster")

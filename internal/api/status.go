@@ -88,6 +88,9 @@ func responseFor(err error) errorResponse {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return errorResponse(*r)
 	}
+	if e, ok := errors.AsType[*errcode.Error](err); ok {
+		return errorResponse{code: e.Code, text: e.Text}
+	}
 	if unknown, ok := errors.AsType[*register.UnknownError](err); ok {
 		return errorResponse{code: errcode.OutcomeUnknown, text: unknown.Error(), report: true}
 	}

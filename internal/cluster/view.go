@@ -33,6 +33,11 @@ func (v *View) Unreplaced() []string {
 	})
 }
 
+// Counts reports whether a member belongs to the majority that saves a change of the policy, and to the majority that
+// a starting node asks. These two must overlap. A node that has joined counts once it holds a partition. Until then it
+// stores no writes, and it may never start again.
+func (v *View) Counts(m Member) bool { return !m.Joined || v.Table.HasNode(m.Node) }
+
 // NameOf names a node in a message. The name of a node that is no longer a member may belong to its successor by now.
 func (v *View) NameOf(node ring.NodeID) string {
 	for _, m := range v.Members {

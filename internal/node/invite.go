@@ -13,7 +13,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -44,7 +43,7 @@ const (
 func (v *inviter) Invite(name string) (apitypes.Invitation, error) {
 	n := v.node
 	if n.caPin() == "" || !n.policy.Held() {
-		return apitypes.Invitation{}, api.Refuse(errcode.CommandFailed,
+		return apitypes.Invitation{}, errcode.Errorf(errcode.CommandFailed,
 			"this cluster was not made by 'estorajed init', or no longer holds its CA's key and its tokens: start further nodes with -add; nothing was done")
 	}
 	secret := strings.ToLower(rand.Text())
@@ -67,7 +66,7 @@ func (n *Node) caPin() string {
 func (v *inviter) Join(ctx context.Context, r apitypes.JoinRequest) (a apitypes.JoinAnswer, err error) {
 	n := v.node
 	if r.Directory == "" || len(r.Ports) == 0 || len(r.Ports) > 4 {
-		return a, api.Refuse(errcode.BadRequest, "the body is no request of 'estorajed join'; nothing was done")
+		return a, errcode.Errorf(errcode.BadRequest, "the body is no request of 'estorajed join'; nothing was done")
 	}
 	// The second call uses the invitation up. Only who has one can make this node connect to an address.
 	if _, err = v.admit(r, false); err == nil {
@@ -81,7 +80,7 @@ func (v *inviter) Join(ctx context.Context, r apitypes.JoinRequest) (a apitypes.
 		ca, key, err = security.ReadCA(n.config.CAFolder)
 	}
 	if err != nil {
-		return apitypes.JoinAnswer{}, api.Refuse(errcode.CommandFailed, "%v", err)
+		return apitypes.JoinAnswer{}, errcode.Errorf(errcode.CommandFailed, "%v", err)
 	}
 	a.CA, a.CAKey, a.Policy = string(ca), string(key), n.policy.After(0)
 	view := n.view.Load()
@@ -97,7 +96,7 @@ func (v *inviter) Join(ctx context.Context, r apitypes.JoinRequest) (a apitypes.
 		}
 	}
 	if a.Voters == nil {
-		return apitypes.JoinAnswer{}, api.Refuse(errcode.Unavailable, "the cluster's etcd does not answer: see 'estorajed status' on a node, and repeat this command")
+		return apitypes.JoinAnswer{}, errcode.Errorf(errcode.Unavailable, "the cluster's etcd does not answer: see 'estorajed status' on a node, and repeat this command")
 	}
 	n.logger.Info("a machine has used an invitation, and has the CA's key", "name", a.Name, "host", r.Host)
 	return a, nil

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
-	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -112,13 +111,13 @@ func (h *policyHolder) change(ctx context.Context, by string, edit func(*heldPol
 	case err == nil:
 		return h.awaitSpread(ctx)
 	case errors.Is(err, errChanged):
-		err = api.Refuse(errcode.PreconditionFailed, "%v; nothing was changed", err)
+		err = errcode.Errorf(errcode.PreconditionFailed, "%v; nothing was changed", err)
 	case errors.Is(err, cluster.ErrUnconfirmed):
-		err = api.Refuse(errcode.OutcomeUnknown, "%v", err)
+		err = errcode.Errorf(errcode.OutcomeUnknown, "%v", err)
 	case editErr != nil:
-		err = api.Refuse(errcode.CommandFailed, "%v; nothing was changed", err)
+		err = errcode.Errorf(errcode.CommandFailed, "%v; nothing was changed", err)
 	default:
-		err = api.Refuse(errcode.Unavailable, "%v; nothing was changed", err)
+		err = errcode.Errorf(errcode.Unavailable, "%v; nothing was changed", err)
 	}
 	return apitypes.Spread{}, err
 }
@@ -140,7 +139,7 @@ func (h *policyHolder) awaitSpread(ctx context.Context) (s apitypes.Spread, err 
 			} else {
 				s.Missing = append(s.Missing, m.Name)
 			}
-			if !m.Joined || view.Table.HasNode(m.Node) || !held.Held() {
+			if view.Counts(m) || !held.Held() {
 				if asked++; r.SavedPolicy >= held.Serial {
 					saved++
 				}
@@ -149,7 +148,7 @@ func (h *policyHolder) awaitSpread(ctx context.Context) (s apitypes.Spread, err 
 		enough := saved == asked || saved > asked/2 && held.Held()
 		if enough && !waiting || sleep.For(ctx, peerPollInterval) != nil {
 			if !enough {
-				err = api.Refuse(errcode.OutcomeUnknown, "the change is in force at %s, but only %d of %d nodes have saved it: check the nodes and their disks, and repeat the command",
+				err = errcode.Errorf(errcode.OutcomeUnknown, "the change is in force at %s, but only %d of %d nodes have saved it: check the nodes and their disks, and repeat the command",
 					strings.Join(s.InForce, ", "), saved, asked)
 			}
 			return s, err

@@ -200,13 +200,9 @@ func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*p
 	n.refusal.Store(&reason)
 }
 
-// membersToAsk returns the members that count in the rollback check, including this node. It leaves out peers that
-// joined after the cluster was formed and hold no partition. Such peers store no writes. They may also never start
-// again, so waiting for them could block this node forever.
+// membersToAsk returns the members that count in the rollback check, including this node.
 func (n *Node) membersToAsk(view *cluster.View) []cluster.Member {
-	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
-		return m.Joined && m.Node != n.identity.Node && !view.Table.HasNode(m.Node)
-	})
+	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool { return m.Node != n.identity.Node && !view.Counts(m) })
 }
 
 func memberNames(members []cluster.Member) string {

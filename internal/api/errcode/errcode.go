@@ -2,6 +2,8 @@
 // The codes are public names: none may change its meaning. The manual's errors.md prints the table.
 package errcode
 
+import "fmt"
+
 // A Code says why a request has failed.
 type Code string
 
@@ -43,6 +45,19 @@ var (
 	OutcomeUnknown     = define("outcome_unknown", 504, "the write may have been applied, or may still land; a balancer may send 502")
 	DiskFull           = define("disk_full", 507, "the disk is full; reads go on, and so do deletes that are not under `-keep`")
 )
+
+// An Error is a refusal that the client gets with this code and text.
+type Error struct {
+	Code Code
+	Text string
+}
+
+func (e *Error) Error() string { return e.Text }
+
+// Errorf returns an *Error.
+func Errorf(code Code, format string, args ...any) error {
+	return &Error{code, fmt.Sprintf(format, args...)}
+}
 
 // A Row describes one code.
 type Row struct {
