@@ -64,6 +64,7 @@ func layers() map[string][]string {
 		"watch":       {"key", "ring", "register", "inventory", "listing", "sleep"},
 		"quota":       {"cas", "key", "register", "inventory", "listing", "rules", "sleep"},
 		"versions":    {"key", "register", "inventory", "listing", "cas", "api/apitypes"},
+		"access":      {"access/policy", "access/token", "api/apitypes", "api/errcode", "release", "ring", "rules", "sleep"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory", "sleep"},
 		"rebalance":   {"ring", "inventory", "sleep"},

@@ -81,7 +81,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
-		StatusOf: n.statusOf, Policy: &n.policy, Inviter: &inviter{node: n},
+		StatusOf: n.statusOf, Policy: n.policy, Inviter: &inviter{node: n},
 		Admit:  n.admit,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
@@ -148,7 +148,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Address: n.peerAddress, NameOf: n.nameOf, Dial: n.config.Network.Dial, OnPeerState: n.onPeerState,
 		Wall: p.replica.Wall, OnClock: n.hearClock, Agreed: n.clock.Agreed, OnAgreed: n.clock.Adopt,
 		HighestStart: n.incarnationOf, HasLeft: n.hasJustLeft, Expelled: n.isExpelled,
-		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn, Policy: &n.policy,
+		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn, Policy: n.policy,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
 		OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,

@@ -80,7 +80,7 @@ func (n *Node) startCluster(ctx context.Context, view *cluster.View) (*cluster.C
 	n.initialMember = n.self()
 	c := n.clusterConfig(view)
 	c.OnViewChange, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
-	c.Policy = &n.policy
+	c.Policy = n.policy
 	return cluster.Start(ctx, c)
 }
 
@@ -122,7 +122,7 @@ func (n *Node) form(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := n.policy.save(); err != nil {
+	if err := n.policy.Save(); err != nil {
 		return err
 	}
 	if id := n.identity; id.Node == 0 {

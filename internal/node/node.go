@@ -20,7 +20,7 @@
 //
 // commands.go carries out the operator's commands. condition.go and verdict.go gather the facts that package health
 // judges, and status.go answers /_cluster_status. overview.go adds the other nodes' statuses, for the page. policy.go
-// keeps the tokens and rules that the cluster holds.
+// connects package access, which keeps the tokens and rules that the cluster holds.
 package node
 
 import (
@@ -33,6 +33,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/estorajed/estorajed/internal/access"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
@@ -110,25 +111,25 @@ type Node struct {
 	logger   hclog.Logger
 	identity *datadir.Identity // constant once n.parts is set
 
-	listener         net.Listener // for the public API
-	peerListener     net.Listener
-	adminListener    net.Listener // nil if the admin port is disabled or could not be opened
-	fs               *disk.FS
-	disk             *hang.Detector // times the calls of fs
-	tracer           *telemetry.Tracer
-	observer         instrumentation
-	server           *api.Server
-	limits           api.Limits // of server
-	clock            *expiry.Clock
-	chain            *chain.Chain
-	rules            atomic.Pointer[rules.Table]
-	keepHistory      atomic.Pointer[rules.KeepHistory]
-	keepHistoryDue   atomic.Bool // keepHistory is not saved yet
-	policy           policyHolder
-	ownSettingsCache atomic.Pointer[ownSettingsCache]
-	cluster          *cluster.Cluster
-	stopCluster      func()         // stops n.cluster; idempotent
-	initialMember    cluster.Member // this node's member record, for use until the cluster has formed
+	listener          net.Listener // for the public API
+	peerListener      net.Listener
+	adminListener     net.Listener // nil if the admin port is disabled or could not be opened
+	fs                *disk.FS
+	disk              *hang.Detector // times the calls of fs
+	tracer            *telemetry.Tracer
+	observer          instrumentation
+	server            *api.Server
+	limits            api.Limits // of server
+	clock             *expiry.Clock
+	chain             *chain.Chain
+	rules             atomic.Pointer[rules.Table]
+	keepHistory       atomic.Pointer[rules.KeepHistory]
+	keepHistoryDue    atomic.Bool // keepHistory is not saved yet
+	keepHistorySaving sync.Mutex
+	policy            *access.Holder
+	cluster           *cluster.Cluster
+	stopCluster       func()         // stops n.cluster; idempotent
+	initialMember     cluster.Member // this node's member record, for use until the cluster has formed
 
 	phase           atomic.Value                 // a health.State; see health.Facts.Phase
 	repairRate      atomic.Int64                 // Config.RepairRate, or what SetRepairRate has set
@@ -194,7 +195,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.initTokens()
-	n.loadPolicy()
+	n.initPolicy()
 	n.initObserver()
 	if err := n.initChain(); err != nil {
 		return nil, err

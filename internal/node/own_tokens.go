@@ -2,13 +2,9 @@ package node
 
 import (
 	"context"
-	"crypto/sha256"
-	"fmt"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
-	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/rules"
 )
 
@@ -50,7 +46,7 @@ func (n *Node) watchTokenFile(ctx context.Context) error {
 	tokens.Watch(ctx, func(count int, err error) {
 		switch {
 		case n.policy.Held():
-			n.noteIgnoredEdit()
+			n.policy.NoteIgnoredEdit()
 		case err != nil:
 			n.logger.Error("the token file has changed but cannot be loaded; the previous tokens stay in use", "error", err)
 		default:
@@ -63,80 +59,18 @@ func (n *Node) watchTokenFile(ctx context.Context) error {
 }
 
 // SetRules changes the node's own rules for prefixes; see Config.Rules. It reports whether they are in use.
-func (n *Node) SetRules(t rules.Table) (inUse bool) {
-	h := &n.policy
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if old := h.ownRules.Swap(&t); !h.Held() {
-		h.obey(h.inForce.Load())
-	} else if old.Digest() != t.Digest() && len(t.Prefixes()) > 0 {
-		n.noteIgnoredEdit()
-	}
-	return !h.Held()
-}
+func (n *Node) SetRules(t rules.Table) (inUse bool) { return n.policy.SetOwnRules(&t) }
 
 const ignoredEdit = "the node's token file or rules have changed, but the cluster holds the tokens and rules, so that has no effect: " +
 	"use 'estorajed revoke' and 'estorajed rule'; then write {} into its token file, remove its rules, and restart it"
 
-func (n *Node) noteIgnoredEdit() {
-	n.policy.ownEdit.Store(true)
-	n.logger.Warn(ignoredEdit)
-}
-
 // tokenProblem says why an edit of the node's own tokens has had no effect, or returns "".
 func (n *Node) tokenProblem() string {
 	switch {
-	case n.policy.ownEdit.Load():
+	case n.policy.IgnoresEdit():
 		return ignoredEdit
 	case n.config.Tokens.Refused() && !n.policy.Held():
 		return "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log"
 	}
 	return ""
-}
-
-// ownPolicy returns the node's own tokens and rules as a policy.
-func (n *Node) ownPolicy() *policy.Policy {
-	p := &policy.Policy{Open: true, Rules: *n.policy.ownRules.Load()}
-	if file := n.config.Tokens.OfFile(); file != nil {
-		p.Open, p.Tokens = false, file.Tokens
-	}
-	return p
-}
-
-// ownSettings describes ownPolicy for the other nodes. The result is cached, because each status has it.
-func (n *Node) ownSettings() apitypes.OwnSettings {
-	file, table := n.config.Tokens.OfFile(), n.policy.ownRules.Load()
-	c := n.ownSettingsCache.Load()
-	if c == nil || c.file != file || c.rules != table {
-		c = &ownSettingsCache{file, table, describeSettings(n.ownPolicy(), time.Time{})}
-		n.ownSettingsCache.Store(c)
-	}
-	switch {
-	case n.policy.ownGone.Load():
-		return apitypes.OwnSettings{Tokens: apitypes.TokensAwaitRestart, Rules: c.Rules}
-	case n.config.Tokens.Refused():
-		return apitypes.OwnSettings{Tokens: "invalid at " + n.identity.Name, Rules: c.Rules}
-	}
-	return c.OwnSettings
-}
-
-type ownSettingsCache struct {
-	file  *token.Set
-	rules *rules.Table
-	apitypes.OwnSettings
-}
-
-// describeSettings returns what a node reports whose own settings grant what p grants now.
-func describeSettings(p *policy.Policy, now time.Time) (s apitypes.OwnSettings) {
-	switch file := p.TokenFile(now); {
-	case p.Open:
-	case file == new(policy.Policy).TokenFile(now):
-		s.Tokens = apitypes.NoTokens
-	default:
-		s.Tokens = fmt.Sprintf("%.8x", sha256.Sum256([]byte(file)))
-	}
-	if len(p.Rules.Prefixes()) > 0 {
-		s.Rules = p.Rules.Digest()
-	}
-	return s
 }

@@ -16,7 +16,7 @@ func (n *Node) report() health.Report {
 	p, view := n.parts.Load(), n.view.Load()
 	fit, clock := n.fitness(), p.replica.ClockReport()
 	s := health.Report{
-		Clock: clock.Now, Stored: clock.Stored, Bound: clock.Bound, Policy: n.policy.Serial(), SavedPolicy: n.policy.saved.Load(),
+		Clock: clock.Now, Stored: clock.Stored, Bound: clock.Bound, Policy: n.policy.Serial(), SavedPolicy: n.policy.Saved(),
 		State: fit.State, Ready: fit.Ready(), Epoch: view.Table.Epoch, Full: n.diskFull(), Behind: p.repair.NodesBehind(),
 		Incomplete: ring.NewPartitions(p.repair.Incomplete()), Damaged: ring.NewPartitions(p.store.UntrustedPartitions()),
 	}

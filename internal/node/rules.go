@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/chain"
 	"github.com/estorajed/estorajed/internal/datadir"
@@ -12,9 +11,11 @@ import (
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
+	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/quota"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/rules"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // initChain builds the rules of a write, which the API needs before the node knows its cluster. The functions below are
@@ -29,10 +30,10 @@ func (n *Node) initChain() error {
 	}
 	n.keepHistory.Store(&history)
 	n.clock = &expiry.Clock{Own: n.wall, Standalone: func() bool { return n.parts.Load() != nil && len(n.view.Load().Members) == 1 }}
-	if held := n.policy.inForce.Load(); held.Serial == policy.Lost().Serial {
-		n.rules.Store(&held.policy.Rules) // the node waits for the real ones, so these are no part of its history
+	if n.policy.IsLost() {
+		n.rules.Store(n.policy.Rules()) // the node waits for the real ones, so these are no part of its history
 	} else {
-		n.storeRules(n.policy.rulesOf(held))
+		n.storeRules(n.policy.Rules())
 	}
 	n.saveKeepHistory()
 	n.chain = chain.New(chain.Config{
@@ -68,8 +69,19 @@ func (n *Node) storeRules(t *rules.Table) {
 	}
 }
 
+// runKeepHistory saves the history after each change, until ctx ends.
+func (n *Node) runKeepHistory(ctx context.Context) error {
+	defer n.saveKeepHistory()
+	for range sleep.Every(ctx, peer.HeartbeatInterval/2) {
+		n.saveKeepHistory()
+	}
+	return nil
+}
+
 // saveKeepHistory saves the history if it has changed. A full disk must not keep the node from starting.
 func (n *Node) saveKeepHistory() {
+	n.keepHistorySaving.Lock()
+	defer n.keepHistorySaving.Unlock()
 	if !n.keepHistoryDue.Swap(false) {
 		return
 	}

@@ -92,14 +92,14 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.MaxScrubRate})
 		},
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
-		n.resumeJoining, n.discardMovedLoop, n.policy.run,
+		n.resumeJoining, n.discardMovedLoop, n.policy.Run, n.runKeepHistory,
 	)
 	t.hub = t.launch(taskCtx, p.runHub)
 	n.awaitRegistration(ctx)
 	n.awaitPeers(ctx)
 	n.compareClocks(ctx) // before the first request draws a ballot from a wrong clock
 	n.awaitForeignClaim(ctx)
-	n.policy.catchUp(ctx)
+	n.policy.CatchUp(ctx)
 	if n.haltCtx.Err() != nil {
 		return nil // the node must not serve; closing n.peersReady would let waiting client requests through
 	}

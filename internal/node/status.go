@@ -126,7 +126,7 @@ func (n *Node) status() apitypes.Status {
 // statusAndVerdict also returns the verdict behind the status. It is zero while the node is forming its cluster.
 func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}}
-	s.Rules, s.Prefixes, s.Own = n.rules.Load().Digest(), n.prefixStatuses(), n.ownSettings()
+	s.Rules, s.Prefixes, s.Own = n.rules.Load().Digest(), n.prefixStatuses(), n.policy.OwnSettings()
 	if s.CA = n.caPin(); n.policy.Held() {
 		s.Policy = n.policy.Serial()
 	}

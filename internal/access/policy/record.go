@@ -32,7 +32,10 @@ func (r *Record) Next(text, by string, now time.Time) Record {
 }
 
 // Lost stands in for a record that a node cannot read. It lets no client in, and yields to any real record.
-func Lost() Record { return Record{Serial: 1, By: "nobody", Text: new(Policy).Text()} }
+func Lost() Record { return Record{Serial: LostSerial, By: "nobody", Text: new(Policy).Text()} }
+
+// LostSerial is the serial of Lost.
+const LostSerial = 1
 
 // Encode returns the record as JSON.
 func (r *Record) Encode() []byte {

@@ -1,4 +1,4 @@
-package node
+package access
 
 import (
 	"context"
@@ -11,7 +11,6 @@ import (
 	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
-	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/release"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
@@ -21,9 +20,10 @@ const spreadTimeout = 5 * time.Second
 
 var errChanged = errors.New("the policy has changed since it was read")
 
-func (h *policyHolder) Replace(ctx context.Context, by string, serial uint64, next *policy.Policy, revive bool) (apitypes.Spread, error) {
+// Replace makes next the policy, provided that the present one has this serial. See policy.Policy.Succeed.
+func (h *Holder) Replace(ctx context.Context, by string, serial uint64, next *policy.Policy, revive bool) (apitypes.Spread, error) {
 	var leftOut []string
-	spread, err := h.change(ctx, by, func(held *heldPolicy, _ []cluster.Member) (_ string, err error) {
+	spread, err := h.change(ctx, by, func(held *heldPolicy, _ []Member) (_ string, err error) {
 		if !held.Held() || held.Serial != serial {
 			return "", errChanged
 		}
@@ -36,13 +36,13 @@ func (h *policyHolder) Replace(ctx context.Context, by string, serial uint64, ne
 }
 
 // Adopt swaps equal for equal at each node, so no request fails, and nothing opens.
-func (h *policyHolder) Adopt(ctx context.Context, by string) (apitypes.Spread, error) {
-	return h.change(ctx, by, func(held *heldPolicy, members []cluster.Member) (string, error) {
+func (h *Holder) Adopt(ctx context.Context, by string) (apitypes.Spread, error) {
+	return h.change(ctx, by, func(held *heldPolicy, members []Member) (string, error) {
 		if held.Held() {
 			return held.Text, nil
 		}
-		own := h.node.ownPolicy()
-		if err := h.checkOwnSettings(members, describeSettings(own, time.Time{}), "those of "+h.node.identity.Name); err != nil {
+		own := h.ownPolicy()
+		if err := h.checkOwnSettings(members, describeSettings(own, time.Time{}), "those of "+h.config.Name); err != nil {
 			return "", err
 		}
 		if _, err := own.Succeed(&policy.Policy{Revoked: held.Revoked}, true); err != nil {
@@ -54,24 +54,21 @@ func (h *policyHolder) Adopt(ctx context.Context, by string) (apitypes.Spread, e
 }
 
 // Drop also swaps equal for equal. A node that has not saved the drop could not be downgraded, so that is a failure.
-func (h *policyHolder) Drop(ctx context.Context, by string) (apitypes.Spread, error) {
-	return h.change(ctx, by, func(held *heldPolicy, members []cluster.Member) (string, error) {
+func (h *Holder) Drop(ctx context.Context, by string) (apitypes.Spread, error) {
+	return h.change(ctx, by, func(held *heldPolicy, members []Member) (string, error) {
 		if !held.Held() {
 			return "", nil
 		}
-		return "", h.checkOwnSettings(members, describeSettings(held.policy, h.node.now()), "the policy")
+		return "", h.checkOwnSettings(members, describeSettings(held.policy, h.config.Now()), "the policy")
 	})
 }
 
 // checkOwnSettings returns an error unless all members are up, can hold a policy, and have the wanted settings.
-func (h *policyHolder) checkOwnSettings(members []cluster.Member, want apitypes.OwnSettings, wanted string) error {
-	n := h.node
-	reports := n.askForReports()
-	reports[n.identity.Node] = n.selfReport(n.status())
+func (h *Holder) checkOwnSettings(members []Member, want apitypes.OwnSettings, wanted string) error {
+	settings := h.config.Cluster.OwnSettings()
 	var problems []string
 	for _, m := range members {
-		r, answered := reports[m.Node]
-		switch own := r.Status.Own; {
+		switch own, answered := settings[m.Node]; {
 		case m.Level < release.Policy:
 			problems = append(problems, m.Name+" runs an older release: upgrade it")
 		case !answered:
@@ -94,26 +91,26 @@ func (h *policyHolder) checkOwnSettings(members []cluster.Member, want apitypes.
 
 // change stores the text that edit makes of the present policy, and waits until the nodes have it. If the text is the
 // same, it only waits. So a client may repeat a change whose outcome it does not know.
-func (h *policyHolder) change(ctx context.Context, by string, edit func(*heldPolicy, []cluster.Member) (string, error)) (apitypes.Spread, error) {
+func (h *Holder) change(ctx context.Context, by string, edit func(*heldPolicy, []Member) (string, error)) (apitypes.Spread, error) {
 	var editErr error
-	err := h.node.cluster.UpdatePolicy(ctx, func(_ []byte, members []cluster.Member) ([]byte, error) {
-		held, text := h.inForce.Load(), ""
-		if text, editErr = edit(held, members); editErr != nil || text == held.Text {
-			return nil, editErr
+	err := h.config.Cluster.Update(ctx, func(_ []byte, members []Member) ([]byte, error) {
+		held := h.inForce.Load()
+		text, err := edit(held, members)
+		if editErr = err; err != nil || text == held.Text {
+			return nil, err
 		}
-		next := held.Next(text, by, h.node.now())
+		next := held.Next(text, by, h.config.Now())
 		if !next.Held() {
 			next.Revoked = held.policy.Revoked
 		}
 		return next.Encode(), nil
 	})
-	switch {
+	switch _, isUnknown := errors.AsType[*errcode.Error](err); {
 	case err == nil:
 		return h.awaitSpread(ctx)
 	case errors.Is(err, errChanged):
 		err = errcode.Errorf(errcode.PreconditionFailed, "%v; nothing was changed", err)
-	case errors.Is(err, cluster.ErrUnconfirmed):
-		err = errcode.Errorf(errcode.OutcomeUnknown, "%v", err)
+	case isUnknown:
 	case editErr != nil:
 		err = errcode.Errorf(errcode.CommandFailed, "%v; nothing was changed", err)
 	default:
@@ -122,36 +119,42 @@ func (h *policyHolder) change(ctx context.Context, by string, edit func(*heldPol
 	return apitypes.Spread{}, err
 }
 
-// awaitSpread waits until all nodes that are up have saved this node's policy. It fails unless a majority has, of those
-// that a starting node asks.
-func (h *policyHolder) awaitSpread(ctx context.Context) (s apitypes.Spread, err error) {
-	n, held := h.node, h.inForce.Load()
+// awaitSpread waits until all nodes that are up have saved this node's policy.
+func (h *Holder) awaitSpread(ctx context.Context) (apitypes.Spread, error) {
+	record := h.inForce.Load().Record
 	ctx, cancel := context.WithTimeout(ctx, spreadTimeout)
 	defer cancel()
 	for {
-		view := n.view.Load()
-		reports, asked, saved, waiting := n.reports(view), 0, 0, false
-		s = apitypes.Spread{}
-		for _, m := range slices.SortedFunc(slices.Values(view.Members), func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) }) {
-			r, isUp := reports[m.Node]
-			if waiting = waiting || isUp && r.SavedPolicy < held.Serial; r.Policy >= held.Serial {
-				s.InForce = append(s.InForce, m.Name)
-			} else {
-				s.Missing = append(s.Missing, m.Name)
-			}
-			if view.Counts(m) || !held.Held() {
-				if asked++; r.SavedPolicy >= held.Serial {
-					saved++
-				}
-			}
-		}
-		enough := saved == asked || saved > asked/2 && held.Held()
-		if enough && !waiting || sleep.For(ctx, peerPollInterval) != nil {
-			if !enough {
-				err = errcode.Errorf(errcode.OutcomeUnknown, "the change is in force at %s, but only %d of %d nodes have saved it: check the nodes and their disks, and repeat the command",
-					strings.Join(s.InForce, ", "), saved, asked)
-			}
-			return s, err
+		spread, isFinal, err := judgeSpread(h.config.Cluster.Members(), record)
+		if isFinal || sleep.For(ctx, waitInterval) != nil {
+			return spread, err
 		}
 	}
+}
+
+// judgeSpread returns an error unless a majority has saved the record, of the members that a starting node asks. A drop
+// needs all members. isFinal means that nothing is left to wait for.
+func judgeSpread(members []Member, record policy.Record) (s apitypes.Spread, isFinal bool, err error) {
+	asked, saved, waiting := 0, 0, false
+	for _, m := range members {
+		if m.InForce >= record.Serial {
+			s.InForce = append(s.InForce, m.Name)
+		} else {
+			s.Missing = append(s.Missing, m.Name)
+		}
+		waiting = waiting || m.Up && m.Saved < record.Serial
+		if m.Counts || !record.Held() {
+			asked++
+			if m.Saved >= record.Serial {
+				saved++
+			}
+		}
+	}
+	slices.Sort(s.InForce)
+	slices.Sort(s.Missing)
+	if saved == asked || saved > asked/2 && record.Held() {
+		return s, !waiting, nil
+	}
+	return s, false, errcode.Errorf(errcode.OutcomeUnknown, "the change is in force at %s, but only %d of %d nodes have saved it: check the nodes and their disks, and repeat the command",
+		strings.Join(s.InForce, ", "), saved, asked)
 }
