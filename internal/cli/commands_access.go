@@ -76,7 +76,7 @@ func setupCommands() []command {
 			details: "It returns when the node has its share of the keys. " + where,
 		},
 		{
-			name: "invite", args: "[NAME]", run: invite, example: "invite h3", target: nodeFlags(), installed: addressSettings,
+			name: "invite", args: "[NAME]", run: printInvitation, example: "invite h3", target: nodeFlags(), installed: addressSettings,
 			summary: "print the line with which one machine joins, or replaces a dead node",
 			details: "Run it with sudo on a node. With the NAME of a node that is lost, the new machine takes its place.",
 		},

@@ -11,11 +11,11 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/access/invite"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -27,8 +27,8 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// invite prints the line with which one machine joins.
-func invite(ctx context.Context, in *invocation) error {
+// printInvitation prints the line with which one machine joins.
+func printInvitation(ctx context.Context, in *invocation) error {
 	name := strings.Join(in.words, "")
 	if _, err := config.ParseNodeName(name); len(in.words) > 0 && err != nil {
 		return usagef("%s: %w", config.Quote(name), err)
@@ -52,26 +52,24 @@ func invite(ctx context.Context, in *invocation) error {
 	return err
 }
 
-// joinLine returns the command that uses an invitation. Its last word is the CA's hash, and then the secret.
+// joinLine returns the command that uses an invitation.
 func joinLine(inviter config.Config, i apitypes.Invitation) string {
-	line := "estorajed join " + rules.Quote(i.Address) + " " + rules.Quote(strings.TrimPrefix(i.CA, "sha256:")+i.Secret)
+	line := "estorajed join " + rules.Quote(i.Address) + " " + rules.Quote(invite.Text(i))
 	if inviter.File == config.InstalledFile {
 		return "sudo " + line
 	}
 	return line
 }
 
-var invitationForm = regexp.MustCompile(`^([0-9a-f]{64})([a-z2-7]{26})$`)
-
 // join makes this machine a node of the cluster that has invited it.
 func join(ctx context.Context, in *invocation) error {
 	address := strings.TrimPrefix(in.words[0], "https://")
 	host, _, err := net.SplitHostPort(address)
-	parts := invitationForm.FindStringSubmatch(strings.ToLower(config.TrimValue(in.words[1])))
-	if err != nil || parts == nil {
+	invitation, isWhole := invite.Parse(config.TrimValue(in.words[1]))
+	if err != nil || !isWhole {
 		return usagef("the line is incomplete or changed: copy all that 'estorajed init' or 'sudo estorajed invite' has printed; nothing was sent")
 	}
-	pin, _ := security.ParsePin("sha256:" + parts[1]) // the pattern has checked it
+	pin, _ := security.ParsePin(invitation.CA) // invite.Parse has checked it
 	s, err := newSetup(in)
 	if err != nil {
 		return err
@@ -101,7 +99,7 @@ func join(ctx context.Context, in *invocation) error {
 		defer inviter.CloseIdleConnections()
 		inviter.Timeout = changeTimeout
 		answer, err := inviter.Join(ctx, apitypes.JoinRequest{
-			Secret: parts[2], Directory: d.Identity.Directory, Name: s.config.Name, NameGiven: in.args.Sets("name"), Host: s.config.Host, Ports: s.ports(), Time: time.Now(),
+			Secret: invitation.Secret, Directory: d.Identity.Directory, Name: s.config.Name, NameGiven: in.args.Sets("name"), Host: s.config.Host, Ports: s.ports(), Time: time.Now(),
 		})
 		if err != nil {
 			return got, err

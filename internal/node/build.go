@@ -81,7 +81,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
-		StatusOf: n.statusOf, Policy: n.policy, Inviter: &inviter{node: n},
+		StatusOf: n.statusOf, Policy: n.policy, Inviter: n.newInviter(),
 		Admit:  n.admit,
 		Remove: commands{n}.Remove, Commands: admin.Routes(commands{n}),
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics, ClientCertificates: n.config.Mutual, AllowOrigins: n.config.AllowOrigins,
