@@ -66,6 +66,7 @@ func layers() map[string][]string {
 		"versions":      {"key", "register", "inventory", "listing", "cas", "api/apitypes"},
 		"access":        {"access/policy", "access/token", "api/apitypes", "api/errcode", "release", "ring", "rules", "sleep"},
 		"access/invite": {"api/apitypes", "api/errcode"},
+		"rollback":      {"ring", "sleep"},
 		"coordinator":   {"key", "ring", "register", "stack", "valueio"},
 		"repair":        {"key", "ring", "register", "inventory", "sleep"},
 		"rebalance":     {"ring", "inventory", "sleep"},

@@ -39,6 +39,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -77,6 +78,7 @@ type Config struct {
 	Certificates  *security.Certificates // shown to members whose API asks for a client certificate; may be nil
 	OnViewChange  func(View)             // called by Run with each new view, one call at a time; may be nil
 	Policy        Policy                 // may be nil
+	RejoinHint    string                 // see RejoinHint
 	Events        Events
 }
 
@@ -199,6 +201,12 @@ func (c *Cluster) forwardLog(level, message string, fields []any) {
 	if c.config.Events.Log != nil && !c.localEtcd().closing() {
 		c.config.Events.Log(level, message, fields)
 	}
+}
+
+// Knows reports whether a node is a member or has been one, by the newest view. That need not be on disk yet.
+func (c *Cluster) Knows(node ring.NodeID) bool {
+	v := c.view()
+	return slices.Contains(v.Expelled, node) || slices.ContainsFunc(v.Members, func(m Member) bool { return m.Node == node })
 }
 
 // Waiting describes in one line what Form is waiting for. It returns "" if Form is not waiting.

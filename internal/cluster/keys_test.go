@@ -48,7 +48,7 @@ func TestRegistrationIsRenewedOnlyBySameDirectory(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			self := registered
 			tc.change(&self)
-			got, err := registered.renewed(self)
+			got, err := registered.renewed(self, RejoinHint("a", false))
 			checkRefusal(t, err, tc.want)
 			self.Node = 3
 			if err == nil && got != self {

@@ -183,7 +183,7 @@ func (c *Cluster) checkMembership(snap keySnapshot) error {
 	case err != nil:
 		return err
 	case kv == nil:
-		return removedError("%s was removed from the cluster, and the other nodes have its keys; to let it join again, start it with -add and an empty data directory", c.config.Name)
+		return removedError("%s was removed from the cluster, and the other nodes have its keys; to let it join again, %s", c.config.Name, c.config.RejoinHint)
 	case m.Directory != c.config.Self.Directory:
 		return removedError("another node has taken the place of %s, and this data directory is not needed any more", c.config.Name)
 	}

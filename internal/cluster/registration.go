@@ -76,7 +76,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 
 // renewRegistration updates this node's registration: its address, its version and its count of starts.
 func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, snap keySnapshot, old Member) (changed bool, err error) {
-	self, err := old.renewed(c.config.Self)
+	self, err := old.renewed(c.config.Self, c.config.RejoinHint)
 	self.Joined, self.VoterID = old.Joined || snap.joinedLater(self.Name), c.voterID(old.VoterID)
 	if err != nil || self == old {
 		return false, err
@@ -88,12 +88,12 @@ func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, 
 // renewed returns the registration that replaces m after a restart. The argument self is the node's current
 // description of itself. renewed fails if the node uses a different data directory, or an older copy of the registered
 // directory.
-func (m Member) renewed(self Member) (Member, error) {
+func (m Member) renewed(self Member, rejoinHint string) (Member, error) {
 	switch {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:
 		return m, wrongDirectoryError(m.Name)
 	case m.Start > self.Start:
-		return m, refuse("the data directory of %s is an older copy: its start number is %d, but the cluster has recorded %d: restore the newest copy; %s", m.Name, self.Start, m.Start, LostDirectoryHint)
+		return m, refuse("the data directory of %s is an older copy: its start number is %d, but the cluster has recorded %d: restore the newest copy; if that is lost, %s", m.Name, self.Start, m.Start, rejoinHint)
 	}
 	self.Node = m.Node
 	return self, nil
@@ -101,12 +101,16 @@ func (m Member) renewed(self Member) (Member, error) {
 
 // wrongDirectoryError returns the *RefusalError for a node that registered with a different data directory.
 func wrongDirectoryError(name string) error {
-	return refuse("%s is registered with a different data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, LostDirectoryHint)
+	return refuse("%s is registered with a different data directory, and the given directory is empty or belongs to another node: restore its original directory; if that is lost, %s", name, RejoinHint(name, false))
 }
 
-// LostDirectoryHint is appended to error messages. It says what to do if the newest copy of a node's data directory is
-// lost.
-const LostDirectoryHint = "if that directory is lost, start the node with -add and an empty directory: the node then rejoins under its old name"
+// RejoinHint says how a node becomes a member again without its data directory. It is appended to error messages.
+func RejoinHint(name string, needsInvitation bool) string {
+	if needsInvitation {
+		return fmt.Sprintf("run 'sudo estorajed invite %s' on another node, and the line that it prints here, with an empty data directory", name)
+	}
+	return "start the node with -add and an empty directory: the node then rejoins under its old name"
+}
 
 // confirmRegistration checks that the cluster settings in etcd match this node's stored settings. It also checks that
 // this node is still registered, with its current data directory. Then it updates the registration.

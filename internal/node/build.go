@@ -151,7 +151,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Announcement: n.cluster.Announcement, OnAnnouncement: n.cluster.Learn, Policy: n.policy,
 		// Detecting a data directory that is outdated, or that belongs to another cluster.
 		InitialProgress: p.progressAtStart, Known: peerProgress, LSN: p.store.LSN, WaitForBegin: true,
-		OnOutdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
+		OnOutdated: n.onRollbackReported, OnBehind: n.haltAsOlderCopy, OnStranger: n.onStranger, OnWrongCluster: n.onForeignClaim,
 		// Telemetry.
 		Events: tellingHub(o.PeerEvents(), p.hub), Inject: o.Inject, Extract: o.Extract,
 	})

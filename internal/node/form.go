@@ -80,7 +80,7 @@ func (n *Node) startCluster(ctx context.Context, view *cluster.View) (*cluster.C
 	n.initialMember = n.self()
 	c := n.clusterConfig(view)
 	c.OnViewChange, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
-	c.Policy = n.policy
+	c.Policy, c.RejoinHint = n.policy, n.rejoinHint()
 	return cluster.Start(ctx, c)
 }
 

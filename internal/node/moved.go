@@ -11,7 +11,6 @@ import (
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/peer"
-	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 
@@ -49,16 +48,6 @@ func (n *Node) checkOldAddress(ctx context.Context) error {
 		return n.cloneError("it answers at " + old)
 	}
 	return nil
-}
-
-// findWitness returns the name of a peer that is connected to another process that runs as this node, or "".
-func findWitness(pending []cluster.Member, probes map[ring.NodeID]*probeStatus) string {
-	for _, m := range pending {
-		if probes[m.Node].witness.Load() {
-			return m.Name
-		}
-	}
-	return ""
 }
 
 func (n *Node) cloneError(evidence string) error {

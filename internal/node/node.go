@@ -148,6 +148,7 @@ type Node struct {
 	fullDetector    fullDetector
 	largest         atomic.Pointer[[]apitypes.Folder] // nil unless the disk is full
 	removalReported atomic.Bool                       // another node has said that this one was removed
+	hasStranger     atomic.Bool                       // see onStranger
 	leaving         atomic.Bool                       // true while handOffPartitions waits for partitions to move to other nodes
 }
 
@@ -250,6 +251,7 @@ func portOf(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
 
 // release frees the resources that Open acquired. It also works after Open has failed halfway.
 func (n *Node) release() {
+	defer n.halt(nil)
 	if n.stopCluster != nil {
 		n.stopCluster()
 	}

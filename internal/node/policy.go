@@ -51,9 +51,13 @@ func (n *Node) applyPolicy(table *rules.Table) {
 	n.server.Regrant()
 }
 
-// admit holds a request while the node may have missed a change of the policy: after a start, and after a pause.
+// admit holds a request while the node may have missed a change of the policy: after a start, after the call of
+// an unknown member, and after a pause.
 func (n *Node) admit(ctx context.Context) error {
 	if _, err := (readiness{n}).awaitReady(ctx); err != nil {
+		return err
+	}
+	if err := n.awaitStranger(ctx); err != nil {
 		return err
 	}
 	return n.policy.Admit(ctx)

@@ -15,7 +15,7 @@ import (
 // known. After a restart, the node reads its cluster's settings from disk, but needs a moment to connect to its peers.
 // A load balancer may not have noticed the restart, and may still send requests here. So during that moment, requests
 // wait instead of failing. Requests also wait while the node checks with its peers that its own data directory is not
-// outdated (rollback.go). If that check takes longer than startupWaitTimeout, requests stop waiting and are refused.
+// outdated (rollback.go). If that check takes longer than two seconds, requests stop waiting and are refused.
 type readiness struct{ *Node }
 
 func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {

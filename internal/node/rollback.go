@@ -5,47 +5,27 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/rollback"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/sleep"
 )
 
-// If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
-// writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
-// known progress of every other node (peer.KnownProgress). Progress includes the node's count of starts, its journal's
-// log sequence number and the epoch of its ring table. A starting node first asks its peers what they know of its
-// progress. The node waits for answers from a majority, counting itself. If any peer has recorded more progress than
-// the directory shows, the node refuses to start. Waiting for a majority costs little, since the node could not serve
-// without one anyway.
-//
-// Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
-// has answered, the node keeps waiting for a silent peer only if that peer's port accepts connections. Such a peer may
-// be starting too, for example after a power cut.
-//
-// The check at startup misses one case: the node was rolled back, and all peers that know its later progress are down.
-// Those peers refuse the node as soon as they reconnect, and the node then stops (see Node.onRollbackReported).
-//
-// A node reports its progress whenever it answers a peer, and with each heartbeat (peer.HeartbeatInterval). But as the
-// coordinator of a write, the node stores its own copy without answering any peer, so it sends no report. The node may
-// acknowledge that write to the client, and die before the next report. A rollback that loses only these unreported
-// writes goes undetected.
+// This file asks the peers for package rollback, and judges their answers.
 
 // Timing of the rollback check, and of storing the peers' progress.
 const (
 	probeTimeout         = time.Second            // timeout of one request
 	probeRetryDelay      = 100 * time.Millisecond // delay between attempts
-	majorityGracePeriod  = 300 * time.Millisecond // extra wait for the remaining nodes once a majority has answered
-	startingPeerTimeout  = 10 * time.Second       // longest extra wait for silent nodes whose port is open
-	startupWaitTimeout   = 2 * time.Second        // client requests wait this long for the check, then are refused
 	progressSaveInterval = 2 * time.Second
 )
 
@@ -72,116 +52,78 @@ func (n *Node) checkAndActivate(ctx context.Context) error {
 	return nil
 }
 
-// A rollbackAnswer is a peer's answer to the rollback check.
-type rollbackAnswer struct {
-	member   cluster.Member
-	progress []peer.KnownProgress
-	err      error // non-nil if this node was removed or replaced, or its directory belongs to another cluster
-}
-
 // checkRollback asks the peers for this node's last known progress, and waits for a majority. It fails if a peer has
 // recorded progress that is ahead of this node's data directory. If the membership changed while this node was down,
 // checkRollback may stop early and return the newer view. The caller then repeats the check with that view. Errors:
 // *datadir.Error; *cluster.RefusalError if this node was removed; ctx.Err().
 func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
 	members := n.membersToAsk(view)
-	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
-	probeCtx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	answers, viewChanges := make(chan rollbackAnswer, len(others)), make(chan viewResult)
-	probes := make(map[ring.NodeID]*probeStatus, len(others))
-	for _, m := range others {
-		s := new(probeStatus)
-		probes[m.Node] = s
-		wg.Go(func() { n.probePeer(probeCtx, m, s, answers) })
-	}
-	reminder := time.NewTimer(startupWaitTimeout)
-	defer reminder.Stop()
-	var grace <-chan time.Time
-	var majorityAt time.Time // when a majority had answered
-	pending := others
-	// This node counts as having answered.
-	hasMajority := func() bool { return len(members)-len(pending) > len(members)/2 }
-	mayBeStarting := func(m cluster.Member) bool { return probes[m.Node].portOpen.Load() }
-	for len(pending) > 0 {
-		if grace == nil && hasMajority() {
-			grace, majorityAt = time.After(majorityGracePeriod), time.Now()
+	var probes []*rollback.Probe
+	for _, m := range members {
+		if m.Node != n.identity.Node {
+			probes = append(probes, &rollback.Probe{Node: m.Node, Name: m.Name})
 		}
-		select {
-		case a := <-answers:
-			if err := n.checkRollbackAnswer(a); err != nil {
-				return nil, err
-			}
-			pending = slices.DeleteFunc(pending, func(m cluster.Member) bool { return m.Node == a.member.Node })
-			if n.refusal.Load() != nil {
-				n.setWaitReason(pending, probes, hasMajority())
-			}
-		case <-grace:
-			done := time.Since(majorityAt) >= startingPeerTimeout || !slices.ContainsFunc(pending, mayBeStarting)
-			if done && findWitness(pending, probes) == "" {
-				n.refusal.Store(nil)
-				return nil, nil
-			}
-			grace = time.After(probeRetryDelay)
-		case <-reminder.C:
-			n.setWaitReason(pending, probes, hasMajority())
+	}
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	err := rollback.Check(ctx, rollback.Config{
+		Probes: probes, IsLocal: n.isLocal(view),
+		Ask: func(ctx context.Context, p *rollback.Probe) error {
+			return n.probePeer(ctx, members[slices.IndexFunc(members, func(m cluster.Member) bool { return m.Node == p.Node })], p)
+		},
+		OnWait: func(pending []*rollback.Probe, hasMajority bool) {
+			n.setWaitReason(pending, hasMajority)
 			n.endStartupWait()
-			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", describePending(pending, probes), "majority", hasMajority())
-			reminder.Reset(waitLogInterval)
-			if !hasMajority() {
-				wg.Go(func() { n.checkMembersChanged(probeCtx, members, viewChanges) })
+			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", describePending(pending), "majority", hasMajority)
+			if !hasMajority {
+				reading.Go(func() { n.checkMembersChanged(ctx, members, cancel) })
 			}
-		case result := <-viewChanges:
-			return result.view, result.err
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
+		},
+	})
+	if changed, ok := errors.AsType[membersChanged](err); ok {
+		return changed.view, nil
 	}
-	n.refusal.Store(nil)
-	return nil, nil
+	if err == nil {
+		n.refusal.Store(nil)
+	}
+	return nil, err
 }
 
-// A viewResult is a result of Node.checkMembersChanged: either the members have changed, or this node was removed.
-type viewResult struct {
-	view *cluster.View
-	err  error // non-nil if this node is no longer a member
+// isLocal reports whether this node has only ever been alone on loopback, as with 'make run'.
+func (n *Node) isLocal(view *cluster.View) bool {
+	host, err := netip.ParseAddr(n.config.Host)
+	return (err == nil && host.IsLoopback() || n.config.Host == "localhost") && len(n.config.InitialCluster) == 0 && len(view.Members)+len(view.Expelled) == 1
 }
 
-// checkMembersChanged reads the members from etcd. It sends a result only if the members to ask have changed, or if the
-// cluster refuses this node.
-func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
-	view, err := n.cluster.Latest(ctx)
-	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
-		return // an error is expected here: etcd may have no quorum until this node's etcd runs
-	}
+// membersChanged ends a rollback check that asks the wrong nodes.
+type membersChanged struct{ view *cluster.View }
+
+func (membersChanged) Error() string { return "the members have changed" }
+
+// checkMembersChanged reads the members from etcd. It ends the check if the members to ask have changed, or if the
+// cluster refuses this node. Other errors are expected: etcd may have no quorum until this node's etcd runs.
+func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, end context.CancelCauseFunc) {
 	same := func(a, b cluster.Member) bool {
 		return a.Node == b.Node && a.Host == b.Host && a.PeerPort == b.PeerPort
 	}
-	if err != nil || !slices.EqualFunc(n.membersToAsk(&view), asked, same) {
-		select {
-		case results <- viewResult{&view, err}:
-		case <-ctx.Done():
-		}
+	view, err := n.cluster.Latest(ctx)
+	if _, refused := errors.AsType[*cluster.RefusalError](err); refused {
+		end(err)
+	} else if err == nil && !slices.EqualFunc(n.membersToAsk(&view), asked, same) {
+		end(membersChanged{&view})
 	}
 }
 
-// probeStatus holds the result of the latest attempt to reach a peer that has not answered.
-type probeStatus struct {
-	portOpen atomic.Bool // the peer's port accepts connections
-	witness  atomic.Bool // the peer is connected to another process that runs as this node; see moved.go
-	reason   atomic.Pointer[string]
-}
-
 // describePending lists the nodes that have not answered, each with the reason why the last attempt failed.
-func describePending(pending []cluster.Member, probes map[ring.NodeID]*probeStatus) string {
+func describePending(pending []*rollback.Probe) string {
 	var list []string
-	for _, m := range pending {
-		if reason := probes[m.Node].reason.Load(); reason != nil {
-			list = append(list, fmt.Sprintf("%s (%s)", m.Name, *reason))
+	for _, p := range pending {
+		if reason := p.Reason.Load(); reason != nil {
+			list = append(list, fmt.Sprintf("%s (%s)", p.Name, *reason))
 		} else {
-			list = append(list, m.Name)
+			list = append(list, p.Name)
 		}
 	}
 	return strings.Join(list, ", ")
@@ -189,12 +131,17 @@ func describePending(pending []cluster.Member, probes map[ring.NodeID]*probeStat
 
 // setWaitReason sets the message that clients and /_ready get during the rollback check. The message lists the nodes
 // that have not answered. Its wording depends on whether a majority has already answered.
-func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*probeStatus, hasMajority bool) {
-	reason := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; %s; if their disks are lost, see 'estorajed rescue'", describePending(pending, probes), cluster.MovedHint)
-	if hasMajority {
-		reason = fmt.Sprintf("waiting up to %v for %s to say whether this node's data directory is up to date; they may still be starting", startingPeerTimeout, describePending(pending, probes))
+func (n *Node) setWaitReason(pending []*rollback.Probe, hasMajority bool) {
+	var names []string
+	for _, p := range pending {
+		names = append(names, p.Name)
 	}
-	if witness := findWitness(pending, probes); witness != "" {
+	reason := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; %s; "+
+		"only if the disks of all these are lost, stop all nodes, and see what 'estorajed rescue %s' says here", describePending(pending), cluster.MovedHint, strings.Join(names, " "))
+	if hasMajority {
+		reason = fmt.Sprintf("waiting up to %v for %s to say whether this node's data directory is up to date; they may still be starting", rollback.StartingPeerTimeout, describePending(pending))
+	}
+	if witness := rollback.Witness(pending); witness != "" {
 		reason = fmt.Sprintf("%s is connected to another process that runs as %s: this node stops as a clone unless that process is gone within %v", witness, n.identity.Name, cloneTimeout)
 	}
 	n.refusal.Store(&reason)
@@ -213,8 +160,8 @@ func memberNames(members []cluster.Member) string {
 	return strings.Join(list, ", ")
 }
 
-// probePeer queries one peer until the peer answers. It records the reason for each failed attempt in s.
-func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, answers chan<- rollbackAnswer) {
+// probePeer queries one peer until the peer answers, and judges the answer. It records the reason for each failed attempt in s.
+func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *rollback.Probe) error {
 	var witnessSince time.Time
 	for {
 		starting, witness := false, false
@@ -223,7 +170,7 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 			conn, dialErr := (&net.Dialer{}).DialContext(attemptCtx, "tcp", address)
 			if dialErr == nil {
 				conn.Close()
-				s.portOpen.Store(true)
+				s.PortOpen.Store(true)
 			}
 			progress, err := n.parts.Load().peers.Recall(attemptCtx, m.Node, address)
 			// If the port is open but the request times out, the peer is probably still starting. If an unrelated
@@ -236,33 +183,29 @@ func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, 
 			} else if err != nil && !starting && m.TLS && n.config.Network == nil && security.SpeaksTLS(ctx, address) {
 				reason = address + ": " + security.ErrSpeaksTLS.Error()
 			}
-			s.reason.Store(&reason)
+			s.Reason.Store(&reason)
 			host, _, _ := net.SplitHostPort(address)
 			switch {
 			case err == nil:
-				answers <- rollbackAnswer{member: m, progress: progress}
-				return
+				return n.checkProgress(m.Name, progress)
 			case errors.Is(err, peer.ErrExpelled):
-				answers <- rollbackAnswer{member: m, err: expelledError(m.Name)}
-				return
+				return expelledError(m.Name)
 			case errors.Is(err, peer.ErrRunning):
 				witness = true
-				if !s.witness.Swap(true) {
+				if !s.Witness.Swap(true) {
 					witnessSince = time.Now()
 				}
 				if time.Since(witnessSince) > cloneTimeout {
-					answers <- rollbackAnswer{member: m, err: n.cloneError(m.Name + " is connected to it")}
-					return
+					return n.cloneError(m.Name + " is connected to it")
 				}
 			case errors.Is(err, peer.ErrForeign) && slices.ContainsFunc(n.config.InitialCluster, func(i cluster.Initial) bool { return i.Name == m.Name && i.Host == host }):
-				answers <- rollbackAnswer{member: m, err: n.wrongClusterError(m, address)}
-				return
+				return n.wrongClusterError(m, address)
 			}
 		}
-		s.portOpen.Store(starting)
-		s.witness.Store(witness)
-		if sleep.For(ctx, probeRetryDelay) != nil {
-			return
+		s.PortOpen.Store(starting)
+		s.Witness.Store(witness)
+		if err := sleep.For(ctx, probeRetryDelay); err != nil {
+			return err
 		}
 	}
 }
@@ -274,29 +217,31 @@ func (n *Node) wrongClusterError(m cluster.Member, address string) error {
 	)
 }
 
-// checkRollbackAnswer checks the directory's progress against the progress that a peer remembers.
-func (n *Node) checkRollbackAnswer(a rollbackAnswer) error {
-	if a.err != nil {
-		return a.err
-	}
+// checkProgress checks the directory's progress against the progress that a peer remembers.
+func (n *Node) checkProgress(reporter string, progress []peer.KnownProgress) error {
 	parts := n.parts.Load()
-	for _, known := range a.progress {
+	for _, known := range progress {
 		if known.Node != n.identity.Node {
 			continue
 		}
 		if reason := known.RollbackReason(parts.progressAtStart); reason != "" {
-			return n.rollbackError(a.member.Name, fmt.Sprintf("%s, at %s", reason, time.Unix(known.ReportedAt, 0).UTC().Format(time.RFC3339)))
+			return n.rollbackError(reporter, fmt.Sprintf("%s, at %s", reason, time.Unix(known.ReportedAt, 0).UTC().Format(time.RFC3339)))
 		}
 	}
-	parts.peers.MergeProgress(a.progress)
+	parts.peers.MergeProgress(progress)
 	return nil
 }
 
 // rollbackError returns the error for a directory that was rolled back to an older copy.
 func (n *Node) rollbackError(reporter, reason string) error {
 	return n.config.Directory.Errorf(
-		"is an older copy of this node's directory (according to %s, %s), so acknowledged writes would be missing: restore the newest copy; %s", reporter, reason, cluster.LostDirectoryHint,
+		"is an older copy of this node's directory (according to %s, %s), so acknowledged writes would be missing: restore the newest copy; if that is lost, %s", reporter, reason, n.rejoinHint(),
 	)
+}
+
+// rejoinHint says how this node becomes a member again, with an empty data directory.
+func (n *Node) rejoinHint() string {
+	return cluster.RejoinHint(n.identity.Name, n.config.CAFolder != "" && n.identity.HasPolicy())
 }
 
 // expelledError returns the error for a node that is no longer a member.
@@ -316,9 +261,15 @@ func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
 		n.logger.Error("another node says that this one was removed or replaced; if 'estorajed rescue' was run on that node, stop either that node or this one", "node", n.nameOf(reporter))
 		return
 	}
-	err := n.rollbackError(n.nameOf(reporter), cause.Error())
-	if msg := err.Error(); n.refusal.Swap(&msg) == nil {
-		n.logger.Error("this node stops immediately: its directory is an older copy", "known_by", n.nameOf(reporter), "why", cause)
+	n.haltAsOlderCopy(n.nameOf(reporter), cause.Error())
+}
+
+// haltAsOlderCopy refuses all further requests, and stops this node.
+func (n *Node) haltAsOlderCopy(reporter, reason string) {
+	err := n.rollbackError(reporter, reason)
+	n.refusal.Store(new(err.Error()))
+	if n.haltCtx.Err() == nil {
+		n.logger.Error("this node stops immediately: its directory is an older copy", "known_by", reporter, "why", reason)
 	}
 	n.halt(err)
 }

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/estorajed/estorajed/internal/health"
+	"github.com/estorajed/estorajed/internal/rollback"
 	"github.com/estorajed/estorajed/internal/security"
 	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/socket"
@@ -98,7 +99,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	n.awaitRegistration(ctx)
 	n.awaitPeers(ctx)
 	n.compareClocks(ctx) // before the first request draws a ballot from a wrong clock
-	n.awaitForeignClaim(ctx)
+	for n.awaitStranger(ctx) != nil && ctx.Err() == nil {
+	}
 	n.policy.CatchUp(ctx)
 	if n.haltCtx.Err() != nil {
 		return nil // the node must not serve; closing n.peersReady would let waiting client requests through
@@ -244,7 +246,7 @@ func (n *Node) flushTraces() {
 
 // How long a starting node waits for its peers before it reports that it is ready.
 const (
-	peerWaitTimeout  = 2 * time.Second
+	peerWaitTimeout  = rollback.CallTimeout // so a member that this node cannot reach has called by then
 	peerPollInterval = 10 * time.Millisecond
 )
 

@@ -61,8 +61,11 @@ func (r *refusal) GRPCStatus() *status.Status {
 // handshake returns this node's Hello for another node. wantStart is the incarnation number that the recipient must
 // have, or 0 if any will do. A Hello sent in reply names no recipient, so both arguments are then 0.
 func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
+	p.mu.Lock()
+	known := p.progress[to]
+	p.mu.Unlock()
 	return &wire.Hello{
-		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
+		Known: known.encode(), Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
 		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.IncarnationID, Lineage: true, Scan: true, Status: true, Policy: true,
 		Past: &wire.Past{Start: p.config.InitialProgress.Start, Life: p.config.InitialProgress.IncarnationID, Mark: p.config.InitialProgress.LSN, Epoch: p.config.InitialProgress.Epoch},
 	}
@@ -92,6 +95,27 @@ func decodeHandshake(header metadata.MD) (*wire.Hello, error) {
 	return h, nil
 }
 
+// heed tells this node what a caller's Hello says about it. The caller need not be known: an older copy of a data
+// directory lacks the members that have joined since.
+func (p *Peers) heed(h *wire.Hello) {
+	c, sender, name := &p.config, ring.NodeID(h.GetNode()), truncateName(h.GetName())
+	isForMe := ring.NodeID(h.GetTo()) == c.Node
+	switch {
+	case h.GetVersion() != Version:
+	case h.GetCluster() != c.Cluster:
+		if isForMe && c.OnWrongCluster != nil {
+			c.OnWrongCluster(name)
+		}
+	case sender != c.Node && (c.Expelled == nil || !c.Expelled(sender)):
+		running := Progress{Start: c.Start, IncarnationID: c.IncarnationID, LSN: p.lsn()}
+		if reason := decodeKnown(h.GetKnown()).Outdates(c.InitialProgress, running); isForMe && reason != "" && c.OnBehind != nil {
+			c.OnBehind(name, reason)
+		} else if _, isMember := c.Address(sender); !isMember && c.OnStranger != nil {
+			c.OnStranger(sender, name)
+		}
+	}
+}
+
 // checkSender checks that the Hello's sender is another member of this cluster, and uses the same wire version.
 func (p *Peers) checkSender(h *wire.Hello) error {
 	node := ring.NodeID(h.GetNode())
@@ -100,9 +124,6 @@ func (p *Peers) checkSender(h *wire.Hello) error {
 	case h.GetVersion() != Version:
 		return &refusal{ReasonVersion, fmt.Sprintf("the sender speaks version %d of the wire protocol, but %v speaks %d", h.GetVersion(), p.config.Name, Version)}
 	case h.GetCluster() != p.config.Cluster:
-		if ring.NodeID(h.GetTo()) == p.config.Node && p.config.OnWrongCluster != nil {
-			p.config.OnWrongCluster(h.GetName())
-		}
 		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", truncateName(h.GetCluster()), p.config.Name, p.config.Cluster)}
 	case !member && p.config.Expelled != nil && p.config.Expelled(node):
 		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", p.nameOf(node))}

@@ -132,6 +132,10 @@ type Config struct {
 	// OnOutdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
 	OnOutdated func(sender ring.NodeID, reason error)
+	// OnBehind is called when a caller knows of more progress than this node has made, also before Begin. May be nil.
+	OnBehind func(sender, reason string)
+	// OnStranger is called when a node of this cluster calls that was never a member, also before Begin. May be nil.
+	OnStranger func(sender ring.NodeID, name string)
 	Events     Events
 	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It
 	// receives the other node's name. May be nil.

@@ -44,6 +44,28 @@ func (k KnownProgress) RollbackReason(p Progress) string {
 	return ""
 }
 
+// Outdates is RollbackReason for a process that runs. stored is the progress that its directory had at the start, and
+// running is its progress now. If k is of that very process, only a snapshot with the machine's memory is behind.
+func (k KnownProgress) Outdates(stored, running Progress) string {
+	if k.Start != running.Start {
+		return k.RollbackReason(stored)
+	}
+	running.Epoch = k.Epoch // a ring table that is behind is fetched again
+	return k.RollbackReason(running)
+}
+
+// encode returns nil if nothing is known.
+func (k KnownProgress) encode() *wire.Heard {
+	if k == (KnownProgress{}) {
+		return nil
+	}
+	return &wire.Heard{Node: uint32(k.Node), Start: k.Start, Life: k.IncarnationID, Mark: k.LSN, Epoch: k.Epoch, Began: k.StartLSN, UnixSeconds: k.ReportedAt}
+}
+
+func decodeKnown(h *wire.Heard) KnownProgress {
+	return KnownProgress{ring.NodeID(h.GetNode()), Progress{h.GetStart(), h.GetLife(), h.GetMark(), h.GetEpoch()}, h.GetBegan(), h.GetUnixSeconds()}
+}
+
 // merge combines two progress reports about the same node. The later incarnation wins, unless it ran from an old copy
 // of the directory. An old copy shows in the journal: the later incarnation's StartLSN is below the earlier one's LSN.
 func (k KnownProgress) merge(other KnownProgress) KnownProgress {

@@ -65,7 +65,7 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 	}
 	var list []KnownProgress
 	for _, h := range m.GetNodes() {
-		list = append(list, KnownProgress{ring.NodeID(h.GetNode()), Progress{h.GetStart(), h.GetLife(), h.GetMark(), h.GetEpoch()}, h.GetBegan(), h.GetUnixSeconds()})
+		list = append(list, decodeKnown(h))
 	}
 	return list, nil
 }
@@ -75,6 +75,7 @@ func (s *server) Recall(ctx context.Context, q *wire.Question) (*wire.Memory, er
 	header, _ := metadata.FromIncomingContext(ctx)
 	h, err := decodeHandshake(header)
 	if err == nil {
+		s.peers.heed(h)
 		err = s.peers.checkSender(h)
 	}
 	if err == nil && s.peers.connectedToOther(h) {
@@ -95,9 +96,7 @@ func (s *server) Recall(ctx context.Context, q *wire.Question) (*wire.Memory, er
 		m.Policy = policy.After(q.GetPolicy())
 	}
 	for _, h := range s.peers.Known() {
-		m.Nodes = append(m.Nodes, &wire.Heard{
-			Node: uint32(h.Node), Start: h.Start, Life: h.IncarnationID, Mark: h.LSN, Epoch: h.Epoch, Began: h.StartLSN, UnixSeconds: h.ReportedAt,
-		})
+		m.Nodes = append(m.Nodes, h.encode())
 	}
 	return m, nil
 }

@@ -84,13 +84,16 @@ func (p *Peers) dialOptions() []grpc.DialOption {
 
 // admit serves a stream only if it begins with a valid handshake message (Hello).
 func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+	header, _ := metadata.FromIncomingContext(stream.Context())
+	h, err := decodeHandshake(header)
+	if err == nil {
+		s.peers.heed(h)
+	}
 	select {
 	case <-s.peers.begun:
 	default:
 		return status.Error(codes.Unavailable, errStarting.Error())
 	}
-	header, _ := metadata.FromIncomingContext(stream.Context())
-	h, err := decodeHandshake(header)
 	if err == nil {
 		err = s.peers.admit(h)
 	}

@@ -21,11 +21,12 @@
 package wire
 
 import (
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
+
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -225,6 +226,7 @@ type Hello struct {
 	Scan          bool                   `protobuf:"varint,13,opt,name=scan,proto3" json:"scan,omitempty"`                      // the sender answers SCAN requests
 	Status        bool                   `protobuf:"varint,14,opt,name=status,proto3" json:"status,omitempty"`                  // the sender answers STATUS requests
 	Policy        bool                   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                  // the sender obeys the tokens and rules that a cluster holds
+	Known         *Heard                 `protobuf:"bytes,16,opt,name=known,proto3" json:"known,omitempty"`                     // what the sender knows of the receiver's progress; older releases leave it out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +364,13 @@ func (x *Hello) GetPolicy() bool {
 		return x.Policy
 	}
 	return false
+}
+
+func (x *Hello) GetKnown() *Heard {
+	if x != nil {
+		return x.Known
+	}
+	return nil
 }
 
 // A Past tells how up to date a node's data directory was at startup (peer.Progress). A directory that is behind the
@@ -3102,7 +3111,7 @@ var File_internal_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\x8d\x03\n" +
+	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xbd\x03\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3119,7 +3128,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\alineage\x18\f \x01(\bR\alineage\x12\x12\n" +
 	"\x04scan\x18\r \x01(\bR\x04scan\x12\x16\n" +
 	"\x06status\x18\x0e \x01(\bR\x06status\x12\x16\n" +
-	"\x06policy\x18\x0f \x01(\bR\x06policy\"Z\n" +
+	"\x06policy\x18\x0f \x01(\bR\x06policy\x12.\n" +
+	"\x05known\x18\x10 \x01(\v2\x18.estorajed.peer.v1.HeardR\x05known\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
@@ -3432,95 +3442,99 @@ func file_internal_peer_wire_peer_proto_rawDescGZIP() []byte {
 	return file_internal_peer_wire_peer_proto_rawDescData
 }
 
-var file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
-var file_internal_peer_wire_peer_proto_goTypes = []any{
-	(Kind)(0),           // 0: estorajed.peer.v1.Kind
-	(Fault_Code)(0),     // 1: estorajed.peer.v1.Fault.Code
-	(*Hello)(nil),       // 2: estorajed.peer.v1.Hello
-	(*Past)(nil),        // 3: estorajed.peer.v1.Past
-	(*Question)(nil),    // 4: estorajed.peer.v1.Question
-	(*Memory)(nil),      // 5: estorajed.peer.v1.Memory
-	(*Heard)(nil),       // 6: estorajed.peer.v1.Heard
-	(*State)(nil),       // 7: estorajed.peer.v1.State
-	(*Beat)(nil),        // 8: estorajed.peer.v1.Beat
-	(*Batch)(nil),       // 9: estorajed.peer.v1.Batch
-	(*Envelope)(nil),    // 10: estorajed.peer.v1.Envelope
-	(*Feed)(nil),        // 11: estorajed.peer.v1.Feed
-	(*ScanRequest)(nil), // 12: estorajed.peer.v1.ScanRequest
-	(*ScanAnswer)(nil),  // 13: estorajed.peer.v1.ScanAnswer
-	(*Inquiry)(nil),     // 14: estorajed.peer.v1.Inquiry
-	(*Digests)(nil),     // 15: estorajed.peer.v1.Digests
-	(*Move)(nil),        // 16: estorajed.peer.v1.Move
-	(*Listing)(nil),     // 17: estorajed.peer.v1.Listing
-	(*Entries)(nil),     // 18: estorajed.peer.v1.Entries
-	(*Entry)(nil),       // 19: estorajed.peer.v1.Entry
-	(*Record)(nil),      // 20: estorajed.peer.v1.Record
-	(*Ask)(nil),         // 21: estorajed.peer.v1.Ask
-	(*Answer)(nil),      // 22: estorajed.peer.v1.Answer
-	(*Order)(nil),       // 23: estorajed.peer.v1.Order
-	(*Tags)(nil),        // 24: estorajed.peer.v1.Tags
-	(*Report)(nil),      // 25: estorajed.peer.v1.Report
-	(*Copy)(nil),        // 26: estorajed.peer.v1.Copy
-	(*Value)(nil),       // 27: estorajed.peer.v1.Value
-	(*Upload)(nil),      // 28: estorajed.peer.v1.Upload
-	(*Staging)(nil),     // 29: estorajed.peer.v1.Staging
-	(*Staged)(nil),      // 30: estorajed.peer.v1.Staged
-	(*Wanted)(nil),      // 31: estorajed.peer.v1.Wanted
-	(*Given)(nil),       // 32: estorajed.peer.v1.Given
-	(*Fault)(nil),       // 33: estorajed.peer.v1.Fault
-}
+var (
+	file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+	file_internal_peer_wire_peer_proto_msgTypes  = make([]protoimpl.MessageInfo, 32)
+	file_internal_peer_wire_peer_proto_goTypes   = []any{
+		Kind(0),             // 0: estorajed.peer.v1.Kind
+		Fault_Code(0),       // 1: estorajed.peer.v1.Fault.Code
+		(*Hello)(nil),       // 2: estorajed.peer.v1.Hello
+		(*Past)(nil),        // 3: estorajed.peer.v1.Past
+		(*Question)(nil),    // 4: estorajed.peer.v1.Question
+		(*Memory)(nil),      // 5: estorajed.peer.v1.Memory
+		(*Heard)(nil),       // 6: estorajed.peer.v1.Heard
+		(*State)(nil),       // 7: estorajed.peer.v1.State
+		(*Beat)(nil),        // 8: estorajed.peer.v1.Beat
+		(*Batch)(nil),       // 9: estorajed.peer.v1.Batch
+		(*Envelope)(nil),    // 10: estorajed.peer.v1.Envelope
+		(*Feed)(nil),        // 11: estorajed.peer.v1.Feed
+		(*ScanRequest)(nil), // 12: estorajed.peer.v1.ScanRequest
+		(*ScanAnswer)(nil),  // 13: estorajed.peer.v1.ScanAnswer
+		(*Inquiry)(nil),     // 14: estorajed.peer.v1.Inquiry
+		(*Digests)(nil),     // 15: estorajed.peer.v1.Digests
+		(*Move)(nil),        // 16: estorajed.peer.v1.Move
+		(*Listing)(nil),     // 17: estorajed.peer.v1.Listing
+		(*Entries)(nil),     // 18: estorajed.peer.v1.Entries
+		(*Entry)(nil),       // 19: estorajed.peer.v1.Entry
+		(*Record)(nil),      // 20: estorajed.peer.v1.Record
+		(*Ask)(nil),         // 21: estorajed.peer.v1.Ask
+		(*Answer)(nil),      // 22: estorajed.peer.v1.Answer
+		(*Order)(nil),       // 23: estorajed.peer.v1.Order
+		(*Tags)(nil),        // 24: estorajed.peer.v1.Tags
+		(*Report)(nil),      // 25: estorajed.peer.v1.Report
+		(*Copy)(nil),        // 26: estorajed.peer.v1.Copy
+		(*Value)(nil),       // 27: estorajed.peer.v1.Value
+		(*Upload)(nil),      // 28: estorajed.peer.v1.Upload
+		(*Staging)(nil),     // 29: estorajed.peer.v1.Staging
+		(*Staged)(nil),      // 30: estorajed.peer.v1.Staged
+		(*Wanted)(nil),      // 31: estorajed.peer.v1.Wanted
+		(*Given)(nil),       // 32: estorajed.peer.v1.Given
+		(*Fault)(nil),       // 33: estorajed.peer.v1.Fault
+	}
+)
+
 var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
 	3,  // 1: estorajed.peer.v1.Hello.past:type_name -> estorajed.peer.v1.Past
-	6,  // 2: estorajed.peer.v1.Memory.nodes:type_name -> estorajed.peer.v1.Heard
-	7,  // 3: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
-	10, // 4: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
-	0,  // 5: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
-	21, // 6: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
-	23, // 7: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
-	27, // 8: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
-	22, // 9: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
-	26, // 10: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
-	25, // 11: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
-	33, // 12: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
-	14, // 13: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
-	15, // 14: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
-	17, // 15: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
-	18, // 16: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
-	12, // 17: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
-	13, // 18: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
-	11, // 19: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
-	16, // 20: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
-	19, // 21: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
-	20, // 22: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
-	20, // 23: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
-	24, // 24: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
-	24, // 25: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
-	33, // 26: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
-	20, // 27: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
-	29, // 28: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
-	27, // 29: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
-	33, // 30: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
-	26, // 31: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
-	33, // 32: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
-	1,  // 33: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
-	33, // 34: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
-	9,  // 35: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
-	8,  // 36: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
-	28, // 37: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
-	31, // 38: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
-	4,  // 39: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
-	9,  // 40: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
-	8,  // 41: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
-	30, // 42: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
-	32, // 43: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
-	5,  // 44: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
-	40, // [40:45] is the sub-list for method output_type
-	35, // [35:40] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	6,  // 2: estorajed.peer.v1.Hello.known:type_name -> estorajed.peer.v1.Heard
+	6,  // 3: estorajed.peer.v1.Memory.nodes:type_name -> estorajed.peer.v1.Heard
+	7,  // 4: estorajed.peer.v1.Beat.state:type_name -> estorajed.peer.v1.State
+	10, // 5: estorajed.peer.v1.Batch.envelopes:type_name -> estorajed.peer.v1.Envelope
+	0,  // 6: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
+	21, // 7: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
+	23, // 8: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
+	27, // 9: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
+	22, // 10: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
+	26, // 11: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
+	25, // 12: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
+	33, // 13: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
+	14, // 14: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
+	15, // 15: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
+	17, // 16: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
+	18, // 17: estorajed.peer.v1.Envelope.entries:type_name -> estorajed.peer.v1.Entries
+	12, // 18: estorajed.peer.v1.Envelope.scan_request:type_name -> estorajed.peer.v1.ScanRequest
+	13, // 19: estorajed.peer.v1.Envelope.scan_answer:type_name -> estorajed.peer.v1.ScanAnswer
+	11, // 20: estorajed.peer.v1.Envelope.feed:type_name -> estorajed.peer.v1.Feed
+	16, // 21: estorajed.peer.v1.Digests.moves:type_name -> estorajed.peer.v1.Move
+	19, // 22: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
+	20, // 23: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
+	20, // 24: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
+	24, // 25: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
+	24, // 26: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
+	33, // 27: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
+	20, // 28: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
+	29, // 29: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
+	27, // 30: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
+	33, // 31: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
+	26, // 32: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
+	33, // 33: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
+	1,  // 34: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
+	33, // 35: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
+	9,  // 36: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
+	8,  // 37: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
+	28, // 38: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
+	31, // 39: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
+	4,  // 40: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
+	9,  // 41: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
+	8,  // 42: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
+	30, // 43: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
+	32, // 44: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
+	5,  // 45: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
+	41, // [41:46] is the sub-list for method output_type
+	36, // [36:41] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_internal_peer_wire_peer_proto_init() }
