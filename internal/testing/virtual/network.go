@@ -58,10 +58,11 @@ func (path *netPath) sendHeartbeat() {
 	from, to, s := path.from.incarnation.Load(), path.to.incarnation.Load(), path.session.Load()
 	now := time.Now()
 	reachable := from != nil && to != nil && !path.from.isFrozen() && !path.to.isFrozen() && !path.cut.Load() && !path.reverse().cut.Load()
-	switch {
-	case s != nil && (s.from != from || s.to != to):
+	if s != nil && (s.from != from || s.to != to) {
 		path.dropSession(s) // one of the nodes is down or has restarted
-	case reachable:
+	}
+	switch {
+	case reachable: // as between real nodes, a new session brings the other's clock at once
 		path.lastHeartbeat = now
 		if agreed, ok := to.median.Agreed(); ok {
 			from.median.Adopt(agreed, 0)
