@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/release"
@@ -28,8 +29,13 @@ func (h *Holder) Replace(ctx context.Context, by string, serial uint64, next *po
 			return "", errChanged
 		}
 		p := *next
-		leftOut, err = p.Succeed(held.policy, revive)
-		return p.Text(), err
+		if leftOut, err = p.Succeed(held.policy, revive); err != nil {
+			return "", err
+		}
+		if now, isAgreed := h.config.Now(); isAgreed {
+			return p.Fit(held.policy, now)
+		}
+		return p.Fit(held.policy, time.Time{}) // a wrong clock must not remove tokens
 	})
 	spread.LeftOut = leftOut
 	return spread, err
@@ -42,14 +48,25 @@ func (h *Holder) Adopt(ctx context.Context, by string) (apitypes.Spread, error) 
 			return held.Text, nil
 		}
 		own := h.ownPolicy()
-		if err := h.checkOwnSettings(members, describeSettings(own, time.Time{}), "those of "+h.config.Name); err != nil {
+		if own.IsHuge() {
+			return "", fmt.Errorf("the token file of %s: %w", h.config.Name, token.ErrTooLarge)
+		}
+		for _, t := range own.Sorted() {
+			if err := t.Validate(); err != nil { // its grants were misread, and left out
+				return "", fmt.Errorf("the token file of %s: %w", h.config.Name, err)
+			}
+		}
+		if err := h.checkOwnSettings(members, h.describeOwn(), "those of "+h.config.Name); err != nil {
 			return "", err
 		}
 		if _, err := own.Succeed(&policy.Policy{Revoked: held.Revoked}, true); err != nil {
 			return "", err
 		}
-		_, err := policy.Parse([]byte(own.Text())) // for its limits
-		return own.Text(), err
+		text, err := own.Fit(&policy.Policy{}, time.Time{})
+		if err == nil {
+			_, err = policy.Parse([]byte(text)) // for its limits
+		}
+		return text, err
 	})
 }
 
@@ -59,8 +76,17 @@ func (h *Holder) Drop(ctx context.Context, by string) (apitypes.Spread, error) {
 		if !held.Held() {
 			return "", nil
 		}
-		return "", h.checkOwnSettings(members, describeSettings(held.policy, h.config.Now()), "the policy")
+		return "", h.checkOwnSettings(members, describeSettings(held.policy, h.now()), "the policy")
 	})
+}
+
+// removeExpired removes the tokens that ended long ago. Any change does that, too. This waits an hour longer, so it
+// makes at most one change an hour.
+func (h *Holder) removeExpired(ctx context.Context) {
+	held := h.inForce.Load()
+	if len(held.ends) > 0 && h.now().Sub(held.ends[0]) > policy.ExpiredKept+time.Hour {
+		_, _ = h.Replace(ctx, "@expiry", held.Serial, held.policy, true) // after a failure, the next call tries again
+	}
 }
 
 // checkOwnSettings returns an error unless all members are up, can hold a policy, and have the wanted settings.
@@ -75,6 +101,10 @@ func (h *Holder) checkOwnSettings(members []Member, want apitypes.OwnSettings, w
 			problems = append(problems, m.Name+" does not answer: all nodes must be up")
 		case own.Tokens == apitypes.TokensAwaitRestart:
 			problems = append(problems, "the setting token-file of "+m.Name+" has changed since its start: restart it")
+		case own.Tokens == "" && want.Tokens == "" && own.Required != want.Required:
+			problems = append(problems, fmt.Sprintf("%s has require-tokens: %t, unlike %s", m.Name, own.Required, wanted))
+		case own.Tokens == "" && want.Tokens != "" && own.Required:
+			problems = append(problems, m.Name+" has no -token-file, so it would serve nobody, and with an older release everybody")
 		case own.Tokens == "" && want.Tokens != "":
 			problems = append(problems, m.Name+" has no -token-file, so it would serve everybody")
 		case own.Tokens != want.Tokens:
@@ -99,7 +129,7 @@ func (h *Holder) change(ctx context.Context, by string, edit func(*heldPolicy, [
 		if editErr = err; err != nil || text == held.Text {
 			return nil, err
 		}
-		next := held.Next(text, by, h.config.Now())
+		next := held.Next(text, by, h.now())
 		if !next.Held() {
 			next.Revoked = held.policy.Revoked
 		}

@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,7 +39,7 @@ type Config struct {
 	TokenFileChanged func() bool
 	// Apply puts rules in force, and ends the requests that they and Tokens no longer allow. New does not call it.
 	Apply  func(*rules.Table)
-	Now    func() time.Time // by the median of the nodes' clocks
+	Now    func() (now time.Time, isAgreed bool) // by the median of the nodes' clocks
 	Events Events
 }
 
@@ -90,6 +91,7 @@ type Holder struct {
 	saved   atomic.Uint64             // serial of the record on disk
 	stored  atomic.Uint64             // highest serial that this node has seen in etcd
 	awake   atomic.Pointer[time.Time] // when noticePauses last ran; nil unless it runs
+	asking  atomic.Int64              // the questions after a pause that are under way
 	own     own
 
 	mu sync.Mutex // held while the tokens and rules in use change
@@ -99,6 +101,7 @@ type Holder struct {
 type heldPolicy struct {
 	policy.Record
 	policy *policy.Policy // nil unless the record is held
+	ends   []time.Time    // of its tokens, earliest first
 }
 
 // New puts the tokens of the stored policy in force. If that is lost, no client gets in until the Holder learns it.
@@ -121,10 +124,24 @@ func New(c Config) *Holder {
 
 func parseRecord(r policy.Record) (held *heldPolicy, err error) {
 	held = &heldPolicy{Record: r}
-	if r.Held() {
-		held.policy, err = policy.Parse([]byte(r.Text))
+	if !r.Held() {
+		return held, nil
 	}
-	return held, err
+	if held.policy, err = policy.Parse([]byte(r.Text)); err != nil {
+		return nil, err
+	}
+	for _, t := range held.policy.Tokens {
+		if !t.Expires.IsZero() {
+			held.ends = append(held.ends, t.Expires)
+		}
+	}
+	slices.SortFunc(held.ends, time.Time.Compare)
+	return held, nil
+}
+
+func (h *Holder) now() time.Time {
+	now, _ := h.config.Now()
+	return now
 }
 
 // Current returns what this node obeys. The policy is nil unless the record is held.
@@ -205,7 +222,7 @@ func (h *Holder) rulesOf(held *heldPolicy) *rules.Table {
 // pollInterval is how often a node compares serials in its memory. It is half the interval of heartbeats.
 const pollInterval = 100 * time.Millisecond
 
-// Run saves the policy, fetches newer ones from peers, and gives etcd the newest, until ctx ends.
+// Run saves the policy, fetches newer ones from peers, gives etcd the newest, and minds the tokens' ends, until ctx ends.
 func (h *Holder) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -220,7 +237,13 @@ func (h *Holder) Run(ctx context.Context) error {
 			h.own.fileGone.Store(h.Held() && h.config.Tokens.OfFile() != nil && h.config.TokenFileChanged())
 		}
 	})
+	wg.Go(func() {
+		for range sleep.Every(ctx, time.Minute) {
+			h.removeExpired(ctx)
+		}
+	})
 	wg.Go(func() { h.noticePauses(ctx) })
+	wg.Go(func() { h.noticeExpiries(ctx) })
 	failed := false
 	for done := false; !done; {
 		done = sleep.For(ctx, pollInterval) != nil

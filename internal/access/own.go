@@ -43,7 +43,7 @@ func (h *Holder) IgnoresEdit() bool { return h.own.edited.Load() }
 
 // ownPolicy returns the node's own tokens and rules as a policy.
 func (h *Holder) ownPolicy() *policy.Policy {
-	p := &policy.Policy{Open: true, Rules: *h.own.rules.Load()}
+	p := &policy.Policy{Open: !h.config.Tokens.IsAlwaysRequired, Rules: *h.own.rules.Load()}
 	if file := h.config.Tokens.OfFile(); file != nil {
 		p.Open, p.Tokens = false, file.Tokens
 	}
@@ -55,7 +55,7 @@ func (h *Holder) OwnSettings() apitypes.OwnSettings {
 	file, table := h.config.Tokens.OfFile(), h.own.rules.Load()
 	c := h.own.cache.Load()
 	if c == nil || c.file != file || c.rules != table {
-		c = &ownSettingsCache{file, table, describeSettings(h.ownPolicy(), time.Time{})}
+		c = &ownSettingsCache{file, table, h.describeOwn()}
 		h.own.cache.Store(c)
 	}
 	switch {
@@ -67,6 +67,14 @@ func (h *Holder) OwnSettings() apitypes.OwnSettings {
 	return c.OwnSettings
 }
 
+func (h *Holder) describeOwn() apitypes.OwnSettings {
+	s := describeSettings(h.ownPolicy(), time.Time{})
+	if h.config.Tokens.OfFile() == nil { // older releases take any other value for a file
+		s.Tokens, s.Required = "", h.config.Tokens.IsAlwaysRequired
+	}
+	return s
+}
+
 type ownSettingsCache struct {
 	file  *token.Set
 	rules *rules.Table
@@ -75,12 +83,16 @@ type ownSettingsCache struct {
 
 // describeSettings returns what a node reports whose own settings grant what p grants now.
 func describeSettings(p *policy.Policy, now time.Time) (s apitypes.OwnSettings) {
-	switch file := p.TokenFile(now); {
+	switch {
 	case p.Open:
-	case file == new(policy.Policy).TokenFile(now):
-		s.Tokens = apitypes.NoTokens
+	case p.IsHuge():
+		s.Tokens = "huge"
 	default:
+		file := p.TokenFile(now)
 		s.Tokens = fmt.Sprintf("%.8x", sha256.Sum256([]byte(file)))
+		if file == new(policy.Policy).TokenFile(now) {
+			s.Tokens = apitypes.NoTokens
+		}
 	}
 	if len(p.Rules.Prefixes()) > 0 {
 		s.Rules = p.Rules.Digest()

@@ -29,6 +29,9 @@ func (x *exchange) ready() error {
 	resp := map[string]string{"status": "ready"}
 	if problem := x.server.config.Problem(); problem != "" {
 		resp["trouble"] = problem
+		if cutOff := x.server.config.CutOff; cutOff != nil && cutOff() != "" {
+			resp["cut_off"] = cutOff()
+		}
 	}
 	x.sendJSON(http.StatusOK, resp)
 	return nil

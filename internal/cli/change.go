@@ -51,7 +51,11 @@ func newChangeRequest(command, args []string) changeRequest {
 
 // run sends the request and prints the answer.
 func (r changeRequest) run(ctx context.Context, in *invocation) error {
-	t, err := findTarget(in)
+	find := findCoordinator
+	if in.givenURL() == "" { // the command goes to this machine's admin port
+		find = func(_ context.Context, in *invocation) (*target, error) { return findTarget(in) }
+	}
+	t, err := find(ctx, in)
 	if err != nil {
 		return err
 	}

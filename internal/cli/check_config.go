@@ -27,6 +27,9 @@ func checkConfig(_ context.Context, in *invocation) error {
 		fmt.Fprintf(in.stdout, "# These are the settings of the service, with %s.\n", c.File)
 	}
 	config.Write(in.stdout, c)
+	if requiresTokens(c) && !c.RequireTokens {
+		fmt.Fprintln(in.stdout, "# -require-tokens is true, because init or join has written these settings")
+	}
 	for _, n := range c.Meanings() {
 		fmt.Fprintf(in.stdout, "# %s means: %s\n", n.Setting, n.Why)
 	}
@@ -57,6 +60,8 @@ func checkFiles(c config.Config, stdout io.Writer) error {
 		directoryErr = cmp.Or(directoryErr, err)
 	} else if signsItself(c) { // the start makes a certificate that fits
 		certsErr = security.Signer{Folder: c.Certificates}.Check()
+	} else if err := explainLostDisk(named); err != nil {
+		certsErr = err
 	} else if certsErr == nil {
 		certsErr = checkCertificates(named, certificates)
 	}

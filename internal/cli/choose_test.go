@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/security"
 )
 
@@ -21,6 +22,9 @@ func TestCommandGoesOnceToANodeThatIsReady(t *testing.T) {
 				ready(w, r)
 				return
 			}
+			if r.URL.Path == "/_cluster_status" { // a command looks for other members if its node does not serve
+				return
+			}
 			commands.Add(1)
 			command(w, r)
 		})))
@@ -28,11 +32,13 @@ func TestCommandGoesOnceToANodeThatIsReady(t *testing.T) {
 	ready, starting := respond(http.StatusOK, `{"status":"ready"}`), respond(http.StatusServiceUnavailable, `{"error":"it starts"}`)
 	hang := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 	urls := strings.NewReplacer("GOOD", node(ready, respond(http.StatusOK, `{"status":"paused"}`)), "HUNG", node(hang, hang),
-		"STARTS", node(starting, starting), "DIES", node(ready, hangUp), "DOWN", node(hangUp, hangUp))
+		"STARTS", node(starting, starting), "DIES", node(ready, hangUp), "DOWN", node(hangUp, hangUp),
+		"CUT", node(respond(http.StatusOK, `{"status":"ready","cut_off":"etcd"}`), starting))
 	for list, want := range map[string]string{
 		"DOWN,GOOD":             "paused",
 		"HUNG, GOOD":            "paused",
 		"STARTS,HUNG,DOWN,GOOD": "paused",
+		"CUT,GOOD":              "paused",
 		"DOWN,STARTS":           "it starts",
 		"DIES,DIES":             "may have taken effect",
 	} {
@@ -41,6 +47,38 @@ func TestCommandGoesOnceToANodeThatIsReady(t *testing.T) {
 		code := Run(t.Context(), Build{}, []string{"pause", "-url", urls.Replace(list)}, nil, nil, &out, &out)
 		if (code == exitSuccess) != (want == "paused") || !strings.Contains(out.String(), want) || commands.Load() != 1 {
 			t.Errorf("%s: exit code %d, %q, sent %d times; want %q, sent once", list, code, out.String(), commands.Load(), want)
+		}
+	}
+}
+
+func TestRevocationTurnsToAnotherNode(t *testing.T) {
+	const held = "tokens: {ci: {metrics: true, sha256: abababababababababababababababababababababababababababababababab}}"
+	var good string
+	node := func(ready string, change http.HandlerFunc) string {
+		mux := http.NewServeMux()
+		mux.Handle("/_ready", respond(http.StatusOK, ready))
+		mux.HandleFunc("GET /_policy", func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", apitypes.PolicyType)
+			w.Header().Set("ETag", `"1"`)
+			fmt.Fprint(w, held)
+		})
+		mux.Handle("PUT /_policy", change)
+		mux.HandleFunc("/_cluster_status", func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintf(w, `{"cluster":"c","node":"n1","etcd":{"has_leader":true},"members":[{"name":"n1","address":%q},{"name":"n2","address":%q}]}`, r.Host, good[len("http://"):])
+		})
+		return fmt.Sprint("http://127.0.0.1:", startServer(t, mux))
+	}
+	const ready = `{"status":"ready"}`
+	noEtcd := respond(http.StatusServiceUnavailable, `{"error":"etcd does not answer"}`)
+	good = node(ready, respond(http.StatusOK, `{"in_force":["n2"]}`))
+	for name, urls := range map[string]string{
+		"the first node does not know that it is cut off": node(ready, noEtcd) + "," + good,
+		"the first node hangs up":                         node(ready, hangUp) + "," + good,
+		"the only node that is named is cut off":          node(`{"status":"ready","cut_off":"etcd"}`, noEtcd),
+	} {
+		var out strings.Builder
+		if code := Run(t.Context(), Build{}, []string{"revoke", "ci", "-url", urls}, nil, nil, &out, &out); code != exitSuccess || !strings.Contains(out.String(), "In force at n2") {
+			t.Errorf("%s: exit code %d, %q", name, code, out.String())
 		}
 	}
 }

@@ -181,10 +181,11 @@ func commandGroups() []commandGroup {
 					config.Flag{Name: "certs", Placeholder: "FOLDER", Default: defaultCertsFolder, Description: "where the CA and the certificates are written"}),
 			},
 			{
-				name: "rescue", args: "[NODE...]", run: rescue, example: "rescue node_2 node_3 -config " + config.InstalledFile,
-				summary: "like forget, but for when etcd has permanently lost its majority",
-				details: "Name the nodes whose disks are lost. Run it on a surviving node, which must be stopped, with that node's settings. Without names, it rebuilds an etcd that is stuck with an alarm.",
-				flags:   []config.Flag{yes}, target: settingFlags(config.FileFlag, "dataPath"),
+				name: "rescue", args: "[NODE...]", run: rescue, example: "rescue node_2 node_3",
+				summary: "like forget, but for when etcd is damaged or has lost its majority",
+				details: "Name the nodes whose disks are lost. Run it on a surviving node, which must be stopped: with sudo, or with that node's settings. Without names, it only rebuilds etcd.",
+				flags:   []config.Flag{{Name: "rejoin", Description: "instead, put this node's etcd files aside, so that it uses the etcd of the others"}, yes},
+				target:  settingFlags(config.FileFlag, "dataPath"), installed: []string{"dataPath"},
 			},
 		}},
 		{"Other commands", []command{

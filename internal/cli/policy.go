@@ -7,13 +7,16 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/api/errcode"
 	"github.com/estorajed/estorajed/internal/client"
 	"github.com/estorajed/estorajed/internal/config"
+	"github.com/estorajed/estorajed/internal/textfile"
 )
 
 // policyCommand prints the policy, or does what its first argument says.
@@ -25,7 +28,7 @@ func policyCommand(ctx context.Context, in *invocation) error {
 	case in.args.On("dry-run") && verb != "apply", in.args.On("revive") && verb != "apply":
 		return usagef("-dry-run and -revive go with 'estorajed policy apply FILE'")
 	}
-	t, err := findTarget(in)
+	t, err := findCoordinator(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -85,6 +88,15 @@ func applyPolicy(ctx context.Context, in *invocation, t *target, path string) er
 	var first string // the text that the file was compared with
 	return editPolicy(ctx, in, t, func(p *policy.Policy) error {
 		present := *p
+		for _, t := range wanted.Sorted() {
+			if present.Tokens[t.Name] == nil && t.Ended(time.Now().Add(-policy.ExpiredKept)) {
+				in.note("the token " + t.Name + " has expired, so it is left out")
+				delete(wanted.Tokens, t.Name)
+			}
+		}
+		if err := checkExclusions(&present, wanted, textfile.Decode(text)); err != nil {
+			return usagef("the policy %s: %s; nothing was changed", config.Quote(path), printable(err.Error()))
+		}
 		if *p = *wanted; first == "" {
 			first = present.Text()
 			return nil
@@ -94,6 +106,23 @@ func applyPolicy(ctx context.Context, in *invocation, t *target, path string) er
 		}
 		return nil
 	})
+}
+
+// checkExclusions refuses a new prefix in quotes that reads like an exclusion from the token's other prefixes. Parse
+// cannot do that, because a stored policy may have one.
+func checkExclusions(present, wanted *policy.Policy, text string) error {
+	for _, t := range wanted.Sorted() {
+		was := cmp.Or(present.Tokens[t.Name], &token.Token{})
+		for _, list := range []token.Prefixes{t.Read, t.Write} {
+			for _, prefix := range list {
+				if rest, isNegated := strings.CutPrefix(prefix, "!"); isNegated && list.Match(rest) && !slices.Contains(was.Read, prefix) && !slices.Contains(was.Write, prefix) {
+					before, _, _ := strings.Cut(text, prefix)
+					return fmt.Errorf("line %d: ! excludes nothing, so the token %s would get %.64q: list only the prefixes that are meant", 1+strings.Count(before, "\n"), t.Name, rest)
+				}
+			}
+		}
+	}
+	return nil
 }
 
 func adoptPolicy(ctx context.Context, in *invocation, t *target) error {

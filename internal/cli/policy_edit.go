@@ -30,9 +30,19 @@ func editPolicy(ctx context.Context, in *invocation, t *target, edit func(*polic
 	t.node.Timeout = changeTimeout
 	var unknown []error
 	r := review{in: in}
+	turns := len(t.named) - 1
+	hasTurned := func(err error) bool { // after a failure that is this node's own
+		if _, isLost := errors.AsType[*client.ConnectionError](err); turns <= 0 || !isLost && client.StatusOf(err) < http.StatusBadGateway {
+			return false
+		}
+		turns--
+		return t.turn(ctx)
+	}
 	for deadline := time.Now().Add(editPatience); ; {
 		old, etag, err := fetchPolicy(ctx, t)
-		if err != nil {
+		if hasTurned(err) {
+			continue
+		} else if err != nil {
 			return firstOf(unknown, err)
 		}
 		next := *old
@@ -56,6 +66,10 @@ func editPolicy(ctx context.Context, in *invocation, t *target, edit func(*polic
 			if unknown = append(unknown, err); len(unknown) == unknownAttempts {
 				return firstOf(unknown, err)
 			}
+			hasTurned(err)
+		case hasTurned(err):
+		case status == http.StatusServiceUnavailable && t.isNodeToken:
+			return firstOf(unknown, fmt.Errorf("%w; sudo asks only this node: if it is cut off, run the command on another", err))
 		case status != http.StatusPreconditionFailed || time.Now().After(deadline):
 			return firstOf(unknown, err)
 		}
@@ -88,7 +102,7 @@ func (r *review) approve(ctx context.Context, old, next *policy.Policy) error {
 	in, isApply := r.in, r.in.command.name == "policy"
 	leftOut, err := next.Succeed(old, in.args.On("revive"))
 	if err == nil {
-		_, err = policy.Parse([]byte(next.Text()))
+		err = checkLimits(old, *next)
 	}
 	if err != nil {
 		return usagef("%w; nothing was changed", err)
@@ -104,6 +118,13 @@ func (r *review) approve(ctx context.Context, old, next *policy.Policy) error {
 	if isApply || in.command.name == "rule" {
 		fmt.Fprintln(in.stdout, cmp.Or(strings.Join(diff, "\n"), "No change."))
 	}
+	for _, t := range next.Sorted() {
+		if was := old.Tokens[t.Name]; isApply && (was == nil || !slices.Equal(policy.Grants(was), policy.Grants(t))) {
+			for _, advice := range t.Advice() {
+				in.note(advice)
+			}
+		}
+	}
 	for _, risk := range risks {
 		fmt.Fprintln(in.stderr, risk)
 	}
@@ -113,10 +134,19 @@ func (r *review) approve(ctx context.Context, old, next *policy.Policy) error {
 	if hasAdmin(old) && !hasAdmin(next) {
 		in.note("no admin token is left; 'sudo estorajed token NAME -admin' on a node makes one")
 	}
-	if in.args.On("dry-run") || len(risks) == 0 && (!isApply || len(diff) == 0) {
+	if in.args.On("dry-run") || len(risks) == 0 && (!isApply || len(diff) == 0) || !isApply && in.command.name != "rule" { // who makes a token has typed its grants
 		return nil
 	}
 	return confirm(ctx, in, "change", "the cluster's policy", "")
+}
+
+// checkLimits works on a copy. Only a node removes expired tokens, as this machine's clock may be wrong.
+func checkLimits(old *policy.Policy, next policy.Policy) error {
+	text, err := next.Fit(old, time.Now())
+	if err == nil {
+		_, err = policy.Parse([]byte(text))
+	}
+	return err
 }
 
 func hasAdmin(p *policy.Policy) bool {

@@ -6,45 +6,87 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
+	"github.com/estorajed/estorajed/internal/access/token"
+	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/node"
 	"github.com/estorajed/estorajed/internal/security"
 )
 
 // rescue is the last resort after etcd has permanently lost its majority. It creates a new etcd cluster on a surviving
-// node. Its arguments name the nodes whose disks are lost.
+// node. Its arguments name the nodes whose disks are lost. With -rejoin, it makes a node follow the etcd of the others.
 func rescue(ctx context.Context, in *invocation) error {
-	loss, err := rescueDirectory(ctx, in)
-	switch {
-	case err != nil:
+	if in.args.On("rejoin") {
+		return rejoin(in)
+	}
+	var loss fmt.Stringer
+	err := onStoppedNode(in, func(c node.Config) (err error) {
+		loss, err = node.Rescue(ctx, c, in.words, in.args.On("yes"))
+		return err
+	})
+	if err != nil {
 		return usageError{err}
-	case len(in.words) == 0 && !in.args.On("yes"):
+	}
+	const others = "On every other surviving node, run this before you start it, or remove the 'etcd' folder from its data directory:\n    sudo estorajed rescue -rejoin -yes\n"
+	switch lost := strings.Join(in.words, " and "); {
+	case lost == "" && !in.args.On("yes"):
 		fmt.Fprintln(in.stdout, "nothing was changed yet. To rebuild etcd from this node's copy of the members and the ring, repeat the command with -yes.")
 		return errReported
-	case len(in.words) == 0:
-		fmt.Fprintf(in.stdout, "etcd was rebuilt, and this node can start again; %s.\nOn every other node, remove the 'etcd' folder from the data directory before starting that node.\n", loss)
-		return nil
+	case lost == "":
+		fmt.Fprintf(in.stdout, "etcd was rebuilt, and this node can start again; %s.\n%s", loss, others)
 	case !in.args.On("yes"):
-		fmt.Fprintf(in.stdout, "nothing was changed yet. If you give up %s: %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(in.words, " and "), loss)
+		fmt.Fprintf(in.stdout, "nothing was changed yet. If you give up %s: %s.\n%sTo give up these nodes permanently, repeat the command with -yes.\n", lost, loss, warnOfRevival(in.config))
 		return errReported
+	default:
+		fmt.Fprintf(in.stdout, "this node can start again, without %s; %s.\n%s%s", lost, loss, warnOfRevival(in.config), others)
 	}
-	fmt.Fprintf(in.stdout, "this node can start again, without %s; %s.\nOn every other surviving node, remove the 'etcd' folder from the data directory before starting that node.\n", strings.Join(in.words, " and "), loss)
 	return nil
 }
 
-func rescueDirectory(ctx context.Context, in *invocation) (_ fmt.Stringer, err error) {
+// warnOfRevival returns a line if the cluster holds a policy. The lost nodes may have been the majority that saved its
+// last change.
+func warnOfRevival(c config.Config) string {
+	if !hasPolicy(c) {
+		return ""
+	}
+	state := "are lost"
+	if r := datadir.Peek[policy.Record](c.DataPath, datadir.PolicyFile); r != nil && r.Serial != policy.LostSerial {
+		state = "were last changed at " + time.UnixMilli(int64(r.Serial)).Local().Format(token.EndLayout)
+	}
+	return "This node's tokens and rules " + state + ". A token that was revoked later works again, unless a surviving node knows of that: check 'estorajed tokens' afterwards.\n"
+}
+
+func rejoin(in *invocation) error {
+	switch {
+	case len(in.words) > 0:
+		return usagef("-rejoin takes no names; nothing was changed")
+	case !in.args.On("yes"):
+		fmt.Fprintln(in.stdout, "nothing was changed yet. To put this node's etcd files aside, so that it gets them anew from the other voters, repeat the command with -yes.")
+		return errReported
+	}
+	if err := onStoppedNode(in, node.Rejoin); err != nil {
+		return usageError{err}
+	}
+	fmt.Fprintln(in.stdout, "this node can start again. It has all its keys, and will use the etcd of the other nodes.")
+	return nil
+}
+
+// onStoppedNode locks the data directory while work runs, as its owner.
+func onStoppedNode(in *invocation, work func(node.Config) error) (err error) {
 	c := in.config
 	if _, err := os.Stat(c.DataPath); err != nil {
-		return nil, fmt.Errorf("the data directory %s: %w", c.DataPath, err)
+		return fmt.Errorf("the data directory %s: %w", c.DataPath, err)
 	}
 	owner := becomeOwner(c)
 	defer func() { err = owner.explain(err) }()
 	directory, err := datadir.Open(c.DataPath)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer directory.Close()
 	defer func() { err = cmp.Or(err, owner.handOver(directory.Path)) }()
@@ -53,16 +95,16 @@ func rescueDirectory(ctx context.Context, in *invocation) (_ fmt.Stringer, err e
 		storedName = directory.Identity.Name
 	}
 	if c, err = c.WithName(storedName, ""); err != nil {
-		return nil, err
+		return err
 	}
 	nc := nodeConfig(c, in.build)
 	nc.Directory, nc.Logger = directory, hclog.NewNullLogger()
 	if c.UsesPeerTLS() {
 		certificates, err := renewAndOpen(c, in.getenv)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		nc.Network = security.NewNetwork(certificates, false, func(string, error) {})
 	}
-	return node.Rescue(ctx, nc, in.words, in.args.On("yes"))
+	return work(nc)
 }

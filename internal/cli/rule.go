@@ -40,7 +40,7 @@ func rule(ctx context.Context, in *invocation) (err error) {
 	if in.config, err = in.readConfig(); err != nil {
 		return usageError{err}
 	}
-	t, err := findTarget(in)
+	t, err := findCoordinator(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func parseDrops(values []string) (drops []drop, err error) {
 
 // listRules prints the rules that hold for each prefix, and what its keys use. It needs no admin token.
 func listRules(ctx context.Context, in *invocation) error {
-	t, err := findTarget(in)
+	t, err := findCoordinator(ctx, in)
 	if err != nil {
 		return err
 	}

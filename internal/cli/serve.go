@@ -55,6 +55,9 @@ func serve(ctx context.Context, in *invocation) (err error) {
 	if usesOwnFolder(c) && security.KeysErased(c.Certificates) {
 		return errKeysErased
 	}
+	if err := explainLostDisk(c); err != nil {
+		return err
+	}
 	if !signsItself(c) { // refuse bad certificates before the data directory is created
 		if _, err := openCertificates(c); err != nil {
 			return usageError{err}
@@ -168,7 +171,7 @@ func nodeConfig(c config.Config, b Build) node.Config {
 		StallTimeout: c.StallTimeout, MaxValueSize: c.MaxValueSize, CacheSize: cmp.Or(c.CacheSize, cacheSizeFor(memoryLimit())),
 		ScrubPeriod: c.ScrubPeriod, RepairRate: c.RepairRate, Rules: c.Rules,
 		OpenMetrics: c.OpenMetrics, AllowOrigins: c.AllowOrigins, AllowHosts: c.AllowHosts, TraceSample: c.TraceSample, OTLPEndpoint: c.OTLPEndpoint,
-		Version: b.Version,
+		RequireTokens: requiresTokens(c), IsLoopback: bindsLoopback(c), Version: b.Version,
 	}
 }
 
@@ -192,7 +195,7 @@ func logWarnings(c config.Config, logger hclog.Logger, getenv func(string) strin
 	if c.Bind == "" && c.Setting("bind").IsDefault() {
 		logger.Warn("listening on all interfaces, as -host is not an IP address; give the address to listen on with -bind", "host", c.Host)
 	}
-	if a, err := netip.ParseAddr(c.Bind); err == nil && a.IsLoopback() || c.Bind == "localhost" {
+	if bindsLoopback(c) {
 		return
 	}
 	apiAccess := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access"
@@ -285,5 +288,11 @@ func needsToken(c config.Config) bool {
 		p, err := policy.Parse([]byte(record.Text))
 		return err != nil || !p.Open
 	}
-	return c.TokenFile != ""
+	return c.TokenFile != "" || requiresTokens(c)
+}
+
+// bindsLoopback reports whether only this machine reaches the node with these settings.
+func bindsLoopback(c config.Config) bool {
+	a, err := netip.ParseAddr(c.Bind)
+	return err == nil && a.IsLoopback() || c.Bind == "localhost"
 }

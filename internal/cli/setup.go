@@ -57,8 +57,7 @@ func newSetup(in *invocation) (*setup, error) {
 		case given.OnCommandLine() || !lostDisk || !slices.Contains(written, setting):
 			return nil, usageError{given.WrapError(fmt.Errorf("%s makes the certificates, the tokens and the list of nodes itself, and 'estorajed rule' sets rules: remove this setting; nothing was changed", name))}
 		case name == "init":
-			return nil, usagef("this machine has the settings of a node, but %s lacks its files, so nothing was changed: mount its disk; "+
-				"if that is lost, run 'sudo estorajed invite %s' on another node; for a new cluster, remove the settings initialCluster, add and certs", printable(dataPath), cmp.Or(c.Name, "NAME"))
+			return nil, lostDiskError(c)
 		}
 	}
 	if s.file == "" {
@@ -76,6 +75,7 @@ func newSetup(in *invocation) (*setup, error) {
 			s.set(setting.Name, setting.Text)
 		}
 	}
+	s.set("require-tokens", "true")
 	s.set("dataPath", dataPath)
 	s.set("certs", filepath.Join(dataPath, datadir.CertsFolder))
 	return s, nil

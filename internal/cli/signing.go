@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/config"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/security"
@@ -31,6 +34,36 @@ func usesOwnFolder(c config.Config) bool {
 // signsItself reports whether the node with these settings signs its own certificate.
 func signsItself(c config.Config) bool {
 	return usesOwnFolder(c) && security.HoldsCAKey(c.Certificates)
+}
+
+// requiresTokens returns -require-tokens. Release 0.5 did not write that setting, so it also follows from a CA of init
+// in a file of settings.
+func requiresTokens(c config.Config) bool {
+	return c.RequireTokens || c.Setting("require-tokens").IsDefault() && c.Setting("certs").InFile() && security.HasClusterCA(c.Certificates)
+}
+
+// explainLostDisk returns an error if the settings look like those of init or join, but their CA is gone. With
+// certificates from anywhere else, the settings of 0.5 would make an open cluster. A directory that has served with such
+// certificates belongs to settings that were written by hand.
+func explainLostDisk(c config.Config) error {
+	own, _ := filepath.Abs(filepath.Join(c.DataPath, datadir.CertsFolder))
+	_, err := os.Stat(c.Certificates)
+	isMissing := errors.Is(err, fs.ErrNotExist)
+	wasOwn := isMissing && c.Setting("initialCluster").InFile() && filepath.Base(c.Certificates) == datadir.CertsFolder && filepath.Dir(c.Certificates) != filepath.Dir(c.File)
+	identity := datadir.PeekIdentity(c.DataPath)
+	switch {
+	case !c.Setting("certs").InFile() || c.Certificates != own && !wasOwn || c.TokenFile != "" || c.TLS == config.TLSMutual:
+	case isMissing && (c.RequireTokens || identity.HasPolicy()):
+		return lostDiskError(c)
+	case c.Setting("require-tokens").IsDefault() && !security.HasClusterCA(c.Certificates) && (identity == nil || !identity.Initialized && !identity.HasPolicy()):
+		return usagef("%w; if neither init nor join has written these settings, say whether clients need tokens, with require-tokens", lostDiskError(c))
+	}
+	return nil
+}
+
+func lostDiskError(c config.Config) error {
+	return usagef("this machine has the settings of a node, but %s lacks its files, so nothing was changed: mount its disk; if that is lost, %s; "+
+		"if all nodes are lost, replace the settings initialCluster, add and certs by 'require-tokens: true', and run 'estorajed init'", printable(c.DataPath), cluster.RejoinHint(cmp.Or(c.Name, "NAME"), true))
 }
 
 // signerOf returns the signer of a node whose name is known.

@@ -40,7 +40,7 @@ func status(ctx context.Context, in *invocation) error {
 		if asJSON {
 			err = writeJSON(stdout, current)
 		} else {
-			err = writeOverview(stdout, current)
+			err = writeOverview(stdout, current, t.config.AdminPort)
 		}
 		if err != nil || !watch {
 			return err

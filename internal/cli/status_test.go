@@ -47,7 +47,7 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 func TestStatusOnABadDay(t *testing.T) {
 	for _, tc := range []struct{ name, status, want string }{
 		{
-			"a disk is being refilled", `{"node":"n1","epoch":9,"partitions":64,"replicas":3,"configured_replicas":3,"degraded_partitions":48,
+			"a disk is being refilled", `{"node":"n1","tokens":"ab","epoch":9,"partitions":64,"replicas":3,"configured_replicas":3,"degraded_partitions":48,
 			"verdict":"All keys can be served; 48 are missing","outlook":"The copies will be back in about 1m30s","zone_risk":"zone east is vital",
 			"members":[{"name":"n1","state":"serving","ready":true,"partitions":64,"weight":1,"zone":"east","version":"v2"},
 				{"name":"n3","address":"ADDRESS","state":"serving","ready":true,"partitions":32,"incomplete_partitions":16,"weight":2.5,"version":"v2"}],
@@ -78,7 +78,11 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 		{
 			"an index is being built", `{"verdict":"All keys can be served","failures_survived":1,"members":[{"name":"n1","state":"down",
 			"storage":{"index":{"progress":0.429,"reason":"there is no index yet"}}}]}`,
-			"0 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 1 more node.\nn1 takes no part in lists until its index of keys is built: 42 % done (there is no index yet).\n\n",
+			"0 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 1 more node.\nn1 takes no part in lists until its index of keys is built: 42 % done (there is no index yet).\n",
+		},
+		{
+			"a node is open", `{"node":"n1","exposed":true,"members":[{"name":"n1"}],"verdict":"All keys can be served","failures_survived":2}`,
+			"0 of 1 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\nWarning: anyone who can reach n1 may read, write and delete all keys without a token.\n",
 		},
 		{"all is well", `{"verdict":"All keys can be served","failures_survived":2}`, "0 of 0 nodes serve. All keys can be served.\nThe cluster survives the failure of 2 more nodes.\n\n"},
 		{"an older release is not taken at its word", `{"node":"n1"}`, "0 of 0 nodes serve. n1 reports no trouble, but its release does not count lost copies"},
@@ -88,7 +92,7 @@ Moves: [#######-----------------------] 16 of 64 partitions have arrived, about 
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		if err := writeOverview(&out, o); err != nil || !strings.HasPrefix(out.String(), tc.want) {
+		if err := writeOverview(&out, o, 0); err != nil || !strings.HasPrefix(out.String(), tc.want) {
 			t.Errorf("%s: error %v, output:\n%s\nwant it to begin with:\n%s", tc.name, err, out.String(), tc.want)
 		}
 	}

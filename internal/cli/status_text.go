@@ -16,9 +16,12 @@ import (
 )
 
 // writeOverview prints the overview for people: the verdict, a table of the nodes, etcd and the ring, and the moves.
-func writeOverview(w io.Writer, o *overview.Cluster) error {
-	for _, line := range append(o.Summary(), o.Replacements()...) {
+func writeOverview(w io.Writer, o *overview.Cluster, adminPort int) error {
+	for _, line := range o.Summary() {
 		fmt.Fprintln(w, printable(line))
+	}
+	for _, advice := range o.WaysOut(adminPort) {
+		fmt.Fprintf(w, "%s\n    %s\n", printable(advice.Text), printable(advice.Command))
 	}
 	fmt.Fprintln(w)
 	if err := writeNodes(w, o); err != nil {

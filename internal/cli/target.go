@@ -284,7 +284,11 @@ func (t *target) connect(u url.URL, token string) client.Client {
 	case t.certificates != nil:
 		tlsConfig = t.certificates.ClientConfig(u.Hostname())
 	}
-	c := client.New(client.Config{URL: u, TLS: tlsConfig, Token: token, Conns: archive.Requests})
+	settings := client.Config{URL: u, TLS: tlsConfig, Token: token, Conns: archive.Requests}
+	if t.isNodeToken && token != "" {
+		settings.Renew = func() string { return cmp.Or(datadir.ReadToken(t.config.DataPath, u.Host), token) }
+	}
+	c := client.New(settings)
 	c.Timeout = requestTimeout
 	return c
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"text/tabwriter"
@@ -46,7 +47,7 @@ func makeToken(ctx context.Context, in *invocation) error {
 	case file != "":
 		return addToFile(in, file, t)
 	}
-	node, err := findTarget(in)
+	node, err := findCoordinator(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -67,15 +68,13 @@ func makeToken(ctx context.Context, in *invocation) error {
 		return fmt.Errorf("the token %s was made, but cannot be printed: %w; revoke it", t.Name, printErr)
 	}
 	if !t.Expires.IsZero() {
-		fmt.Fprintf(in.stderr, "It works until %s.\n", t.Expires.Local().Format(endLayout))
+		fmt.Fprintf(in.stderr, "It works until %s.\n", t.Expires.Local().Format(token.EndLayout))
 	} else if a.Own["like"] != nil {
 		fmt.Fprintln(in.stderr, "It does not expire: -like copies only the grants, and -ttl sets a TTL.")
 	}
 	fmt.Fprintf(in.stderr, "This is the only time that the token is shown. To revoke it: estorajed revoke %s\n", t.Name)
 	return err
 }
-
-const endLayout = "2006-01-02 15:04:05 MST"
 
 // exportLine returns the shell line that lets commands on any machine reach the cluster. A token must follow it.
 func exportLine(ctx context.Context, in *invocation, t *target) (string, error) {
@@ -157,23 +156,32 @@ func noSuchToken(name string) error {
 
 // revoke also succeeds for a token that is revoked already, so that it can be repeated until all nodes confirm it.
 func revoke(ctx context.Context, in *invocation) error {
-	t, err := findTarget(in)
+	t, err := findCoordinator(ctx, in)
 	if err != nil {
 		return err
 	}
 	return editPolicy(ctx, in, t, func(p *policy.Policy) error {
-		for _, name := range slices.Compact(slices.Sorted(slices.Values(in.words))) {
+		for _, name := range in.words {
 			if p.Tokens[name] == nil && !p.WasRevoked(name) {
 				return noSuchToken(name)
 			}
-			delete(p.Tokens, name)
+		}
+		for _, name := range in.words {
+			if t := p.Tokens[name]; t != nil { // earlier releases let another name have the same secret
+				maps.DeleteFunc(p.Tokens, func(twin string, other *token.Token) bool {
+					if twin != name && other.SHA256 == t.SHA256 {
+						in.note("the token " + twin + " has the same secret, so it is revoked, too")
+					}
+					return other.SHA256 == t.SHA256
+				})
+			}
 		}
 		return nil
 	})
 }
 
 func listTokens(ctx context.Context, in *invocation) error {
-	t, err := findTarget(in)
+	t, err := findCoordinator(ctx, in)
 	if err != nil {
 		return err
 	}
@@ -183,15 +191,15 @@ func listTokens(ctx context.Context, in *invocation) error {
 	}
 	table := tabwriter.NewWriter(in.stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "TOKEN\tEXPIRES\tGRANTS")
-	for _, token := range p.Sorted() {
+	for _, t := range p.Sorted() {
 		end := "never"
-		if !token.Expires.IsZero() {
-			end = token.Expires.Local().Format(endLayout)
+		if !t.Expires.IsZero() {
+			end = t.Expires.Local().Format(token.EndLayout)
 		}
-		if token.Ended(time.Now()) {
+		if t.Ended(time.Now()) {
 			end += " (expired)"
 		}
-		fmt.Fprintf(table, "%s\t%s\t%s\n", token.Name, end, strings.Join(policy.Grants(token), " "))
+		fmt.Fprintf(table, "%s\t%s\t%s\n", t.Name, end, strings.Join(policy.Grants(t), " "))
 	}
 	if p.Open {
 		in.note("the policy has 'open: true', so clients need no token")

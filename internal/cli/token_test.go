@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/estorajed/estorajed/internal/access/policy"
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/admin"
 )
@@ -106,5 +107,16 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		if code != tc.code || !strings.HasSuffix(stderr, tc.want) && tc.command == "explain k" || !strings.Contains(stderr, tc.want) || strings.Count(stderr, "\n") > 1 {
 			t.Errorf("%s with token %q: exit code %d, stderr %q; want %d, %q", tc.command, tc.token, code, stderr, tc.code, tc.want)
 		}
+	}
+}
+
+func TestQuotedExclusionIsRefusedUnlessItIsStored(t *testing.T) {
+	text := "tokens:\n  ci:\n    sha256: " + strings.Repeat("ab", 32) + "\n    write: [ci/, '!ci/release/']\n"
+	p, err := policy.Parse([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := checkExclusions(&policy.Policy{}, p, text); err == nil || !strings.HasPrefix(err.Error(), "line 4: ! excludes nothing") || checkExclusions(p, p, text) != nil {
+		t.Errorf("got %v", err)
 	}
 }

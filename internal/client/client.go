@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"io"
 	"maps"
 	"net/http"
@@ -22,7 +23,9 @@ type Config struct {
 	URL   url.URL     // of a node or a balancer; a path is put in front of every request's path
 	TLS   *tls.Config // for https; nil trusts the system's CAs
 	Token string      // empty if the server needs none
-	Conns int         // idle connections to keep for reuse; 0 means 2
+	// Renew, if set, is asked for the token before each request. A node makes its own token anew at each start.
+	Renew func() string
+	Conns int // idle connections to keep for reuse; 0 means 2
 	// Transport carries the requests instead of the network, as in a simulation. It is usually nil.
 	Transport http.RoundTripper
 }
@@ -40,7 +43,7 @@ type Client struct {
 
 	base    string // without a slash at the end
 	address string // host:port, for messages
-	token   string
+	token   func() string
 	http    http.RoundTripper
 }
 
@@ -58,7 +61,10 @@ func New(c Config) Client {
 			ExpectContinueTimeout: continueTimeout,
 		}
 	}
-	return Client{base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Token, http: c.Transport}
+	if c.Renew == nil {
+		c.Renew = func() string { return c.Token }
+	}
+	return Client{base: strings.TrimRight(c.URL.String(), "/"), address: c.URL.Host, token: c.Renew, http: c.Transport}
 }
 
 // URL returns the server's URL, without a slash at the end.
@@ -80,6 +86,9 @@ type Request struct {
 // KeyPath returns the path of a key.
 func KeyPath(key string) string { return (&url.URL{Path: "/" + key}).EscapedPath() }
 
+// errRestarted means that a request has waited at the port of a node that was starting, and so had its old token.
+var errRestarted = errors.New("it has just restarted")
+
 // Do sends a request and returns the response, whatever its status. The caller must close the response's body.
 // If no response arrives, or its body is cut short, the error is a *ConnectionError.
 func (c Client) Do(ctx context.Context, r Request) (*http.Response, error) {
@@ -97,12 +106,17 @@ func (c Client) Do(ctx context.Context, r Request) (*http.Response, error) {
 		req.Body = upload{req.Body, w}
 	}
 	maps.Copy(req.Header, r.Header)
-	if c.token != "" {
-		req.Header.Set("Authorization", "Bearer "+c.token)
+	token := c.token()
+	if token != "" {
+		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	w.start()
 	resp, err := c.http.RoundTrip(req)
 	w.answered()
+	if err == nil && resp.StatusCode == http.StatusUnauthorized && c.token() != token {
+		resp.Body.Close()
+		err = errRestarted
+	}
 	if err != nil {
 		w.close()
 		return nil, &ConnectionError{Address: c.address, Err: w.explain(err), timeout: c.Timeout}

@@ -49,7 +49,7 @@ func (e *ConnectionError) NotSent() bool {
 	op, _ := errors.AsType[*net.OpError](e.Err)
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](e.Err)
 	_, plain := errors.AsType[tls.RecordHeaderError](e.Err)
-	return op != nil && op.Op == "dial" || untrusted || plain
+	return op != nil && op.Op == "dial" || untrusted || plain || e.Err == errRestarted
 }
 
 // A StatusError is a response whose status is not 2xx.

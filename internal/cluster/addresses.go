@@ -31,6 +31,7 @@ type location struct {
 type announcement struct {
 	Cluster   string     `json:"cluster"`
 	Locations []location `json:"locations"`
+	Rescue    RescueID   `json:"rescue,omitzero"` // that has made the sender's etcd
 }
 
 const (
@@ -45,6 +46,9 @@ const MovedHint = "if nodes have new addresses, list the present addresses of al
 func (c *Cluster) Announcement() []byte {
 	view := c.view()
 	a := announcement{Cluster: view.Settings.Cluster}
+	if c.localEtcd() != nil {
+		a.Rescue = view.Rescue
+	}
 	for _, registered := range view.Members {
 		m, moved := c.Locate(registered)
 		l := location{m.Node, m.Start, m.Host, m.PeerPort, m.EtcdPeerPort, m.EtcdClientPort}
@@ -65,6 +69,7 @@ func (c *Cluster) Learn(text []byte) {
 	if json.Unmarshal(text, &a) != nil || a.Cluster != view.Settings.Cluster {
 		return
 	}
+	c.checkSuperseded(&view, a.Rescue)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, l := range a.Locations {

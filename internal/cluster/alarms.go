@@ -9,12 +9,10 @@ import (
 	"strings"
 	"time"
 
-	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/etcdserver"
-	"go.etcd.io/etcd/server/v3/storage/schema"
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/encoding/prototext"
 
@@ -244,22 +242,4 @@ func disarm(ctx context.Context, etcd *clientv3.Client, alarm *pb.AlarmMember) e
 		_, err = etcd.Compact(ctx, r.Header.Revision)
 	}
 	return err
-}
-
-// HasAlarm reports whether the stopped etcd in dir had an active alarm.
-func HasAlarm(dir string) (found bool) {
-	db, err := bbolt.Open(databaseFile(dir), 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
-	if err != nil {
-		return false
-	}
-	defer db.Close()
-	defer func() { _ = recover() }() // bbolt panics on a damaged page
-	_ = db.View(func(tx *bbolt.Tx) error {
-		if b := tx.Bucket(schema.Alarm.Name()); b != nil {
-			first, _ := b.Cursor().First()
-			found = first != nil
-		}
-		return nil
-	})
-	return found
 }

@@ -190,13 +190,16 @@ func TestAlarmWithoutAMajorityStaysUntilRescue(t *testing.T) {
 	for _, n := range nodes {
 		n.stop()
 	}
-	if !cluster.HasAlarm(first.config.Dir) {
-		t.Fatal("the stopped etcd shows no alarm")
-	}
 	first.storedView, _ = first.storedView.Without(nil)
-	if err := cluster.Rescue(t.Context(), first.config, first.storedView); err != nil || cluster.HasAlarm(first.config.Dir) {
-		t.Fatalf("the rescue left the alarm, or failed: %v", err)
+	if err := cluster.Rescue(t.Context(), first.config, first.storedView); err != nil {
+		t.Fatal(err)
 	}
+	first.mustStart()
+	first.run()
+	poll.UntilTrue(t, waitTimeout, "the new etcd leads, without an alarm", func() bool {
+		s := first.instance.Status()
+		return s.HasLeader && s.Connected && len(s.Alarms) == 0
+	})
 }
 
 func TestAlarmIsDisarmedIfTheDamageWasCompactedAway(t *testing.T) {

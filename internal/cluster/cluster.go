@@ -78,6 +78,7 @@ type Config struct {
 	Certificates  *security.Certificates // shown to members whose API asks for a client certificate; may be nil
 	OnViewChange  func(View)             // called by Run with each new view, one call at a time; may be nil
 	Policy        Policy                 // may be nil
+	OnSuperseded  func(error)            // this node must stop, as a rescue has replaced its etcd; may be nil
 	RejoinHint    string                 // see RejoinHint
 	Events        Events
 }

@@ -27,6 +27,14 @@ const (
 	minPingInterval   = time.Second
 )
 
+// How much of its log etcd keeps. An entry may hold a policy of half a megabyte, so etcd's defaults would take gigabytes.
+// A voter that is further behind gets a copy of the database, which is small.
+const (
+	snapshotEntries = 100 // between two snapshots
+	catchUpEntries  = 50  // stay in memory after a snapshot
+	walFilesMax     = 2
+)
+
 // defaultQuota is the database's size limit in bytes: 512 MiB, of which a cluster of 1000 nodes uses 1%. On 32-bit
 // machines it is 204 MiB. etcd maps up to twice the quota, and a second database while it receives a snapshot. That
 // must fit into the address space.
@@ -72,6 +80,7 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 	e.TickMs, e.ElectionMs = uint(heartbeatInterval.Milliseconds()), uint(electionTimeout.Milliseconds())
 	e.PreVote, e.StrictReconfigCheck = true, true
 	e.AutoCompactionMode, e.AutoCompactionRetention = embed.CompactorModePeriodic, retention
+	e.SnapshotCount, e.SnapshotCatchUpEntries, e.MaxWalFiles = snapshotEntries, catchUpEntries, walFilesMax
 	e.QuotaBackendBytes = cmp.Or(c.Quota, defaultQuota)
 	e.CompactHashCheckTime = cmp.Or(c.HashCheckPeriod, e.CompactHashCheckTime)
 	e.MaxConcurrentStreams = streamsMax

@@ -31,6 +31,7 @@ const (
 	forgottenKey = agreedPrefix + "forgotten" // JSON of View.Forgotten
 	rescuedKey   = agreedPrefix + "rescued"   // JSON: first ring epoch after etcd was rebuilt; see rescue.go
 	candidateKey = agreedPrefix + "candidate" // JSON of candidate: the node chosen as the next voter
+	rescueKey    = agreedPrefix + "rescue"    // JSON of View.Rescue
 	policyKey    = agreedPrefix + "policy"    // JSON of policy.Record
 	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: Member.Start
 	disarmedKey  = prefix + "disarmed"        // empty; written after an alarm, to get a new revision
@@ -133,6 +134,9 @@ func (snap keySnapshot) view() (v View, err error) {
 	}
 	if snap[forgottenKey] != nil && err == nil {
 		err = snap.decode(forgottenKey, &v.Forgotten)
+	}
+	if snap[rescueKey] != nil && err == nil {
+		err = snap.decode(rescueKey, &v.Rescue)
 	}
 	return v, err
 }

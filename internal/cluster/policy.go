@@ -27,7 +27,7 @@ func (c *Cluster) UpdatePolicy(ctx context.Context, next func(stored []byte, mem
 			err = errOtherCluster
 		}
 		if err != nil {
-			return fmt.Errorf("etcd does not answer: %w", err)
+			return fmt.Errorf("etcd does not answer (%w): 'estorajed status' says why", err)
 		}
 		members, err := snap.members()
 		if err != nil {
@@ -42,12 +42,26 @@ func (c *Cluster) UpdatePolicy(ctx context.Context, next func(stored []byte, mem
 		switch err := c.commit(ctx, etcd, conditions, clientv3.OpPut(policyKey, string(record))); {
 		case err == nil:
 			c.config.Policy.Learn(record)
+			c.compactPolicies(ctx, etcd, snap)
 			return nil
 		case !errors.Is(err, errConflict):
 			return fmt.Errorf("%w: %w", ErrUnconfirmed, err)
 		}
 	}
 	return errConflict
+}
+
+// compactEvery is the number of changes of the policy after which its old versions are dropped. Each is the whole text,
+// so an hour's worth could fill etcd's database.
+const compactEvery = 20
+
+// compactPolicies drops what is older than the snapshot's policy, if that is due. After a failure, the next time does it.
+func (c *Cluster) compactPolicies(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) {
+	if kv := snap[policyKey]; kv != nil && kv.Version%compactEvery == 0 {
+		ctx, cancel := withTimeout(ctx)
+		defer cancel()
+		_, _ = etcd.Compact(ctx, kv.ModRevision)
+	}
 }
 
 // learnPolicy passes the snapshot's record to Config.Policy, and returns it.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 
 // The voters are the nodes that run etcd. If a majority of them lose their disks, etcd can never reach a quorum again.
 // Rescue then creates a new etcd from the cluster state (the View) that one node has on disk. The other surviving nodes
-// use the new etcd once the operator has removed their old etcd files.
+// use the new etcd once their old etcd files are put aside (Rejoin).
 
 const (
 	rescueTimeout = time.Minute
@@ -47,11 +48,12 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	for i := range after.Table.Sets {
 		after.Table.Sets[i].Epoch = after.Table.Epoch // higher than any epoch that the lost etcd gave this set
 	}
+	after.Rescue = RescueID{after.Table.Epoch, time.Now().UnixNano()}
 	return &after, loss
 }
 
-// Quorate reports whether the surviving voters still form a majority. If they do, a rescue must be refused, because the
-// old and the new etcd could run side by side. There is one exception: Quorate returns false if this node (selfName) is
+// Quorate reports whether the surviving voters still form a majority. If they do, all must be stopped for a rescue, or the
+// old and the new etcd would run side by side. There is one exception: Quorate returns false if this node (selfName) is
 // the cluster's only voter. The rescue replaces this node's etcd, so no old etcd is left to run.
 func (v *View) Quorate(lost []string, selfName string) bool {
 	survivors, others, total := 0, 0, 0
@@ -77,12 +79,7 @@ func Rescue(ctx context.Context, c Config, v *View) error {
 	if err != nil {
 		return err
 	}
-	old, backup := filepath.Join(c.Dir, "member"), filepath.Join(c.Dir, "member.lost."+strconv.FormatInt(time.Now().UnixNano(), 36))
-	if _, err = os.Stat(old); err == nil {
-		err = os.Rename(old, backup)
-	} else if errors.Is(err, os.ErrNotExist) {
-		err = nil
-	}
+	backup, err := putAside(c.Dir)
 	if err != nil {
 		p.close()
 		return err
@@ -105,6 +102,36 @@ func Rescue(ctx context.Context, c Config, v *View) error {
 	}
 	defer client.Close()
 	return putView(ctx, client, c.Name, memberID(uint64(s.currentState().etcd.Server.MemberID())), v)
+}
+
+// Rejoin puts the etcd files of a stopped node aside. The node then uses the other voters' etcd, and is made a voter anew.
+func Rejoin(c Config) error {
+	_, err := putAside(c.Dir)
+	return err
+}
+
+// putAside moves etcd's files, if there are any, to a new folder in dir.
+func putAside(dir string) (backup string, err error) {
+	backup = filepath.Join(dir, "member.lost."+strconv.FormatInt(time.Now().UnixNano(), 36))
+	if err = os.Rename(filepath.Join(dir, "member"), backup); errors.Is(err, os.ErrNotExist) {
+		return backup, nil
+	} else if err != nil {
+		return backup, err
+	}
+	return backup, syncFile(dir)
+}
+
+// checkSuperseded stops this node if it has the files of an etcd that another node's rescue has replaced. Two etcds would
+// make different rings under one epoch.
+func (c *Cluster) checkSuperseded(v *View, theirs RescueID) {
+	if c.localEtcd() == nil || v.Table == nil || c.config.OnSuperseded == nil {
+		return
+	}
+	isOlder := cmp.Or(cmp.Compare(v.Rescue.Epoch, theirs.Epoch), cmp.Compare(v.Rescue.Time, theirs.Time)) < 0
+	if isOlder && (v.Rescue.Epoch != 0 || v.Table.Epoch < theirs.Epoch) { // an older release stores no rescue in its view
+		c.config.OnSuperseded(refuse("'estorajed rescue' has rebuilt etcd on another node, so the etcd of %s must not run: "+
+			"on all nodes but that one, run 'estorajed rescue -rejoin -yes', and start them again; no key is lost", c.config.Name))
+	}
 }
 
 // putView writes the whole view to etcd. selfID is this node's member id in etcd.
@@ -136,7 +163,7 @@ func putView(ctx context.Context, client *clientv3.Client, name, selfID string, 
 	changes := []clientv3.Op{
 		clientv3.OpPut(settingsKey, mustMarshal(v.Settings)), clientv3.OpPut(initialKey, mustMarshal(founders)), clientv3.OpPut(tableKey, string(table)),
 		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(maxNode)+RescueGap, 10)), clientv3.OpPut(formerKey, mustMarshal(v.Former)),
-		clientv3.OpPut(rescuedKey, mustMarshal(v.Table.Epoch)),
+		clientv3.OpPut(rescuedKey, mustMarshal(v.Table.Epoch)), clientv3.OpPut(rescueKey, mustMarshal(v.Rescue)),
 	}
 	changes = append(changes, v.putExpelled()...)
 	for _, m := range v.Members {

@@ -28,6 +28,7 @@ type Status struct {
 	LastError         error         // why Connected is false; nil while connected
 	Failed            error         // why this node's etcd is down, or nil
 	FailedPermanently bool          // this node's etcd failed, and stays down until the node restarts
+	HasFiles          bool          // this node has an etcd to run, even if that has failed
 	NextTry           time.Duration // time until this node's etcd is restarted; 0 if no restart is scheduled
 	Tries             uint64        // number of attempts to restart etcd
 	Lease             time.Duration // time left on the etcd lease that shows this node is alive; 0 if none
@@ -64,7 +65,7 @@ func (s Status) Problem() string {
 	switch {
 	case s.Failed == nil:
 	case s.FailedPermanently:
-		parts = append(parts, fmt.Sprintf("this node's etcd has failed (%v): check its disk, then start the node again", s.Failed))
+		parts = append(parts, fmt.Sprintf("this node's etcd has failed (%v): check its disk, then start the node again; if that does not help, 'estorajed status' has the command", s.Failed))
 	default:
 		parts = append(parts, fmt.Sprintf("this node's etcd does not run (%v): fix the cause, and etcd restarts by itself; next try in %v", s.Failed, s.NextTry.Round(time.Second)))
 	}
@@ -128,7 +129,7 @@ func (c *Cluster) Status() Status {
 		s.IsVoter = true
 		s.Size = embedded.Server.Backend().Size()
 	}
-	s.OldReleases = c.oldReleases()
+	s.OldReleases, s.HasFiles = c.oldReleases(), c.localEtcd() != nil
 	if self, known := c.self(); known {
 		_, s.Unregistered = c.Locate(self)
 	}

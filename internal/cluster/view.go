@@ -24,6 +24,13 @@ type View struct {
 	// Forgotten names the nodes that 'forget' or 'rescue' has given up since a node was last removed on purpose. The
 	// cluster did not choose to shrink, so their copies count as missing until other nodes hold them.
 	Forgotten []string
+	Rescue    RescueID // of the latest rescue; zero if there was none
+}
+
+// A RescueID tells the etcd that a rescue has made from all others.
+type RescueID struct {
+	Epoch uint64 `json:"epoch"` // of its first ring table
+	Time  int64  `json:"time"`  // in Unix nanoseconds
 }
 
 // Unreplaced returns the forgotten nodes that have no successor of the same name.
@@ -79,6 +86,7 @@ type viewJSON struct {
 	Expelled  []ring.NodeID          `json:"expelled,omitempty"`
 	Names     map[ring.NodeID]string `json:"names,omitempty"`
 	Forgotten []string               `json:"forgotten,omitempty"`
+	Rescue    RescueID               `json:"rescue,omitzero"`
 }
 
 func (v *View) MarshalJSON() ([]byte, error) {
@@ -86,7 +94,7 @@ func (v *View) MarshalJSON() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled, v.Names, v.Forgotten})
+	return json.Marshal(viewJSON{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled, v.Names, v.Forgotten, v.Rescue})
 }
 
 func (v *View) UnmarshalJSON(text []byte) error {
@@ -95,6 +103,6 @@ func (v *View) UnmarshalJSON(text []byte) error {
 		return err
 	}
 	table, err := ring.Decode(t.Table)
-	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled, t.Names, t.Forgotten}
+	*v = View{t.Settings, t.Members, table, t.Revision, t.Former, t.Expelled, t.Names, t.Forgotten, t.Rescue}
 	return err
 }

@@ -21,23 +21,24 @@ type Config struct {
 
 	File string // the configuration file that was read; empty if there is none
 
-	Name         string // if no name is configured, Name is empty until Config.WithName sets it
-	DataPath     string
-	Host         string // IP address or host name by which peers reach this node
-	Port         int
-	Bind         string // IP address or host name to listen on; "" is all interfaces, as in package net
-	Certificates string // folder that holds the certificates; empty if TLS is off
-	TLS          string // required, optional or mutual
-	DrainDelay   time.Duration
-	StallTimeout time.Duration // how long a client may make no progress before it is disconnected
-	TokenFile    string        // empty if clients need no token
-	OpenMetrics  bool
-	AllowOrigins []string
-	AllowHosts   []string
-	MaxValueSize int64 // bytes
-	CacheSize    int64 // bytes; 0 means that it follows the memory
-	Rules        rules.Table
-	Partitions   int // a power of two
+	Name          string // if no name is configured, Name is empty until Config.WithName sets it
+	DataPath      string
+	Host          string // IP address or host name by which peers reach this node
+	Port          int
+	Bind          string // IP address or host name to listen on; "" is all interfaces, as in package net
+	Certificates  string // folder that holds the certificates; empty if TLS is off
+	TLS           string // required, optional or mutual
+	DrainDelay    time.Duration
+	StallTimeout  time.Duration // how long a client may make no progress before it is disconnected
+	TokenFile     string        // empty if clients need no token
+	RequireTokens bool          // also without a token file or a policy
+	OpenMetrics   bool
+	AllowOrigins  []string
+	AllowHosts    []string
+	MaxValueSize  int64 // bytes
+	CacheSize     int64 // bytes; 0 means that it follows the memory
+	Rules         rules.Table
+	Partitions    int // a power of two
 
 	LogLevel     string // an hclog level in lower case
 	LogFormat    string // text or json
@@ -213,6 +214,9 @@ func (c *Config) Setting(name string) *Setting {
 
 // IsDefault reports whether no source gave the setting.
 func (s Setting) IsDefault() bool { return s.rank == rankDefault }
+
+// InFile reports whether the setting comes from the configuration file.
+func (s Setting) InFile() bool { return s.rank == rankFile }
 
 // OnCommandLine reports whether the setting was given as a flag.
 func (s Setting) OnCommandLine() bool { return s.rank == rankFlag }

@@ -133,6 +133,11 @@ func FlagGroups() []FlagGroup {
 				fieldSetter(optional(parseFileName), func(c *Config) *string { return &c.TokenFile }),
 			},
 			{
+				"require-tokens", "", "false", "false; true with the settings that init and join write",
+				"let no client in while the node has neither a policy nor a token file, as after a lost disk",
+				fieldSetter(parseBool, func(c *Config) *bool { return &c.RequireTokens }),
+			},
+			{
 				"open-metrics", "", "false", "",
 				"/metrics needs no token",
 				fieldSetter(parseBool, func(c *Config) *bool { return &c.OpenMetrics }),

@@ -97,7 +97,7 @@ func (v Verdict) Trouble() string {
 	if v.Count[ring.Unavailable] > 0 && slices.ContainsFunc(v.Members, func(m ring.Member) bool { return v.Reports[m.ID].State.UnfitCause() != "" }) {
 		text += ": the /_ready of each node says what it needs"
 	} else if v.Count[ring.Unavailable] > 0 {
-		text += ": start them, or repair the network; if their disks are lost, see 'estorajed forget'"
+		text += ": start them, or repair the network; if their disks are lost, 'estorajed status' has the command"
 	}
 	return text
 }

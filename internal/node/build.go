@@ -77,7 +77,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		TimeLeft:   n.chain.Expirer.TimeLeft, OnServed: n.chain.Expirer.Served, Now: n.clock.Now, Rules: n.rules.Load, CountRequest: n.chain.Ledger.CountRequest, MembersBelow: n.membersBelow,
 		Destroy: n.chain.Keeper.Destroy, KeptSince: n.keptSince,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
-		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, Metrics: n.config.Metrics.Handler(),
+		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, CutOff: n.cutOff, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },

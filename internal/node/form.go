@@ -80,6 +80,7 @@ func (n *Node) startCluster(ctx context.Context, view *cluster.View) (*cluster.C
 	n.initialMember = n.self()
 	c := n.clusterConfig(view)
 	c.OnViewChange, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
+	c.OnSuperseded = n.halt
 	c.Policy, c.RejoinHint = n.policy, n.rejoinHint()
 	return cluster.Start(ctx, c)
 }
@@ -108,7 +109,7 @@ func (n *Node) self() cluster.Member {
 		Scheme: scheme, TLS: c.Network != nil, Node: n.identity.Node, Name: n.identity.Name, Directory: n.identity.Directory,
 		Host: c.Host, Port: portOf(n.listener), PeerPort: portOf(n.peerListener), EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort,
 		Zone: c.Zone, Weight: c.Weight, Version: c.Version, Start: n.identity.Start, Level: release.Own,
-		Guards: cluster.Guards{Known: true, Tokens: c.Tokens.OfFile() != nil, TLS: c.Certificates != nil && !c.PlainText, ClientCertificates: c.Certificates != nil && c.Mutual},
+		Guards: cluster.Guards{Known: true, Tokens: c.Tokens.OfFile() != nil || c.RequireTokens, TLS: c.Certificates != nil && !c.PlainText, ClientCertificates: c.Certificates != nil && c.Mutual},
 	}
 }
 

@@ -60,6 +60,7 @@ type Config struct {
 
 	Host           string // address or name by which peers and clients reach this node
 	Bind           string // address to listen on; "" is all interfaces
+	IsLoopback     bool   // only this machine reaches Bind
 	Port           int    // API port; 0 picks a free port
 	PeerPort       int    // 0 picks a free port
 	AdminPort      int    // loopback port for commands that change the cluster; 0 disables it
@@ -81,6 +82,7 @@ type Config struct {
 	Network      *security.Network      // TLS between nodes; nil means plain text
 
 	Tokens         *token.Tokens // of the token file; nil if there is none
+	RequireTokens  bool          // see token.Tokens.IsAlwaysRequired
 	LocalAddresses []string      // at which commands on this machine reach the API
 	OpenMetrics    bool          // /metrics needs no token
 	AllowOrigins   []string      // the foreign origins whose pages may use the API

@@ -62,18 +62,12 @@ func (n *Node) recentSources() overview.Sources {
 func (n *Node) overviewSources() overview.Sources {
 	reports := n.askForReports() // first, so that the verdict is fresh even if this takes long
 	own, v := n.statusAndVerdict()
-	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, EtcdScheme: "http", EtcdPorts: map[string]int{}, AdminPort: n.config.AdminPort, Now: time.Now()}
+	s := overview.Sources{Own: own, Reports: reports, Ring: []apitypes.RingSpan{}, AdminPort: n.config.AdminPort, Now: time.Now()}
 	if self := slices.IndexFunc(own.Members, func(m apitypes.Member) bool { return m.Name == own.Node }); self >= 0 {
 		reports[ring.NodeID(own.Members[self].ID)] = n.selfReport(own)
 	}
 	if v.Table == nil {
 		return s
-	}
-	for _, m := range n.view.Load().Members {
-		s.EtcdPorts[m.Name] = m.EtcdPeerPort
-	}
-	if n.config.Network != nil {
-		s.EtcdScheme = "https"
 	}
 	switch {
 	case own.Waiting == "":

@@ -16,7 +16,7 @@ func (n *Node) initTokens() {
 		n.config.Tokens = &token.Tokens{}
 	}
 	t := n.config.Tokens
-	t.Now = n.now
+	t.Now, t.IsAlwaysRequired = n.now, n.config.RequireTokens
 	t.Node = &token.Token{Name: "@" + n.identity.Name, Read: token.Prefixes{""}, Write: token.Prefixes{""}, Metrics: true, Admin: true}
 	if err := n.config.Directory.SaveToken(n.config.LocalAddresses, t.Node.NewSecret()); err != nil {
 		n.logger.Warn("commands on this machine need a token until the next start", "error", err)
@@ -33,6 +33,10 @@ func (n *Node) now() time.Time {
 func (n *Node) watchTokenFile(ctx context.Context) error {
 	tokens := n.config.Tokens
 	if tokens.OfFile() == nil {
+		if n.config.RequireTokens && !n.policy.Held() {
+			n.logger.Warn("this node needs tokens, but has neither a policy nor a token file, so only root can use it",
+				"hint", "if its data directory was lost or is not mounted, stop it; to go on with this one, run 'sudo estorajed policy adopt'; only -require-tokens=false opens it")
+		}
 		return nil
 	}
 	advise := func() {

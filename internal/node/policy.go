@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/access"
 	"github.com/estorajed/estorajed/internal/access/policy"
@@ -22,7 +23,7 @@ import (
 func (n *Node) initPolicy() {
 	n.policy = access.New(access.Config{
 		Name: n.identity.Name, Cluster: policyCluster{n}, Disk: policyDisk{n}, Tokens: n.config.Tokens, Rules: &n.config.Rules,
-		TokenFileChanged: n.config.TokenFileChanged, Apply: n.applyPolicy, Now: n.now,
+		TokenFileChanged: n.config.TokenFileChanged, Apply: n.applyPolicy, Now: func() (time.Time, bool) { return n.clock.Now() },
 		Events: access.Events{
 			Changed: func(r policy.Record, diff []string) {
 				cmp.Or(n.config.AuditLogger, n.logger).Info("the policy has changed", "token", r.By, "serial", r.Serial, "changes", fmt.Sprintf("%.4000s", strings.Join(diff, "; ")))

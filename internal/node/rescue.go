@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"net"
 	"slices"
-	"strings"
+	"syscall"
 
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/datadir"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Rescue recovers a cluster whose etcd has permanently lost its majority, or is stuck with an alarm. It removes the
+// Rescue recovers a cluster whose etcd has permanently lost its majority, or is damaged. It removes the
 // nodes named in "lost", whose disks are gone.
 // Rescue works on the data directory of a stopped node, and creates a new etcd from the cluster state
 // stored there. If confirmed is false, this is a dry run. In either case, the result describes the data that is lost
@@ -33,21 +33,24 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 			return ring.Loss{}, fmt.Errorf("%.64q is not another node of this cluster; its nodes are %s; nothing was changed", name, memberNames(view.Members))
 		}
 	}
-	config := n.clusterConfig(nil)
-	quorate, alarm := view.Quorate(lost, n.identity.Name), cluster.HasAlarm(config.Dir)
-	if len(lost) == 0 && !alarm {
-		return ring.Loss{}, errors.New("name the nodes whose disks are lost; without names, rescue works only on a voter whose etcd has an alarm, and this node's has none; nothing was changed")
-	}
-	if quorate && !alarm {
-		return ring.Loss{}, fmt.Errorf("etcd can go on without %s, so no rescue is needed: start this node, and then use 'estorajed forget'; nothing was changed", strings.Join(lost, " and "))
-	}
+	config, quorate := n.clusterConfig(nil), view.Quorate(lost, n.identity.Name)
 	for _, m := range view.Members {
-		if slices.Contains(lost, m.Name) && peerPortOpen(ctx, m) {
-			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop that node permanently first; nothing was changed", m.Name, m.Host)
+		isLost := slices.Contains(lost, m.Name)
+		if m.Node == n.identity.Node || !isLost && !quorate {
+			continue
 		}
-		// The old etcd has its quorum, and must not run beside the new one.
-		if quorate && m.Node != n.identity.Node && peerPortOpen(ctx, m) {
-			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop all nodes first; nothing was changed", m.Name, m.Host)
+		// The old etcd may have its quorum, and must not run beside the new one. Silence may be a cut, so it proves nothing.
+		err := dialPeerPort(ctx, m)
+		dns, _ := errors.AsType[*net.DNSError](err)
+		switch {
+		case err == nil && isLost:
+			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop that node permanently first; nothing was changed", m.Name, m.Host)
+		case err == nil:
+			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop all nodes first; "+
+				"but if etcd has a leader, no rescue is needed, and 'estorajed status' has the command; nothing was changed", m.Name, m.Host)
+		case !isLost && !errors.Is(err, syscall.ECONNREFUSED) && (dns == nil || !dns.IsNotFound): // a stopped container has no name
+			return ring.Loss{}, fmt.Errorf("%s may still be running, because its machine does not answer (%s): bring that up with the node stopped, "+
+				"or name it if its disk is lost; nothing was changed", m.Name, cluster.ExplainUnreachable(err))
 		}
 	}
 	after, loss := view.Without(lost)
@@ -63,13 +66,22 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 	return loss, c.Directory.Save(datadir.ViewFile, after)
 }
 
-// peerPortOpen reports whether a node's peer port accepts connections.
-func peerPortOpen(ctx context.Context, m cluster.Member) bool {
+// Rejoin makes a stopped node do without its etcd's files.
+func Rejoin(c Config) error {
+	n := &Node{config: c, identity: c.Directory.Identity}
+	if view := datadir.Peek[cluster.View](c.Directory.Path, datadir.ViewFile); n.identity == nil || view == nil || len(view.Members) < 2 {
+		return c.Directory.Errorf("knows no other node whose etcd it could use: leave out -rejoin; nothing was changed")
+	}
+	return cluster.Rejoin(n.clusterConfig(nil))
+}
+
+// dialPeerPort returns nil if a node's peer port accepts connections.
+func dialPeerPort(ctx context.Context, m cluster.Member) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", peerAddressOf(m))
 	if err == nil {
 		conn.Close()
 	}
-	return err == nil
+	return err
 }

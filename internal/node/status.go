@@ -127,6 +127,7 @@ func (n *Node) status() apitypes.Status {
 func (n *Node) statusAndVerdict() (apitypes.Status, health.Verdict) {
 	s := apitypes.Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []apitypes.Member{}, Moves: []string{}}
 	s.Rules, s.Prefixes, s.Own = n.rules.Load().Digest(), n.prefixStatuses(), n.policy.OwnSettings()
+	s.Exposed = new(!n.config.IsLoopback && !n.config.Tokens.Required() && (n.config.Certificates == nil || !n.config.Mutual))
 	if s.CA = n.caPin(); n.policy.Held() {
 		s.Policy = n.policy.Serial()
 	}
@@ -237,6 +238,9 @@ func (n *Node) memberStatus(m cluster.Member) apitypes.Member {
 		m.Version, m.Level, m.Start = n.config.Version, release.Own, n.identity.Start
 	}
 	member := apitypes.Member{Node: toAPINode(m), State: health.Unknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Release: m.Release(), Start: m.Start}
+	if m.EtcdPeerPort != 0 {
+		member.EtcdURL = map[bool]string{false: "http://", true: "https://"}[n.config.Network != nil] + net.JoinHostPort(m.Host, strconv.Itoa(m.EtcdPeerPort))
+	}
 	if !isSelf {
 		return member
 	}
@@ -280,6 +284,9 @@ func applyPeerStatus(m *apitypes.Member, p peer.Status) {
 func (n *Node) etcdStatus(view *cluster.View, reports map[ring.NodeID]health.Report) apitypes.Etcd {
 	status := n.cluster.Status()
 	e := apitypes.Etcd{IsVoter: status.IsVoter, HasLeader: status.HasLeader, Connected: status.Connected, Voters: []health.Voter{}, Revision: status.Revision, Bytes: status.Size}
+	if status.FailedPermanently {
+		e.Failure = map[bool]string{false: apitypes.EtcdGone, true: apitypes.EtcdBroken}[status.HasFiles]
+	}
 	for _, a := range status.Alarms {
 		e.Alarms = append(e.Alarms, a.String())
 	}

@@ -89,6 +89,18 @@ func (n *Node) problem() string {
 	return health.Join(v.Trouble(), n.longValuesProblem(), n.nodeProblem(v.Served()))
 }
 
+// cutOff implements api.Config.CutOff.
+func (n *Node) cutOff() string {
+	switch view := n.view.Load(); {
+	case !n.serving():
+	case len(n.reports(view)) <= len(view.Members)/2:
+		return "most nodes"
+	case !n.cluster.Status().HasLeader:
+		return "etcd"
+	}
+	return ""
+}
+
 // nodeProblem is the part of Node.problem that does not concern the copies.
 func (n *Node) nodeProblem(keysServed bool) string {
 	status := n.cluster.Status()

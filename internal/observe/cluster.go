@@ -26,7 +26,8 @@ func (o *Observer) ClusterEvents() cluster.Events {
 			o.logger.Info("this node's etcd runs again", "tries", tries)
 		},
 		FailedPermanently: func(err error) {
-			o.logger.Error("this node's etcd has failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err)
+			o.logger.Error("this node's etcd has failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err,
+				"hint", "if a restart does not help, or there is no other voter, 'estorajed status' has the command")
 		},
 		VoterChanged: func(isVoter bool) {
 			if isVoter {

@@ -20,7 +20,7 @@ const certificateNotice = 30 * 24 * time.Hour
 
 // The defaults of -etcd-peer-port and -admin-port.
 const (
-	defaultEtcdPort  = 2380
+	defaultEtcdPort  = "2380"
 	defaultAdminPort = 8999
 )
 
@@ -38,7 +38,7 @@ func advise(o *Cluster, s Sources) (advice []apitypes.Advice, severity string) {
 		a.add("", "Wait for %s, or give it what it waits for. The web UI of a node that serves shows the cluster's state.", o.Node)
 		return a.list, apitypes.SeverityOutage
 	}
-	a.onDownNodes()
+	a.onLosses()
 	a.onUnfitNodes()
 	a.onLargestPrefix()
 	a.onMissingCopies()
@@ -69,62 +69,6 @@ func (a *adviser) addChange(words []string, format string, args ...any) {
 		words = append(words, "-admin-port", strconv.Itoa(port))
 	}
 	a.add(command(words...), "%s On the machine of %s:", fmt.Sprintf(format, args...), a.Node)
-}
-
-// onDownNodes follows packaging/docs/lost-disks.md.
-func (a *adviser) onDownNodes() {
-	hasMajority := a.etcdHasMajority()
-	var down []Member
-	var names []string
-	staying := 0
-	for _, m := range a.Members {
-		switch {
-		case m.State != health.Down && !m.Drained:
-			staying++
-		case m.State != health.Down:
-		case !m.Leaving || a.Unavailable > 0 || !hasMajority: // a removal needs the node only if others cannot replace it
-			down, names = append(down, m), append(names, m.Name)
-		}
-	}
-	if len(down) == 0 {
-		return
-	}
-	a.add("", "Start %s again, or repair the network. A node that returns catches up by itself.", strings.Join(names, ", "))
-	switch {
-	case !hasMajority:
-		a.add(command(slices.Concat([]string{"rescue"}, names, []string{"-config", "/etc/estorajed/estorajed.yaml"})...),
-			"%s may be the one that is cut off, so ask the other nodes first. Only if their disks are lost for good: stop all nodes, "+
-				"and follow \"When too many disks are lost\" in the manual. This command only says what would be lost.", a.Node)
-	case a.Unavailable > 0:
-		a.addChange(append([]string{"forget"}, names...), "If the disks are lost for good, the cluster can go on without them. This command only says what would be lost.")
-	default:
-		for _, m := range down {
-			if a.Invites() {
-				a.add("sudo "+command("invite", m.Name), "If %s is lost for good, replace it: run this on a node, and the line that it prints on the new machine.", m.Name)
-			}
-			if staying >= a.Replicas {
-				a.addChange([]string{"remove", m.Name}, "If %s is gone for good, remove it. The other nodes then make its copies.", m.Name)
-			} else if !a.Invites() {
-				a.add(a.joinCommand(m.Name, hostOf(m)), "If %s has lost its disk, start it with an empty data directory, its other settings, and -add.", m.Name)
-			}
-		}
-	}
-}
-
-// etcdHasMajority reports whether most voters run. A node that started without a majority may know no voters.
-func (a *adviser) etcdHasMajority() bool {
-	running := 0
-	for _, m := range a.Members {
-		if a.votes(m) {
-			running++
-		}
-	}
-	return running > len(a.Etcd.Voters)/2 || len(a.Etcd.Voters) == 0 && a.Unavailable == 0
-}
-
-// votes reports whether m is a voter that runs.
-func (a *adviser) votes(m Member) bool {
-	return m.State != health.Down && slices.ContainsFunc(a.Etcd.Voters, func(v health.Voter) bool { return v.Name == m.Name && !v.Former })
 }
 
 func (a *adviser) onUnfitNodes() {
@@ -199,15 +143,16 @@ func (a *adviser) addJoin(reason, which string) {
 // joinCommand returns the command that starts a node with an empty directory. Its list needs a voter that runs.
 func (a *adviser) joinCommand(name, host string) string {
 	i := slices.IndexFunc(a.Members, a.votes)
-	if i < 0 {
+	if i < 0 || a.Members[i].EtcdURL == "" {
 		return ""
 	}
-	entry := func(name, host string) string {
-		port := cmp.Or(a.sources.EtcdPorts[name], defaultEtcdPort)
-		return name + "=" + a.sources.EtcdScheme + "://" + net.JoinHostPort(host, strconv.Itoa(port))
-	}
 	voter := a.Members[i]
-	return command("-name", name, "-host", host, "-add", "-initialCluster", entry(voter.Name, hostOf(voter))+","+entry(name, host))
+	scheme, _, _ := strings.Cut(voter.EtcdURL, "://")
+	own := scheme + "://" + net.JoinHostPort(host, defaultEtcdPort)
+	if i := slices.IndexFunc(a.Members, func(m Member) bool { return m.Name == name }); i >= 0 {
+		own = cmp.Or(a.Members[i].EtcdURL, own)
+	}
+	return command("-name", name, "-host", host, "-add", "-initialCluster", voter.Name+"="+voter.EtcdURL+","+name+"="+own)
 }
 
 func healthCommand(m Member) string {

@@ -5,6 +5,7 @@ package overview
 
 import (
 	"cmp"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,9 @@ type Cluster struct {
 	nodesByTokenDigest        map[string][]string // hash of a token file ("" for no file) -> names of the nodes that use it
 	otherRules, withoutQuotas []string            // the nodes whose rules for prefixes differ; those whose release has no quotas
 	behind, withOwn           []string            // the nodes that obey another policy; those that have tokens or rules which it overrides
+	exposed, unguarded        []string            // the nodes that need no token beyond loopback; those that would without their data directory
+	etcdFailures              map[string]string   // apitypes.Etcd.Failure, by the node's name
+	hasLeader                 bool                // some node reaches etcd's leader
 	fetchedAt                 time.Time           // when the members' Requests were sampled
 }
 
@@ -48,8 +52,11 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 	o.mergePrefixes(statuses)
 	o.mergeLargest(statuses)
 	o.nodesByTokenDigest = map[string][]string{}
+	o.etcdFailures = map[string]string{}
 	haveConnectedDecider := false
 	for _, status := range statuses {
+		o.mergeAccess(status)
+		o.etcdFailures[status.Node], o.hasLeader = status.Etcd.Failure, o.hasLeader || status.Etcd.HasLeader
 		if status.Policy != 0 && (status.Own.Rules != "" || cmp.Or(status.Own.Tokens, apitypes.NoTokens) != apitypes.NoTokens) {
 			o.withOwn = append(o.withOwn, status.Node)
 		}
@@ -83,6 +90,20 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 		}
 	}
 	return o
+}
+
+// mergeAccess notes whether a node is open to other machines, or is only a lost disk away from that.
+func (o *Cluster) mergeAccess(s apitypes.Status) {
+	isRemote := slices.ContainsFunc(s.Members, func(m apitypes.Member) bool {
+		host := hostOf(Member{Member: m})
+		return m.Name == s.Node && host != "localhost" && !net.ParseIP(host).IsLoopback()
+	})
+	switch {
+	case s.Exposed == nil && s.Tokens == "" && isRemote, s.Exposed != nil && *s.Exposed:
+		o.exposed = append(o.exposed, s.Node)
+	case s.Exposed != nil && s.Tokens != "" && s.Own.Tokens == "" && !s.Own.Required:
+		o.unguarded = append(o.unguarded, s.Node)
+	}
 }
 
 // addSelfReport fills in the fields that only the node itself knows, using the status that it returned.

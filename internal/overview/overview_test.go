@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -35,11 +36,12 @@ func TestRatesAreComputedBetweenSamples(t *testing.T) {
 
 // healthy returns a cluster of the nodes n1, n2, ... as n1 sees it. The first three vote.
 func healthy(nodes int) Sources {
-	s := Sources{Reports: map[ring.NodeID]Report{}, EtcdScheme: "http", EtcdPorts: map[string]int{"n3": 2390}, Now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
+	s := Sources{Reports: map[ring.NodeID]Report{}, Now: time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)}
 	s.Own = apitypes.Status{Node: "n1", Verdict: "All keys can be served", Partitions: 8, Replicas: min(nodes, 3), WantedReplicas: 3}
 	for i := 1; i <= nodes; i++ {
 		name := fmt.Sprint("n", i)
 		m := apitypes.Member{Node: apitypes.Node{ID: uint32(i), Name: name, Address: fmt.Sprintf("h%d:8000", i)}, State: health.Serving, Ready: true}
+		m.EtcdURL = fmt.Sprintf("http://h%d:%d", i, cmp.Or(map[int]int{3: 2390}[i], 2380))
 		s.Own.Members = append(s.Own.Members, m)
 		m.Storage = &apitypes.Storage{Keys: int64(i)}
 		s.Reports[ring.NodeID(m.ID)] = Report{Status: apitypes.Status{Node: name, Members: []apitypes.Member{m}}, Traffic: apitypes.Traffic{Requests: uint64(i)}}
@@ -77,7 +79,7 @@ func TestAdviceFitsTheSituation(t *testing.T) {
 		{"keys are out of reach", 5, func(s *Sources) { s.stop(4, 5); s.Own.Unavailable = 1 }, "outage", []string{"Start n4, n5|", "If the disks are lost|estorajed forget n4 n5"}},
 		{
 			"etcd has no majority", 3, func(s *Sources) { s.stop(2, 3); s.Own.Unavailable = 8 }, "outage",
-			[]string{"Start n2, n3|", "n1 may be the one that is cut off|estorajed rescue n2 n3 -config /etc/estorajed/estorajed.yaml"},
+			[]string{"Start n2, n3|", "n1 may be the one that is cut off|sudo estorajed rescue n2 n3"},
 		},
 		{
 			"a prefix fills a disk", 3, func(s *Sources) { s.fill(2, apitypes.Folder{Path: "-a%20b/", Bytes: 1}) }, "warning",

@@ -22,14 +22,12 @@ type Report struct {
 
 // Sources holds all that an apitypes.Overview is made from.
 type Sources struct {
-	Own        apitypes.Status
-	Reports    map[ring.NodeID]Report // including the node itself; a node that gave none is absent
-	Ring       []apitypes.RingSpan
-	EtcdScheme string         // of the URLs in -initialCluster
-	EtcdPorts  map[string]int // in those URLs, by name; 0 if unknown
-	AdminPort  int            // of this node; 0 if it has none
-	Forgotten  []string       // the forgotten nodes, if the members are too few to hold their copies
-	Now        time.Time
+	Own       apitypes.Status
+	Reports   map[ring.NodeID]Report // including the node itself; a node that gave none is absent
+	Ring      []apitypes.RingSpan
+	AdminPort int      // of this node; 0 if it has none
+	Forgotten []string // the forgotten nodes, if the members are too few to hold their copies
+	Now       time.Time
 }
 
 // Within returns s without what it says of the prefixes that a client may not read.

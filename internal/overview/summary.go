@@ -50,6 +50,12 @@ func (o *Cluster) Summary() []string {
 	} else if len(o.nodesByTokenDigest) > 1 {
 		lines = append(lines, "The nodes have different token files: copy the latest file to all nodes.")
 	}
+	if len(o.exposed) > 0 {
+		lines = append(lines, fmt.Sprintf("Warning: anyone who can reach %s may read, write and delete all keys without a token.", sortedNames(o.exposed)))
+	}
+	if len(o.unguarded) > 0 {
+		lines = append(lines, fmt.Sprintf("With an empty data directory, %s would need no token: set -require-tokens there.", sortedNames(o.unguarded)))
+	}
 	if len(o.behind) > 0 {
 		lines = append(lines, fmt.Sprintf("The latest change of tokens and rules has not reached all nodes: %s differs from %s.", o.Node, sortedNames(o.behind)))
 	}
@@ -162,14 +168,4 @@ func (o *Cluster) RingSummary() string {
 		text += fmt.Sprintf(" (-replicas is %d)", o.WantedReplicas)
 	}
 	return text + "."
-}
-
-// Replacements says how to replace each node that is down, where one command does that. The page has it as advice.
-func (o *Cluster) Replacements() (lines []string) {
-	for _, m := range o.Members {
-		if m.State == health.Down && !m.Leaving && o.Invites() && o.Waiting == "" && o.Unavailable == 0 {
-			lines = append(lines, fmt.Sprintf("If %s is lost for good, replace it: sudo %s", m.Name, command("invite", m.Name)))
-		}
-	}
-	return lines
 }

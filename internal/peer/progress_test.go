@@ -39,6 +39,35 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 	}
 }
 
+func TestCallTellsANodeThatItIsBehind(t *testing.T) {
+	for name, tc := range map[string]struct {
+		known Progress
+		want  string
+	}{
+		"the directory is up to date":              {Progress{Start: 4, LSN: 100, Epoch: 1}, "a stranger"},
+		"the directory is an older copy":           {Progress{Start: 4, LSN: 100, Epoch: 2}, "reported epoch 2"},
+		"the process has gone on":                  {Progress{Start: 5, LSN: 200, Epoch: 2}, "a stranger"},
+		"the process was set back with its memory": {Progress{Start: 5, LSN: 201}, "its journal ends at"},
+	} {
+		told := make(chan string, 1)
+		own := newNetwork(t) // it does not know the caller
+		c := own.config(2, 5)
+		c.InitialProgress.LSN, c.LSN, c.WaitForBegin = 100, func() uint64 { return 200 }, true
+		c.OnBehind, c.OnStranger = func(_, reason string) { told <- reason }, func(ring.NodeID, string) { told <- "a stranger" }
+		own.start(c)
+		address, _ := own.address(2)
+		network := newNetwork(t)
+		caller := network.config(1, 1)
+		caller.Known = []KnownProgress{{Node: 2, Progress: tc.known}}
+		if _, err := network.start(caller).Recall(t.Context(), 2, address); err == nil || len(told) != 1 {
+			t.Fatalf("%s: the call gives %v, and tells %d things", name, err, len(told))
+		}
+		if got := <-told; !strings.Contains(got, tc.want) {
+			t.Errorf("%s: the node is told %q, want %q", name, got, tc.want)
+		}
+	}
+}
+
 func TestKnownProgressIsMerged(t *testing.T) {
 	incarnation := func(start, began, lsn uint64) KnownProgress {
 		return KnownProgress{Node: 2, Progress: Progress{Start: start, IncarnationID: string(rune('a' + start)), LSN: lsn}, StartLSN: began}

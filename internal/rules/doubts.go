@@ -33,6 +33,8 @@ func DoubtPrefix(prefix string) string {
 		return advice.Error()
 	case strings.ContainsAny(prefix, ",;") || strings.Contains(prefix, "/ "):
 		return fmt.Sprintf("%.64q is one prefix, not a list: repeat the flag for each prefix", prefix)
+	case strings.HasPrefix(prefix, "!"):
+		return fmt.Sprintf("%.64q excludes nothing: the ! is a part of the prefix", prefix)
 	case strings.Contains(prefix, "://"):
 		return fmt.Sprintf("%.64q is a URL, but a prefix is only what follows the host and its slash", prefix)
 	case strings.HasPrefix(prefix, "./"), strings.HasPrefix(prefix, "~/"), strings.Contains(prefix, `\`):

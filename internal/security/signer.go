@@ -5,12 +5,14 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/atomicfile"
@@ -69,6 +71,15 @@ func ReadCA(folder string) (certificate, key []byte, err error) {
 		key, err = os.ReadFile(filepath.Join(folder, caKeyFile))
 	}
 	return certificate, key, err
+}
+
+// HasClusterCA reports whether a folder's CA is one from NewClusterCA.
+func HasClusterCA(folder string) bool {
+	text, _ := os.ReadFile(filepath.Join(folder, caFile))
+	cas, _ := ParseCertificates(text)
+	return slices.ContainsFunc(cas, func(ca *x509.Certificate) bool {
+		return ca.NotBefore.Unix() == 0 && strings.HasPrefix(ca.Subject.CommonName, "estorajed CA ")
+	})
 }
 
 // HoldsCAKey reports whether a folder has a ca.key.

@@ -2,7 +2,7 @@
 
 _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
-	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -allow-origin -allow-host -max-value-size -cache-size -partitions -scrub-period -repair-rate -expire -quota -keep -audit -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
+	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -require-tokens -open-metrics -allow-origin -allow-host -max-value-size -cache-size -partitions -scrub-period -repair-rate -expire -quota -keep -audit -public -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
 	local i next='get put ls stat cp rm health status explain du watch export import verify delete expire versions restore destroy init join invite print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version'
 	COMPREPLY=()
 	# Readline splits -name=value into three words: the flag, '=' and the value.
@@ -17,6 +17,7 @@ _estorajed() {
 	-certs) compopt -o dirnames; return ;;
 	-tls) words='required optional mutual' ;;
 	-token-file) compopt -o default; return ;;
+	-require-tokens) [[ $joined ]] && words='true false' ;;
 	-open-metrics) [[ $joined ]] && words='true false' ;;
 	-log-level) words='trace debug info warn error off' ;;
 	-log-format) words='text json' ;;
@@ -71,7 +72,7 @@ _estorajed() {
 		forget) flags+=' -yes -url -cacert -token-from' next='' ;;
 		check-config) flags+='' next='' ;;
 		certs) flags+=' -client -ca' next='' ;;
-		rescue) flags+=' -yes' next='' ;;
+		rescue) flags+=' -rejoin -yes' next='' ;;
 		lock) flags+=' -ttl -wait -conflict-exit-code -url -cacert -token-from' next='' ;;
 		load) flags+=' -url -cacert -token-from' next='' ;;
 		help) flags+='' next='get put ls stat cp rm health status explain du watch export import verify delete expire versions restore destroy init join invite print token tokens revoke rule rules policy plan drain undrain remove weight pause cancel resume forget check-config certs rescue lock load help version flags all' ;;

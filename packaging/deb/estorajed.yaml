@@ -46,6 +46,9 @@ dataPath: /var/lib/estorajed
 # file of hashed client tokens, written by 'estorajed token'; reloaded when it changes (default: none; then clients need no token, unless the cluster holds its tokens)
 #token-file: ""
 
+# let no client in while the node has neither a policy nor a token file, as after a lost disk (default: false; true with the settings that init and join write)
+#require-tokens: false
+
 # /metrics needs no token (default: false)
 #open-metrics: false
 

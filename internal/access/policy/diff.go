@@ -72,6 +72,21 @@ func Risks(old, next *Policy) (risks []string) {
 	if next.Open && !old.Open {
 		risks = append(risks, "Everybody may then read, write and delete all keys without a token.")
 	}
+	for _, t := range next.Sorted() {
+		was := cmp.Or(old.Tokens[t.Name], &token.Token{})
+		if was.SHA256 != t.SHA256 {
+			was = &token.Token{}
+		}
+		var gains []string
+		for i, isGained := range []bool{t.Read.Match("") && !was.Read.Match(""), t.Write.Match("") && !was.Write.Match(""), t.Admin && !was.Admin} {
+			if isGained {
+				gains = append(gains, []string{"read all keys", "write and delete all keys", "make any token"}[i])
+			}
+		}
+		if gains != nil {
+			risks = append(risks, fmt.Sprintf("The token %s may then %s.", t.Name, strings.Join(gains, ", and ")))
+		}
+	}
 	a, b := &old.Rules, &next.Rules
 	for _, prefix := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(a.Prefixes(), b.Prefixes())))) {
 		k, keys := key.Key(prefix), fmt.Sprintf("keys that begin with %q", prefix)

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -8,6 +9,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf16"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/estorajed/estorajed/internal/access/token"
 	"github.com/estorajed/estorajed/internal/key"
@@ -28,6 +31,9 @@ func randomPrefix(rng *rand.Rand) (prefix string) {
 	for range 1 + rng.IntN(3) {
 		prefix += parts[rng.IntN(len(parts))]
 	}
+	if rng.IntN(4) == 0 {
+		return []string{"", "=", "<<", "true", "no", "1e3", "!x", "2024-01-01", "\xff", "a\nb"}[rng.IntN(10)]
+	}
 	return "x" + prefix + "/"
 }
 
@@ -44,7 +50,7 @@ func randomPolicy(t *testing.T, rng *rand.Rand) *Policy {
 		texts := map[string]bool{}
 		var list []string
 		for range rng.IntN(4) {
-			if text := rules.Escape(randomPrefix(rng)) + value; !texts[text] {
+			if text := cmp.Or(rules.Escape(randomPrefix(rng))+value, "="); !texts[text] {
 				texts[text], list = true, append(list, text)
 			}
 		}
@@ -62,7 +68,12 @@ func TestTextIsReadBackHoweverItIsSaved(t *testing.T) {
 		for _, unit := range utf16.Encode([]rune(text)) {
 			wide += string([]byte{byte(unit), byte(unit >> 8)})
 		}
-		for _, saved := range []string{text, "\uFEFF" + strings.ReplaceAll(text, "\n", "\r\n"), wide, strings.TrimSpace(text)} {
+		var data any
+		if err := yaml.Unmarshal([]byte(text), &data); err != nil {
+			t.Fatal(err)
+		}
+		byLibrary, _ := yaml.Marshal(data)
+		for _, saved := range []string{text, string(byLibrary), "\uFEFF" + strings.ReplaceAll(text, "\n", "\r\n"), wide, strings.TrimSpace(text)} {
 			if got := mustParse(t, saved); got.Text() != text || Diff(p, got) != nil || Risks(p, got) != nil {
 				t.Fatalf("seed %d: %q is read as %q", seed, saved, got.Text())
 			}
@@ -88,7 +99,7 @@ func TestLongestPrefixWinsAmongManyRules(t *testing.T) {
 			prefixes = append(prefixes, word())
 		}
 		prefixes = slices.Compact(slices.Sorted(slices.Values(prefixes)))
-		p, k, want := mustParse(t, fmt.Sprintf("public: %q", strings.Join(prefixes, " "))), word(), ""
+		p, k, want := mustParse(t, "public: ["+strings.Join(prefixes, ", ")+"]"), word(), ""
 		for _, prefix := range prefixes {
 			if strings.HasPrefix(k, prefix) {
 				want = prefix
@@ -98,6 +109,10 @@ func TestLongestPrefixWinsAmongManyRules(t *testing.T) {
 			t.Fatalf("seed %d: %s gets the rule of %q, want %q", seed, k, got.Prefix, want)
 		}
 	}
+}
+
+func withToken(fields string) string {
+	return "tokens: {ci: {sha256: " + strings.Repeat("ab", 32) + ", " + fields + "}}"
 }
 
 func TestRisks(t *testing.T) {
@@ -112,6 +127,9 @@ func TestRisks(t *testing.T) {
 		{"keep: a/=2d", "tokens: {}", "kept for no time, not 2d"},
 		{"public: a/b/", "public: a/", `Everybody may then read keys that begin with "a/"`},
 		{"public: a/", "public: a/b/", ""},
+		{withToken("write: ci/"), withToken("write: [ci/, '']"), "The token ci may then write and delete all keys."},
+		{"tokens: {}", withToken("read: '', admin: true"), "may then read all keys, and make any token."},
+		{withToken("read: ''"), withToken("read: '', write: ci/"), ""},
 	} {
 		if got := strings.Join(Risks(mustParse(t, tc.old), mustParse(t, tc.next)), " "); !strings.Contains(got, tc.want) || tc.want == "" && got != "" {
 			t.Errorf("from %s to %s: %q, want %q", tc.old, tc.next, got, tc.want)
@@ -139,14 +157,67 @@ func TestChangeBeyondTheLimitsIsRefused(t *testing.T) {
 		token := &token.Token{Name: fmt.Sprint("t", i), Metrics: true}
 		token.NewSecret()
 		if large.Tokens[token.Name] = token; i <= prefixesMax {
-			many += " " + token.Name
+			many += "\n- " + token.Name
 		}
 	}
-	if _, err := large.Succeed(&Policy{}, false); err == nil || !strings.Contains(err.Error(), "at most 512") {
+	if _, err := large.Fit(&Policy{}, time.Now()); err == nil || !strings.Contains(err.Error(), "at most 512") {
 		t.Errorf("too many tokens: %v", err)
 	}
 	if _, err := Parse([]byte("public:" + many)); err == nil || !strings.Contains(err.Error(), "at most 2000") {
 		t.Errorf("too many rules: %v", err)
+	}
+}
+
+func TestNoTwoTokensGetOneSecret(t *testing.T) {
+	twins := func() *Policy {
+		p := mustParse(t, withToken("read: ci/"))
+		p.Tokens["twin"] = new(*p.Tokens["ci"])
+		p.Tokens["twin"].Name = "twin"
+		return mustParse(t, p.Text()) // a stored policy may have them
+	}
+	if _, err := twins().Succeed(mustParse(t, withToken("read: ci/")), false); err == nil || !strings.Contains(err.Error(), "ci and twin have the same sha256") {
+		t.Errorf("a new twin: %v", err)
+	}
+	for _, old := range []*Policy{twins(), {}} {
+		if _, err := twins().Succeed(old, false); err != nil {
+			t.Errorf("twins of an earlier release block a change, or a restore: %v", err)
+		}
+	}
+}
+
+func TestTokenForEachJobNeverFillsThePolicy(t *testing.T) {
+	p, now := mustParse(t, withToken("read: ci/")), time.Unix(1<<31, 0)
+	add := func(name string, end time.Time) {
+		p.Tokens[name] = &token.Token{Name: name, Metrics: true, Expires: end}
+		p.Tokens[name].NewSecret()
+	}
+	add("old", now.Add(-ExpiredKept))
+	add("recent", now.Add(-time.Hour))
+	add("running", now.Add(time.Hour))
+	if _, err := p.Fit(&Policy{}, now); err != nil || len(p.Tokens) != 3 || p.Tokens["old"] != nil {
+		t.Errorf("with room: %v:\n%s", err, p.Text())
+	}
+	for i := range BytesMax / 100 {
+		add(fmt.Sprint("job", i), now)
+	}
+	if _, err := p.Fit(&Policy{}, now); err != nil || len(p.Tokens) != 2 || p.Tokens["running"] == nil || p.Revoked != nil {
+		t.Errorf("without room: %v; %d tokens are left, and %d count as revoked", err, len(p.Tokens), len(p.Revoked))
+	}
+}
+
+func TestRevokedJobTokensPushOutNoRevocationThatMatters(t *testing.T) {
+	old, now := mustParse(t, withToken("read: ci/")), time.Unix(1<<31, 0)
+	for i := range revokedMax + 1 {
+		job := &token.Token{Name: fmt.Sprint("job", i), Metrics: true, Expires: now}
+		job.NewSecret()
+		old.Tokens[job.Name] = job
+	}
+	next := &Policy{}
+	if _, err := next.Succeed(old, false); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := next.Fit(old, now); err != nil || len(next.Revoked) != revokedMax || !mustParse(t, text).WasRevoked("ci") {
+		t.Errorf("%v; %d revocations are remembered, from %s on", err, len(next.Revoked), next.Revoked[0])
 	}
 }
 

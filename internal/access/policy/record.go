@@ -43,8 +43,32 @@ func (r *Record) Encode() []byte {
 	return b
 }
 
-// revocation is a token's entry in Policy.Revoked.
-func revocation(t *token.Token) string { return t.Name + " " + t.SHA256.String()[:16] }
+// revocation is a token's entry in Policy.Revoked. Older releases read only its first word and its last.
+func revocation(t *token.Token) string {
+	if t.Expires.IsZero() {
+		return t.Name + " " + t.SHA256.String()[:16]
+	}
+	return t.Name + " " + t.Expires.Format(time.RFC3339) + " " + t.SHA256.String()[:16]
+}
+
+// trimRevoked forgets the tokens that have ended anyway before any others. So tokens for jobs push out no revocation
+// that matters.
+func (p *Policy) trimRevoked(now time.Time) {
+	excess := len(p.Revoked) - revokedMax
+	p.Revoked = slices.DeleteFunc(slices.Clone(p.Revoked), func(entry string) bool {
+		words := strings.Fields(entry)
+		if excess <= 0 || len(words) != 3 {
+			return false
+		}
+		end, err := time.Parse(time.RFC3339, words[1])
+		if err != nil || end.After(now) {
+			return false
+		}
+		excess--
+		return true
+	})
+	p.Revoked = p.Revoked[max(0, excess):]
+}
 
 // WasRevoked reports whether a token of this name was revoked.
 func (p *Policy) WasRevoked(name string) bool {
@@ -54,6 +78,11 @@ func (p *Policy) WasRevoked(name string) bool {
 // Succeed makes p the successor of old: it remembers the tokens that p lacks as revoked. Unless revive is set, it
 // removes the tokens that old knows as revoked, and returns their names.
 func (p *Policy) Succeed(old *Policy, revive bool) (leftOut []string, err error) {
+	for _, entry := range p.Revoked {
+		if p.Tokens[entry] != nil && !slices.Contains(old.Revoked, entry) {
+			return nil, fmt.Errorf("the name %s under 'revoked' revokes nothing: remove that line, and remove the token from 'tokens'", entry)
+		}
+	}
 	revoked, present := map[string]bool{}, map[string]bool{}
 	hashOf := func(entry string) string { return entry[strings.LastIndexByte(entry, ' ')+1:] }
 	entries := slices.Concat(old.Revoked, p.Revoked)
@@ -77,9 +106,33 @@ func (p *Policy) Succeed(old *Policy, revive bool) (leftOut []string, err error)
 		present[hashOf(entry)] = true // each stands once
 		return skip
 	})
-	p.Revoked = p.Revoked[max(0, len(p.Revoked)-revokedMax):]
-	if size := len(p.Text()); size > BytesMax && size > len(old.Text()) { // a revocation always fits
-		return nil, fmt.Errorf("the policy would have %d bytes; at most %s are allowed", size, rules.FormatSize(BytesMax))
+	isOld := func(name string) bool {
+		return old.Tokens[name] != nil && old.Tokens[name].SHA256 == p.Tokens[name].SHA256
+	}
+	// Twins that come together are from an earlier release, and keep their meaning.
+	if a, b := token.Twins(p.Tokens, func(a, b string) bool { return isOld(a) != isOld(b) }); a != "" {
+		return nil, fmt.Errorf("the tokens %s and %s have the same sha256, so revoking one would leave the secret at work: make a token for each with 'estorajed token'", a, b)
 	}
 	return leftOut, nil
+}
+
+// ExpiredKept is how long a token stays in the policy after its end. Meanwhile its clients are told why they get 401,
+// and -like can make its successor.
+const ExpiredKept = 3 * 24 * time.Hour
+
+// Fit removes the tokens that ended ExpiredKept ago, or all that have ended if room is short, and returns the text. They
+// are not remembered as revoked. Fit also limits Revoked.
+func (p *Policy) Fit(old *Policy, now time.Time) (text string, err error) {
+	p.Tokens = maps.Clone(p.Tokens)
+	p.trimRevoked(now)
+	for _, limit := range []time.Time{now.Add(-ExpiredKept), now} {
+		maps.DeleteFunc(p.Tokens, func(_ string, t *token.Token) bool { return t.Ended(limit) })
+		if text = p.Text(); len(text) <= BytesMax {
+			return text, nil
+		}
+	}
+	if len(text) > len(old.Text()) { // a revocation always fits
+		return "", fmt.Errorf("the policy would have %d bytes; at most %s are allowed", len(text), rules.FormatSize(BytesMax))
+	}
+	return text, nil
 }

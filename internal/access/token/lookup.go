@@ -6,7 +6,8 @@ import (
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/base64"
-	"encoding/hex"
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -32,6 +33,8 @@ type Tokens struct {
 	// Node is the node's own token, which has all rights; may be nil. It and Now are set before the first request.
 	Node *Token
 	Now  func() time.Time // decides whether a token has ended
+	// IsAlwaysRequired keeps all clients out while there is neither a file nor a policy. It is set before the first request.
+	IsAlwaysRequired bool
 
 	path       string
 	lastParsed tokenFile // the last version parsed, valid or not; only Open and Watch use it
@@ -39,7 +42,7 @@ type Tokens struct {
 	refused    atomic.Bool
 
 	held     atomic.Pointer[Set] // the cluster's; nil if it holds none
-	lastUsed sync.Map            // digest → time.Time, for tokens that have an end
+	lastUsed sync.Map            // name → time.Time, for tokens that have an end
 }
 
 // A Set is one version of the token file, or of the cluster's tokens. It is never modified.
@@ -47,21 +50,34 @@ type Set struct {
 	Tokens map[string]*Token
 	Digest string // equal on nodes that have the same version
 	Open   bool   // clients need no token
+
+	misread []error // why grants of the file were left out
 }
 
 // Hold replaces the file's tokens by the cluster's. With nil, the file counts again.
-func (t *Tokens) Hold(set *Set) { t.held.Store(set) }
+func (t *Tokens) Hold(set *Set) {
+	t.held.Store(set)
+	t.lastUsed.Range(func(name, _ any) bool {
+		if t.inUse().Tokens[name.(string)] == nil {
+			t.lastUsed.Delete(name)
+		}
+		return true
+	})
+}
 
 // OfFile returns the tokens of the file, or nil if there is no file.
 func (t *Tokens) OfFile() *Set { return t.current.Load() }
 
-var noTokens = Set{Open: true}
+var everybody, nobody = Set{Open: true}, Set{Digest: "none"}
 
 func (t *Tokens) inUse() *Set {
 	if t == nil {
-		return &noTokens
+		return &everybody
 	}
-	return cmp.Or(t.held.Load(), t.current.Load(), &noTokens)
+	if t.IsAlwaysRequired {
+		return cmp.Or(t.held.Load(), t.current.Load(), &nobody)
+	}
+	return cmp.Or(t.held.Load(), t.current.Load(), &everybody)
 }
 
 // Required reports whether clients need a token. t may be nil.
@@ -70,20 +86,19 @@ func (t *Tokens) Required() bool { return !t.inUse().Open }
 // Open reads the token file. Errors are one-line messages for the user. After one, the result accepts no token.
 func Open(path string) (*Tokens, error) {
 	t := &Tokens{path: path, lastParsed: readTokenFile(path)}
-	t.current.Store(&Set{Digest: "none"})
+	t.current.Store(&nobody)
 	return t, t.reload()
 }
 
 // reload parses t.lastParsed and, if it is valid, makes it the current version.
 func (t *Tokens) reload() error {
-	tokens, err := t.lastParsed.parse()
-	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(textfile.Decode([]byte(t.lastParsed.text))) == "" {
+	set, err := t.lastParsed.parse()
+	if err == nil && len(set.Tokens) == 0 && t.Count() > 0 && strings.TrimSpace(textfile.Decode([]byte(t.lastParsed.text))) == "" {
 		err = t.lastParsed.errorf("it is empty; to revoke all tokens, write {} into it")
 	}
 	t.refused.Store(err != nil)
 	if err == nil {
-		sum := sha256.Sum256([]byte(t.lastParsed.text))
-		t.current.Store(&Set{Tokens: tokens, Digest: hex.EncodeToString(sum[:8])})
+		t.current.Store(set)
 	}
 	return err
 }
@@ -120,16 +135,25 @@ func (t *Tokens) Digest() string {
 	return ""
 }
 
-// Advice returns that of each token in use; see Token.Advice. t may be nil.
+// Advice returns the grants of the file that were left out, and then what may be a mistake; see Token.Advice. t may be
+// nil.
 func (t *Tokens) Advice() (advice []string) {
-	if t == nil || t.Count() == 0 {
+	if t == nil || t.OfFile() == nil {
 		return nil
 	}
-	for _, token := range t.current.Load().Tokens {
-		advice = append(advice, token.Advice()...)
+	set := t.OfFile()
+	for _, why := range set.misread {
+		advice = append(advice, why.Error()+"; this grant is left out")
 	}
-	slices.Sort(advice)
-	return advice
+	if a, b := Twins(set.Tokens, func(_, _ string) bool { return true }); a != "" {
+		advice = append(advice, fmt.Sprintf("the tokens %s and %s have the same sha256, so the secret works until both are removed", a, b))
+	}
+	for _, name := range slices.Sorted(maps.Keys(set.Tokens)) {
+		if len(advice) < adviceMax {
+			advice = append(advice, set.Tokens[name].Advice()...)
+		}
+	}
+	return advice[:min(len(advice), adviceMax)]
 }
 
 // Refused reports whether the newest version of the file was rejected.
@@ -144,8 +168,8 @@ func (t *Tokens) Find(token string) *Token {
 		if entry.Ended(now) {
 			return nil
 		}
-		if last, used := t.lastUsed.Load(entry.SHA256); !used || now.Sub(last.(time.Time)).Abs() > time.Minute {
-			t.lastUsed.Store(entry.SHA256, now)
+		if last, used := t.lastUsed.Load(entry.Name); !used || now.Sub(last.(time.Time)).Abs() > time.Minute {
+			t.lastUsed.Store(entry.Name, now)
 		}
 	}
 	return entry
@@ -160,7 +184,7 @@ const inUseFor = 24 * time.Hour
 // Ending returns the tokens that have an end, and are in use at this node.
 func (t *Tokens) Ending() (list []*Token) {
 	for _, token := range t.inUse().Tokens {
-		if last, used := t.lastUsed.Load(token.SHA256); used && t.Now().Sub(last.(time.Time)) < inUseFor {
+		if last, used := t.lastUsed.Load(token.Name); used && t.Now().Sub(last.(time.Time)) < inUseFor {
 			list = append(list, token)
 		}
 	}

@@ -145,15 +145,15 @@ func TestBrokenTokenFileIsRefused(t *testing.T) {
 		{tokenEntry("a") + "  reed: x\n", "line 3: reed is unknown: use sha256, read, write, metrics or admin"},
 		{tokenEntry("a") + "  read:\n    -\n", `line 4: a prefix is missing: write "" for all keys`},
 		{tokenEntry("a") + "  read: [~]\n", "a prefix is missing"},
-		{tokenEntry("a") + "  read: {x: y}\n", "cannot unmarshal"},
+		{tokenEntry("a") + "  read: {x: y}\n", "line 3: write a list of prefixes"},
 		{tokenEntry("a") + "  read:\n", "the token a has no permissions"},
 		{tokenEntry("a"), "the token a has no permissions"},
-		{tokenEntry("a") + "  admin: true\n" + tokenEntry("a") + "  admin: true\n", `"a" already defined at line 1`},
+		{tokenEntry("a") + "  admin: true\n" + tokenEntry("a") + "  admin: true\n", `line 4: "a" is already defined at line 1`},
 		{tokenEntry("a b") + "  admin: true\n", `the name "a b"`},
 		{"a:\n  admin: true\n", "has no sha256"},
 		{"a:\n", "has no sha256"},
 		{"a:\n  sha256: 12ab\n  admin: true\n", "line 2: sha256 is not 64 hexadecimal digits"},
-		{"- a\n", "cannot unmarshal"},
+		{"- a\n", "line 1: write each token as 'NAME:'"},
 		{"a: [\n", "line"},
 		{tokenEntry("a") + "  admin: true\n---\n" + tokenEntry("b") + "  admin: true\n", "second document"},
 	} {
@@ -276,6 +276,48 @@ func TestNewVersionsAreLoadedAndBrokenOnesRefused(t *testing.T) {
 	})
 }
 
+// Release 0.5 took these files. A node still starts with them.
+func TestMisreadGrantIsLeftOutWithAWarning(t *testing.T) {
+	for text, want := range map[string]Token{
+		"  write:\n    - ci/\n    - !ci/release/\n":  {Write: Prefixes{"ci/"}},
+		"  write:\n    - ci/\n    - ! ci/release/\n": {Write: Prefixes{"ci/"}},
+		"  read: ci/\n  write: !terraform/\n":        {Read: Prefixes{"ci/"}},
+		"  write: !except [terraform/]\n":            {},
+		"  write: >\n  admin: true\n":                {Admin: true},
+		"  read: !!str\n":                            {},
+		"  read: ['']\n  write: false\n":             {Read: Prefixes{""}},
+		"  read: reports/Press #1/\n":                {},
+		"  admin: ! true\n":                          {},
+		"  read: &a !x\n  write: *a\n":               {},
+	} {
+		tokens, err := Open(writeTokenFile(t, tokenEntry("a")+text))
+		if err != nil {
+			t.Errorf("%q: %v", text, err)
+			continue
+		}
+		got, advice := *tokens.Find("esto_a_" + testSecret), tokens.Advice()
+		got.Name, got.SHA256 = "", digest{}
+		if diff := cmp.Diff(want, got); diff != "" || len(advice) == 0 || !strings.HasPrefix(advice[0], "line ") || !strings.HasSuffix(advice[0], "left out") {
+			t.Errorf("%q: %s; the advice is %q", text, diff, advice)
+		}
+	}
+}
+
+func TestAliasesShareTheirMemory(t *testing.T) {
+	var text strings.Builder
+	text.WriteString(tokenEntry("first") + "  read: &shared [" + strings.Repeat("p, ", 2000) + "]\n")
+	for i := range 1500 {
+		text.WriteString(tokenEntry(fmt.Sprint("t", i)) + "  read: *shared\n")
+	}
+	tokens, err := Open(writeTokenFile(t, text.String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if all := tokens.OfFile().Tokens; len(all["t7"].Read) != 2000 || &all["t7"].Read[0] != &all["first"].Read[0] || len(tokens.Advice()) != adviceMax {
+		t.Errorf("a token has a copy of the list, or there are %d warnings", len(tokens.Advice()))
+	}
+}
+
 // awkwardKeys are strings that have a special meaning in YAML or are not valid text.
 var awkwardKeys = []string{"", "~", "null", "true", "0x1f", "1e3", "a: b", "#", " x ", "'", `"`, `\`, "a\nb", "\r\n", "\t", "[", "{", ",", "-", "- a", "é", "\u2028", "\ufeff", "\xff\x00", "!!x", "&a", "*a", "<<", "?", "|", "%"}
 
@@ -348,12 +390,15 @@ func FuzzTokenFile(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		tokens, err := tokenFile{path: "f", text: text}.parse()
-		if err != nil && (tokens != nil || strings.Contains(err.Error(), "\n")) {
-			t.Fatalf("%q: %v, %q", text, tokens, err)
+		set, err := tokenFile{path: "f", text: text}.parse()
+		if err != nil {
+			if set != nil || strings.Contains(err.Error(), "\n") {
+				t.Fatalf("%q: %v, %q", text, set, err)
+			}
+			return
 		}
-		for name, token := range tokens {
-			if name != token.Name || token.Validate() != nil || token.SHA256 == (digest{}) {
+		for name, token := range set.Tokens {
+			if name != token.Name || token.Validate() != nil && set.misread == nil || token.SHA256 == (digest{}) {
 				t.Fatalf("%q: %+v", text, token)
 			}
 		}

@@ -39,4 +39,5 @@ const TTLHeader = "Estorajed-Ttl"
 type Result struct {
 	Status  string `json:"status"`
 	Trouble string `json:"trouble,omitempty"` // what is wrong although the node serves
+	CutOff  string `json:"cut_off,omitempty"` // from what the node is cut off, so that another may know better
 }

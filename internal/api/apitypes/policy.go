@@ -32,8 +32,9 @@ type Spread struct {
 
 // OwnSettings describes the tokens and rules that a node has from its own files and flags.
 type OwnSettings struct {
-	Tokens string `json:"tokens,omitempty"` // hash of what its token file grants; empty without a file
-	Rules  string `json:"rules,omitempty"`  // hash of its rules; empty without rules
+	Tokens   string `json:"tokens,omitempty"`         // hash of what its token file grants; empty without a file
+	Rules    string `json:"rules,omitempty"`          // hash of its rules; empty without rules
+	Required bool   `json:"require_tokens,omitempty"` // it has no file, but -require-tokens
 }
 
 // The values of OwnSettings.Tokens that are no hash.

@@ -22,19 +22,22 @@ type Status struct {
 	Outlook     string `json:"outlook,omitempty"`   // when the missing copies will be back
 	ZoneRisk    string `json:"zone_risk,omitempty"` // set if the loss of one zone would stop keys from being served
 
-	Waiting   string      `json:"waiting,omitempty"`
-	Members   []Member    `json:"members"`
-	Moves     []string    `json:"moves"` // one line per moving partition, and one per node that is filling its copies
-	Rebalance *Rebalance  `json:"rebalance,omitempty"`
-	Etcd      Etcd        `json:"etcd"`
-	Repair    *Repair     `json:"repair,omitempty"` // the answering node's repair state
-	Tokens    string      `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
-	Rules     string      `json:"rules,omitempty"`  // hash of its rules for prefixes; empty in a release without quotas
-	Policy    uint64      `json:"policy,omitempty"` // serial of the cluster's tokens and rules, if it holds them
-	Own       OwnSettings `json:"own,omitzero"`
-	CA        string      `json:"ca,omitempty"`               // as sha256:HEX, if the nodes sign their own certificates
-	Prefixes  []Prefix    `json:"prefixes,omitempty"`         // those that the client's token may read
-	Largest   []Folder    `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
+	Waiting   string     `json:"waiting,omitempty"`
+	Members   []Member   `json:"members"`
+	Moves     []string   `json:"moves"` // one line per moving partition, and one per node that is filling its copies
+	Rebalance *Rebalance `json:"rebalance,omitempty"`
+	Etcd      Etcd       `json:"etcd"`
+	Repair    *Repair    `json:"repair,omitempty"` // the answering node's repair state
+	Tokens    string     `json:"tokens,omitempty"` // hash of the answering node's file of client tokens
+	Rules     string     `json:"rules,omitempty"`  // hash of its rules for prefixes; empty in a release without quotas
+	Policy    uint64     `json:"policy,omitempty"` // serial of the cluster's tokens and rules, if it holds them
+	// Exposed says whether other machines may use the answering node without a token or a certificate. Older releases
+	// leave it out.
+	Exposed  *bool       `json:"exposed,omitempty"`
+	Own      OwnSettings `json:"own,omitzero"`
+	CA       string      `json:"ca,omitempty"`               // as sha256:HEX, if the nodes sign their own certificates
+	Prefixes []Prefix    `json:"prefixes,omitempty"`         // those that the client's token may read
+	Largest  []Folder    `json:"largest_prefixes,omitempty"` // on the answering node's disk, while that is full
 }
 
 // Repair says how a node's copies compare with those of the others.
@@ -68,9 +71,10 @@ type Member struct {
 	GaveBack    bool         `json:"gave_back,omitempty"` // it is drained because its disk filled up while it joined
 	Zone        string       `json:"zone,omitempty"`
 	Version     string       `json:"version"`
-	Release     string       `json:"release,omitempty"` // such as "0.3"; the releases before 0.4 do not send it
-	Start       uint64       `json:"start"`             // how often the node has started on its current data directory
-	Epoch       uint64       `json:"epoch,omitempty"`   // epoch of the node's ring table
+	Release     string       `json:"release,omitempty"`  // such as "0.3"; the releases before 0.4 do not send it
+	Start       uint64       `json:"start"`              // how often the node has started on its current data directory
+	Epoch       uint64       `json:"epoch,omitempty"`    // epoch of the node's ring table
+	EtcdURL     string       `json:"etcd_url,omitempty"` // as in -initialCluster
 
 	Partitions int      `json:"partitions"`                      // partitions that the node holds
 	Incomplete int      `json:"incomplete_partitions,omitempty"` // those of them that it is still filling
@@ -108,10 +112,17 @@ type Etcd struct {
 	HasLeader bool           `json:"has_leader"`
 	Connected bool           `json:"connected"` // the answering node has a working watch on etcd
 	Problem   string         `json:"trouble,omitempty"`
-	Alarms    []string       `json:"alarms,omitempty"` // such as "CORRUPT for node_2"
+	Alarms    []string       `json:"alarms,omitempty"`  // such as "CORRUPT for node_2"
+	Failure   string         `json:"failure,omitempty"` // set if the answering node's etcd stays down: EtcdBroken or EtcdGone
 	Revision  int64          `json:"revision"`
 	Bytes     int64          `json:"bytes"`
 }
+
+// The values of Etcd.Failure.
+const (
+	EtcdBroken = "broken" // it cannot run with its files
+	EtcdGone   = "gone"   // its files are missing
+)
 
 // Rebalance is the progress of moving partitions between nodes, and of filling their copies.
 type Rebalance struct {

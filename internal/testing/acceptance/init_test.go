@@ -199,7 +199,7 @@ func TestMachineThatLostItsDiskJoinsAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	second.wantRefusal(line+" -config "+unwritable, "repeat this command")
-	second.wantRefusal("estorajed -config "+settings, "no such folder")
+	second.wantRefusal("estorajed -config "+settings, "sudo estorajed invite node_2")
 
 	if out := second.setUp(line + " -config " + settings); !strings.Contains(out, "node_2 has joined") {
 		t.Errorf("join has printed:\n%s", out)

@@ -53,8 +53,8 @@ func TestSystemOneDiskIsLeft(t *testing.T) {
 	if out, code := rescue(harness.NodeName(1), harness.NodeName(2)); code != 1 || !strings.Contains(out, "16 partitions keep at most half of their copies") {
 		t.Errorf("rescue without -yes: exit code %d, output %q; want 1 and a description of the loss", code, out)
 	}
-	if out, code := rescue("-yes", harness.NodeName(1)); code != 2 || !strings.Contains(out, "etcd can go on without node_2") {
-		t.Errorf("rescue with only one lost node: exit code %d, output %q; want 2 and a note that no rescue is needed", code, out)
+	if out, code := rescue(harness.NodeName(1)); code != 1 || !strings.Contains(out, "no key is lost") {
+		t.Errorf("rescue of only one lost node: exit code %d, output %q; want 1 and that no key is lost", code, out)
 	}
 	if out, code := rescue("-yes", harness.NodeName(1), harness.NodeName(2)); code != 0 {
 		t.Fatalf("rescue: exit code %d, want 0: %s", code, out)
@@ -202,7 +202,7 @@ func TestRescueWithoutNamesClearsAnAlarm(t *testing.T) {
 	c.node(1).stop()
 	rescue("nothing was changed yet", false)
 	rescue("etcd was rebuilt", true, "-yes")
-	rescue("this node's has none", false, "-yes")
+	rescue("etcd was rebuilt", true, "-yes") // it may be repeated
 	if err := os.RemoveAll(filepath.Join(second.DataPath, "etcd")); err != nil {
 		t.Fatal(err)
 	}
@@ -241,4 +241,30 @@ func TestSystemForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	c.awaitVerdicts(t, harness.OutageAgreed, 0, 1, 2)
 	forget("node_5", "node_5 is no longer a member", "-yes")
 	c.awaitVerdicts(t, harness.ServedAgreed, 0, 1, 2)
+}
+
+// Two etcds would make different rings under one epoch.
+func TestSystemReplacedEtcdDoesNotRunBesideTheNewOne(t *testing.T) {
+	t.Parallel()
+	c := startTestCluster(t, 3, "-partitions=16")
+	c.awaitVoters(3)
+	c.stop()
+	rescue := func(i int, flags ...string) {
+		t.Helper()
+		if out, err := exec.CommandContext(t.Context(), binary, slices.Concat([]string{"rescue", "-yes"}, flags, c.Nodes[i].Args()[1:])...).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	rescue(1) // and then the operator chooses another node
+	rescue(0)
+	c.launch(0)
+	for _, i := range []int{1, 2} {
+		c.launch(i)
+		if n := c.node(i); n.awaitExit() != 2 || !strings.Contains(n.Log(), "run 'estorajed rescue -rejoin -yes'") {
+			t.Fatalf("%s has started with its old etcd:\n%s", harness.NodeName(i), n.LogTail())
+		}
+		rescue(i, "-rejoin")
+		c.node(i).start()
+	}
+	c.awaitVoters(3)
 }
