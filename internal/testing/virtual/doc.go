@@ -24,13 +24,16 @@
 // -keep and a quota. A journal has each request's call and return. From these alone, the test works out which states a
 // key can have had at a time, and judges the restores and the listed dates by that (undo_judge_test.go).
 //
+// TestAccess grows a cluster by invitations, and makes and revokes tokens, while nodes start from old images of their
+// disks. It runs the packages access, invite and rollback, and judges them by the manual (access_judge_test.go).
+//
 // The random seed determines each client's load, and the faults and their times. It also determines each network path's
 // sequence of delays and losses. But goroutines run in a different order each time, so those delays and losses may hit
 // different messages. A seed that failed once is therefore likely, but not certain, to fail again.
 //
 // A node in these tests differs from a real node in three ways. First, a goroutine of a frozen node blocks only when it
 // uses the disk, clock, network or clients. Until then it keeps running, and the node's timers still fire. Second, a
-// starting node does not ask a majority whether its data directory is up to date. In the product, package node performs
-// this check. The runs here do not need the check, because they never replace a disk with an older one.
+// starting node serves keys without asking whether its data directory is up to date. Only TestAccess needs that check.
+// Its images set back the policy, the members and the progress, and leave the keys alone.
 // Third, there is no etcd. The ring's table is a variable that all nodes can always reach.
 package virtual

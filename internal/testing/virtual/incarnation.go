@@ -178,6 +178,9 @@ func (in *incarnation) serve() {
 	for _, run := range []func(context.Context) error{in.store.Run, in.replica.Run, in.repair.Run, in.runExpirer, in.chain.Ledger.Run, in.runMoves} {
 		in.wg.Go(func() { _ = run(in.ctx) })
 	}
+	if in.onStart != nil {
+		in.wg.Go(func() { in.onStart(in) })
+	}
 	in.coordinators = append(in.coordinators, in.coord)
 	in.machine.incarnation.Store(in)
 	in.serving.Store(true)

@@ -102,17 +102,31 @@ var undoMutants = []mutant{
 	}},
 }
 
+// accessMutants are for TestAccess.
+var accessMutants = []mutant{
+	{"a minority suffices for a change", oneChange("access/change.go", "saved > asked/2 &&", "saved > 0 &&")},
+	{"a change counts as saved once it is in force", oneChange("access/change.go", "if m.Saved >= record.Serial {", "if m.InForce >= record.Serial {")},
+	{"a change ignores the one before it", oneChange("access/change.go", " || held.Serial != serial", "")},
+	{"a starting node fetches nothing from a majority", oneChange("rollback/rollback.go", "len(pending) > 0 && ctx.Err() == nil;", "false;")},
+	{"a node fetches nothing after a pause", oneChange("access/admit.go", "hasWoken && m.Name", "false && hasWoken && m.Name")},
+	{"a node without etcd fetches nothing from its peers", oneChange("access/holder.go", "if m.InForce > h.Serial() {", "if false {")},
+	{"a stream outlasts its token", oneChange("access/admit.go", "			h.config.Apply(h.Rules())\n", "")},
+	{"an invitation is not used up", oneChange("access/invite/invite.go", "v.admit(r, true)", "v.admit(r, false)")},
+	{"a lone node waits for no call", oneChange("rollback/rollback.go", "len(c.Probes) == 0 && !c.IsLocal", "false")},
+	{"a call does not stop an old image", oneChange("peer/progress.go", "		return k.RollbackReason(stored)\n", "		return \"\"\n")},
+}
+
 // TestMutants checks that every mutant is caught.
 func TestMutants(t *testing.T) {
 	caughtRE := regexp.MustCompile(`after (\d+) seeds (seed \d+ fails|the runs lack .*\])`)
 	violationRE := regexp.MustCompile(`BROKEN: (.*)`)
 	testOf := map[string]string{} // by the mutant's name
-	for test, list := range map[string][]mutant{"TestVirtual": mutants, "TestFencing": fenceMutants, "TestVersions": keeperMutants, "TestUndo": undoMutants} {
+	for test, list := range map[string][]mutant{"TestVirtual": mutants, "TestFencing": fenceMutants, "TestVersions": keeperMutants, "TestUndo": undoMutants, "TestAccess": accessMutants} {
 		for _, m := range list {
 			testOf[m.name] = "^" + test + "$"
 		}
 	}
-	for _, m := range mutation.Select(t, slices.Concat(mutants, fenceMutants, keeperMutants, undoMutants), func(m mutant) []mutation.Change { return m.changes }) {
+	for _, m := range mutation.Select(t, slices.Concat(mutants, fenceMutants, keeperMutants, undoMutants, accessMutants), func(m mutant) []mutation.Change { return m.changes }) {
 		t.Run(m.name, func(t *testing.T) {
 			binary := mutation.Build(t, "testing/virtual", m.changes...)
 			out, failed := mutation.Run(t, "testing/virtual", binary, testOf[m.name], 5*time.Minute, "-base=1", "-seconds=200")

@@ -38,9 +38,10 @@ type world struct {
 	machines        []*machine
 	corruptible     *machine // the only node whose files get corrupted; if keys expire, also the only one with a wrong clock
 	paths           []*netPath
-	unknownOutcomes []atomic.Int64 // number of writes with an unknown outcome, for each key slot (see keyAt)
-	lastTick        atomic.Int64   // see tick
-	healed          atomic.Bool    // the faults are over
+	onStart         func(*incarnation) // runs as a part of each process; may be nil
+	unknownOutcomes []atomic.Int64     // number of writes with an unknown outcome, for each key slot (see keyAt)
+	lastTick        atomic.Int64       // see tick
+	healed          atomic.Bool        // the faults are over
 
 	traffic    sync.WaitGroup // goroutines that deliver and handle messages
 	clients    sync.WaitGroup // goroutines that serve client requests
@@ -91,7 +92,7 @@ func newWorld(seed uint64, p profile, counts *Counts) *world {
 	table := &ring.Table{Epoch: 1, Sets: make([]ring.Set, partitions)}
 	for i := range table.Sets {
 		r.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
-		table.Sets[i] = ring.Set{Epoch: table.Epoch, Current: slices.Clone(ids[:p.replicas])}
+		table.Sets[i] = ring.Set{Epoch: table.Epoch, Current: slices.Clone(ids[:min(p.replicas, p.nodes)])}
 	}
 	w.published.Store(table)
 	for _, from := range w.machines {
