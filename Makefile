@@ -1,6 +1,6 @@
 # CI runs these same targets. They need Go, git, make and a module proxy. A target's help text lists any other needs.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster check test test-rules test-system test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint lint-format lint-vet lint-idioms lint-static lint-dead lint-modules rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb dist start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger tofu nfpm cluster check test test-rules test-system test-ways-out test-observability test-clients client-packages test-page screenshot test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint lint-format lint-vet lint-idioms lint-static lint-dead lint-modules rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
@@ -57,7 +57,7 @@ having     = $(sort $(patsubst %/,%,$(dir $(shell grep -rl --include='*_test.go'
 # Binaries for releases and benchmarks are optimised with the profile in cmd/estorajed/default.pgo. Using a profile
 # recompiles every package, so the targets on the next line turn it off and share the same cached packages. The tests of
 # the image, the Debian package and the dashboards keep the profile, because they run the build that is shipped.
-released check test test-system test-upgrade test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
+released check test test-system test-ways-out test-upgrade test-clients client-packages test-install cross test-platforms race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
@@ -178,6 +178,9 @@ test-rules: prometheus bin/promtool-debian ## each alert fires when it should, a
 test-system: caddy ## the heaviest tests, and those with power cuts and full disks; needs root and Debian packages (.ci/run installs them)
 	go test -tags system -count=1 -timeout 30m -run '^TestSystem' ./internal/testing/acceptance
 
+test-ways-out: ## each mix of lost disks and damaged etcd files, mended by the commands that status prints; about an hour, PART=2/28 runs every 28th
+	go test -tags system -count=1 -timeout 0 -run '^TestWaysOut$$' -v ./internal/testing/acceptance $(if $(PART),-args -part=$(PART))
+
 cross: ## bin/cross/OS-ARCH/estorajed, not optimised, for macOS and 32-bit Linux; PLATFORMS=darwin/arm64 builds only that one
 	@for platform in $(PLATFORMS); do \
 		echo "building for $$platform"; os=$${platform%/*} arch=$${platform#*/}; \
@@ -282,8 +285,8 @@ simulate: ## a whole cluster in one process, with random faults from a seed; SEE
 simulate-store: ## the store alone over a simulated disk with crashes; SEED, SECONDS and BASE as above
 	go test ./internal/store -run '^Test(Index)?Simulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
 
-simulate-virtual: ## whole clusters with their real goroutines, in virtual time; SECONDS and BASE as above, SEED runs the faults of one seed again
-	go test ./internal/testing/virtual -run '^TestVirtual$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
+simulate-virtual: ## whole clusters with their real goroutines, in virtual time; SECONDS and BASE as above, SEED runs the faults of one seed again, TEST=Access tests the policy
+	go test ./internal/testing/virtual -run '^Test$(or $(TEST),Virtual)$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
 
 chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root and Debian packages, see .ci/run); SEED and SECONDS as above, PART=2/3 for every third fault, ARGS=-keep
 	@go build -o bin/chaos ./internal/tools/chaos
