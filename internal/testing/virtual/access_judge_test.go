@@ -153,10 +153,14 @@ func (r *accessRun) judgeImage(p *process) {
 		return
 	}
 	since := time.Now().Add(-retryWithin - 100*ms)
-	if since.Before(p.startedAt) {
+	isEarly := since.Before(p.startedAt)
+	if isEarly {
 		since = p.startedAt
 	}
 	for _, other := range r.steadyPeers(p, since) {
+		if isEarly && len(p.image.members) > 1 && !p.knows(other.id) {
+			continue // not promised: all members of the image have answered, so the node has not waited for a call
+		}
 		reaches := r.brokenAt[other.id][p.id].Before(since) && r.frozenUntil[p.id].Add(observeInterval).Before(since)
 		if known := other.image.known[p.id]; reaches && known.RollbackReason(p.stored) != "" {
 			r.fail("%v acknowledges a write from an old image, although %v knows better and reaches it", p.id, other.id)

@@ -278,8 +278,13 @@ func (p *process) Update(ctx context.Context, next func([]byte, []access.Member)
 	return errors.New("etcd does not answer")
 }
 
-func (p *process) Members() (members []access.Member) {
+func (p *process) Members() []access.Member {
 	p.waitWhileFrozen(p.ctx)
+	return p.membersNow()
+}
+
+// membersNow does not wait while the node is frozen. Virtual time stands still if a goroutine waits with a lock held.
+func (p *process) membersNow() (members []access.Member) {
 	view, own := p.view(), heartbeat{time.Now(), p.holder.Serial(), p.holder.Saved()}
 	for _, m := range view.Members {
 		member, beat := access.Member{Node: m.Node, Name: m.Name, Counts: view.Counts(m)}, own
@@ -299,7 +304,7 @@ func (p *process) Fetch(ctx context.Context, node ring.NodeID) { p.recall(ctx, n
 func (p *process) OwnSettings() map[ring.NodeID]apitypes.OwnSettings { return nil }
 
 func (p *process) invitees() (members []invite.Member, former []string) {
-	for _, m := range p.Members() {
+	for _, m := range p.membersNow() {
 		members = append(members, invite.Member{Name: m.Name, Directory: m.Name, Host: m.Name, Up: m.Up, Votes: true})
 	}
 	return members, nil
