@@ -89,6 +89,7 @@ func layers() map[string][]string {
 		"testing/simulation":  {anyPackage},
 		"testing/virtual":     {anyPackage},
 		"testing/poll":        {"sleep"},
+		"testing/wan":         {"sleep"},
 		"testing/history":     {},
 		"testing/rotation":    {},
 		"testing/seeds":       {},
@@ -115,7 +116,7 @@ func layers() map[string][]string {
 
 // testPackages lists the packages for tests and tools, which the daemon must not import.
 func testPackages() []string {
-	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/poll", "testing/harness", "testing/rig", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/clients", "testing/browser", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "testing/seeds", "tools/promql", "tools/dashboards"}
+	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/poll", "testing/harness", "testing/rig", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/clients", "testing/browser", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "testing/seeds", "testing/wan", "tools/promql", "tools/dashboards"}
 }
 
 // allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may

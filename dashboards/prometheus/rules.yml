@@ -484,6 +484,22 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesdiffer
           dashboard: '/d/estorajed-repair?viewPanel=11&var-job={{ $labels.job | urlquery }}'
 
+      # Hints also pile up for a node that is down. Once their queue is full, they are dropped and no longer grow.
+      - alert: EstorajedBacklogGrows
+        expr: |
+          sum by (job, peer) (
+            estorajed_repair_hints_pending_keys > 0
+              and (delta(estorajed_repair_hints_pending_keys[5m]) > 0 or estorajed_repair_hints_pending_keys and on (job, instance) rate(estorajed_repair_hints_dropped_total[5m]) > 0)
+              and estorajed_peer_up == 1
+          )
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.peer }} takes writes more slowly than they come. Keys that it lacks: {{ $value }}.'
+          description: 'The node is up, but its link or its disk is too slow. More and more keys have one copy less.'
+          runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbackloggrows
+          dashboard: '/d/estorajed-repair?viewPanel=10&var-job={{ $labels.job | urlquery }}'
+
       - alert: EstorajedScrubOverdue
         expr: time() - (estorajed_store_scrub_due_timestamp_seconds != 0) > 86400
         for: 1h
@@ -802,7 +818,7 @@ groups:
 
       - alert: EstorajedBalancerWithoutNodes
         expr: |
-          sum by (job, instance) (caddy_reverse_proxy_upstreams_healthy{job=~"caddy.*"}) == 0
+          sum by (job, instance) (caddy_reverse_proxy_upstreams_healthy{job=~"caddy.*",upstream!~"unix/.*"}) == 0
             unless on (job) estorajed:balancer_has_cluster:bool == 0
         for: 1m
         labels: {severity: page}
@@ -837,7 +853,7 @@ groups:
       - alert: EstorajedBalancerLeavesOutNodes
         expr: |
           label_replace(sum by (job) (estorajed_ready), "job", "caddy$1", "job", "estorajed(.*)")
-            - count by (job) (max by (job, upstream) (caddy_reverse_proxy_upstreams_healthy{job=~"caddy.*"}) == 1) > 0
+            - count by (job) (max by (job, upstream) (caddy_reverse_proxy_upstreams_healthy{job=~"caddy.*",upstream!~"unix/.*"}) == 1) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:

@@ -641,6 +641,27 @@ tests:
           - {labels: 'ALERTS{alertname="EstorajedCopiesDiffer",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
           - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",job="estorajed",peer="node_3",severity="ticket"}', value: 1}
 
+  - name: "One backlog shrinks after an outage. Another grows while its node is up, and still counts once its queue is full."
+    interval: 1m
+    input_series:
+      - {series: 'estorajed_repair_hints_pending_keys{job="estorajed",instance="node_1",peer="node_2"}', values: '900-30x30 0x30'}
+      - {series: 'estorajed_repair_hints_pending_keys{job="estorajed",instance="node_1",peer="node_3"}', values: '0+100x20 2000x40'}
+      - {series: 'estorajed_repair_hints_dropped_total{job="estorajed",instance="node_1"}', values: '0x20 100+100x40'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_2"}', values: '1x60'}
+      - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_3"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
+    alert_rule_test:
+      - {eval_time: 8m, alertname: EstorajedBacklogGrows}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing",alertname="EstorajedBacklogGrows"}
+        eval_time: 15m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedBacklogGrows",alertstate="firing",job="estorajed",peer="node_3",severity="ticket"}', value: 1}
+      - expr: ALERTS{alertstate="firing",alertname="EstorajedBacklogGrows"}
+        eval_time: 50m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="EstorajedBacklogGrows",alertstate="firing",job="estorajed",peer="node_3",severity="ticket"}', value: 1}
+
   - name: "The scrub is nearly a day late, and then more than that. It was due 23 hours before the test begins."
     interval: 1m
     input_series:

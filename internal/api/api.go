@@ -90,7 +90,8 @@ type Config struct {
 	TLS       *tls.Config
 	PlainText bool // also accept plain HTTP on the TLS port
 
-	CutOff func() string // see apitypes.Result.CutOff; may be nil
+	CutOff   func() string // see apitypes.Result.CutOff; may be nil
+	Isolated func() string // why a balancer should prefer other nodes, or ""; may be nil
 
 	Tokens      *token.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool          // leave /metrics open to clients without a token

@@ -21,10 +21,17 @@ func (x *exchange) health() error {
 	return nil
 }
 
-// ready answers the readiness check: 503 with the reason, or 200 with any problem.
+// ready answers the readiness check: 503 with the reason, or 200 with any problem. With ?strict, a node that is cut off
+// fails it too. Earlier releases ignore the query.
 func (x *exchange) ready() error {
 	if x.refuseUnready() {
 		return nil
+	}
+	if isolated := x.server.config.Isolated; isolated != nil && x.request.URL.Query().Has("strict") {
+		if why := isolated(); why != "" {
+			x.sendError(errorResponse{code: errcode.NotReady, text: "not ready: this node is cut off: " + why})
+			return nil
+		}
 	}
 	resp := map[string]string{"status": "ready"}
 	if problem := x.server.config.Problem(); problem != "" {

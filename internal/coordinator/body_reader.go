@@ -3,105 +3,120 @@ package coordinator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
 // A bodyReader feeds the body of a write to one replica, which stages it: the replica stores the bytes for the write to
-// use later. All bodyReaders of a write share a sliding window of the body's chunks, held in the embedded spread.
+// use later. All bodyReaders of a write share the buffer of its spread.
 type bodyReader struct {
-	*spread
+	spread    *spread
 	node      ring.NodeID
-	dataReady chan struct{} // signals that a chunk was added or the body has ended; capacity 1
+	older     bool            // see health.Link; the write must keep to this replica's pace
+	dataReady chan struct{}   // signals that a chunk was added or the reader was dropped; capacity 1
+	ctx       context.Context // of the upload; ends when Stage has returned, at the latest
+	cancel    context.CancelFunc
 
-	nextChunk int  // index of the chunk to read next
-	offset    int  // read position within that chunk
-	detached  bool // the replica has finished, or the write no longer waits for it
-	done      bool // Stage has returned
-	value     register.Value
-	err       error
+	offset   int64 // of the next byte to read
+	detached bool  // the replica has finished, or was dropped
+	trailing bool  // the write has gone on without this replica
+	value    register.Value
+	err      error
 }
 
-// stageAtReplica stages the body at one replica.
-func (c *Coordinator) stageAtReplica(ctx context.Context, r *bodyReader, size int64) {
-	replica := c.replicaOn(r.node)
+// upload stages the body at the reader's replica.
+func (r *bodyReader) upload() {
+	s := r.spread
+	defer s.leave()
+	defer r.cancel()
+	replica := s.replicaOn(r.node)
 	if replica == nil {
 		r.finish(register.Value{}, register.ErrUnreachable)
 		return
 	}
-	value, err := replica.Stage(ctx, r.id, r, size)
-	if unwanted := r.finish(value, err); unwanted && err == nil {
+	value, err := replica.Stage(r.ctx, s.id, r, s.size)
+	switch unwanted, trailing := r.finish(value, err); {
+	case err != nil:
+	case unwanted:
 		replica.Unstage(value)
+	case trailing: // the write may have unstaged the value too early
+		time.AfterFunc(maxStageUseTime, func() { replica.Unstage(value) })
 	}
 }
 
-// finish records the result of Stage. It returns true if nobody will use the staged value.
-func (r *bodyReader) finish(value register.Value, err error) (unwanted bool) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	unwanted = r.detached || r.aborted
-	r.done, r.detached, r.value = true, true, value
-	if r.err == nil {
-		r.err = err
+// finish records the result of Stage. unwanted means that nobody will use the staged value.
+func (r *bodyReader) finish(value register.Value, err error) (unwanted, trailing bool) {
+	s := r.spread
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if unwanted = r.detached; err != nil {
+		r.drop(err)
+	} else if !unwanted {
+		r.detached, r.value = true, value
 	}
-	if err != nil {
-		r.votes.Refuse(r.node)
-	}
-	signal(r.progress)
-	return unwanted
+	signal(s.progress)
+	return unwanted, r.trailing
 }
 
-// staged reports whether the replica has staged the value. After a failed upload, the caller must unstage the value at
-// each such replica.
-func (r *bodyReader) staged() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.done && r.err == nil
-}
-
-// Read returns the body's next bytes, and waits for them if need be.
-func (r *bodyReader) Read(p []byte) (int, error) {
-	for {
-		r.mu.Lock()
-		n, ok, err := r.next(p)
-		r.mu.Unlock()
-		if ok {
-			return n, err
-		}
-		<-r.dataReady
+// drop gives up on the replica. The caller holds the spread's mutex.
+func (r *bodyReader) drop(cause error) {
+	if r.detached = true; r.err == nil {
+		r.err = cause
 	}
+	r.spread.votes.Refuse(r.node)
+	r.cancel()
+	signal(r.dataReady)
 }
 
 var errLeftBehind = errors.New("could not keep up with the other replicas and was left behind")
 
-// next copies the next bytes to p; ok is false if there are none yet. The caller must hold r.mu. Otherwise the reader
-// could be detached during the copy, and a new chunk could then overwrite the one being copied.
-func (r *bodyReader) next(p []byte) (n int, ok bool, err error) {
-	switch {
-	case r.detached && r.endErr != nil && r.endErr != io.EOF:
-		return 0, true, r.endErr
-	case r.detached:
-		return 0, true, errLeftBehind
-	case r.nextChunk < r.written:
-		slot := r.nextChunk % windowChunks
-		n = copy(p, r.window[slot][r.offset:r.lengths[slot]])
-		if r.offset += n; r.offset == r.lengths[slot] {
-			r.nextChunk, r.offset = r.nextChunk+1, 0
-			signal(r.progress)
-		}
-		return n, true, nil
-	case r.endErr != nil:
-		return 0, true, r.endErr
+// staged reports whether the replica has staged the value. The caller holds the spread's mutex.
+func (r *bodyReader) staged() bool { return r.detached && r.err == nil }
+
+// Read returns the body's next bytes, and waits for them if need be.
+func (r *bodyReader) Read(p []byte) (int, error) {
+	s := r.spread
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for !r.detached && r.offset == s.buffer.end && s.endErr == nil {
+		s.mu.Unlock()
+		<-r.dataReady
+		s.mu.Lock()
 	}
-	return 0, false, nil
+	var n int
+	switch b := &s.buffer; {
+	case r.detached:
+		return 0, fmt.Errorf("%w: %w", context.Canceled, r.err)
+	case r.offset == b.end:
+		return 0, io.EOF
+	case r.offset >= b.start:
+		n = b.copyAt(p, r.offset)
+	default:
+		file, p := b.file, p[:min(int64(len(p)), b.start-r.offset)]
+		s.mu.Unlock()
+		_, err := file.ReadAt(p, r.offset)
+		s.mu.Lock()
+		if n = len(p); err != nil {
+			return 0, fmt.Errorf("read the scratch file: %s", err.Error()) // not wrapped: io.EOF would end the value
+		}
+	}
+	if r.offset += int64(n); s.endErr != nil {
+		s.trim() // the pump has ended
+	}
+	signal(s.progress)
+	return n, nil
 }
 
-// lagsFullWindow reports whether the reader lags by a whole window, which leaves no room for the next chunk.
+// lagsFullWindow reports whether the reader is too far behind for the next chunk.
 func (r *bodyReader) lagsFullWindow() bool {
-	return !r.detached && r.written-r.nextChunk >= windowChunks
+	return !r.detached && r.spread.buffer.end-r.offset > (windowChunks-1)*chunkSize
 }
 
-// busy reports whether the replica is still staging.
-func (r *bodyReader) busy() bool { return !r.detached }
+// holdsBuffer reports whether the reader still needs the oldest chunk in memory.
+func (r *bodyReader) holdsBuffer() bool {
+	return !r.detached && r.offset < r.spread.buffer.start+chunkSize
+}

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica"
@@ -43,6 +44,10 @@ type member struct {
 	knownDown       atomic.Bool // the others know that this node is down
 	dropsMessages   atomic.Bool // messages to this node get no answer if shouldDrop(m) returns true
 	shouldDrop      func(m register.Message) bool
+	resets          bool                          // a dropped message fails at once, as when its connection breaks
+	chunkTime       atomic.Int64                  // how long an upload to this node takes for 64 KiB, on a link that all uploads share
+	uplink          chan struct{}                 // held during that time
+	gets            atomic.Int32                  // reads that were forwarded to this node
 	alwaysContended bool                          // RecentlyWritten always returns true, as if every key were contended
 	predictsNoWait  bool                          // CanAnswerNow predicts an immediate answer to every Look and Prepare
 	reportDelay     time.Duration                 // how long this node delays its report on a delegated write
@@ -54,6 +59,7 @@ type member struct {
 	rng             *rng           // if set, injects random faults into accepts, delegated writes and reports
 
 	delay        time.Duration // mean time that a message to or from this node takes
+	link         health.Link   // what the others know of the way to this node
 	firstRelease bool          // KeepsLineage returns false, as for a node that runs the first release
 }
 
@@ -104,14 +110,15 @@ func newWideCluster(t testing.TB, n, numReplicas int, configure func(i int, c *c
 		c.table.Load().Sets[p] = ring.Set{Epoch: 1, Current: replicas}
 	}
 	for i := range n {
-		m := &member{id: ring.NodeID(i + 1), store: &replicatest.Store{}, alwaysContended: true, jitter: c.jitter, dead: make(chan struct{})}
+		m := &member{id: ring.NodeID(i + 1), store: &replicatest.Store{}, alwaysContended: true, jitter: c.jitter, dead: make(chan struct{}), uplink: make(chan struct{}, 1)}
 		m.shouldDrop = func(register.Message) bool { return true }
 		connect := func(node ring.NodeID) remote { return remote{c.nodes[node-1], m} }
 		config := coordinator.Config{
-			Node:  m.id,
-			Table: func() *ring.Table { return c.table.Load() },
-			Hash:  func(k key.Key) uint64 { return uint64(len(k)) << 60 },
-			Peer:  func(node ring.NodeID) coordinator.Peer { return connect(node) },
+			Node:    m.id,
+			Table:   func() *ring.Table { return c.table.Load() },
+			Hash:    func(k key.Key) uint64 { return uint64(len(k)) << 60 },
+			Peer:    func(node ring.NodeID) coordinator.Peer { return connect(node) },
+			OwnLink: func() health.Link { return health.Link{Remoteness: m.link.Remoteness, SlowSync: m.SlowSync()} },
 		}
 		if configure != nil {
 			configure(i, &config, m.store)
@@ -169,6 +176,12 @@ func (r remote) Ready() bool { return true }
 
 func (r remote) KeepsLineage() bool { return !r.firstRelease }
 
+func (r remote) Link() health.Link {
+	l := r.link
+	l.SlowSync = r.SlowSync()
+	return l
+}
+
 // simulateDelay simulates the network delay between the two nodes.
 func (r remote) simulateDelay() {
 	if d := max(r.delay, r.from.delay); d > 0 && r.from != r.member {
@@ -210,6 +223,9 @@ func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (registe
 		return register.Answer{}, err
 	}
 	if r.dropsMessages.Load() && r.shouldDrop(m) {
+		if r.resets {
+			return register.Answer{}, errLost
+		}
 		<-ctx.Done()
 		return register.Answer{}, ctx.Err()
 	}
@@ -248,7 +264,26 @@ func (r remote) Stage(ctx context.Context, id register.Stamp, body io.Reader, si
 	if err := r.checkReachable(ctx); err != nil {
 		return register.Value{}, err
 	}
-	return r.Replica.Stage(ctx, id, body, size)
+	return r.Replica.Stage(ctx, id, slowBody{body, r.member}, size)
+}
+
+// A slowBody arrives at the pace of a member's link, until that member is down.
+type slowBody struct {
+	io.Reader
+	to *member
+}
+
+func (b slowBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	if d := time.Duration(b.to.chunkTime.Load()); d > 0 && n > 0 {
+		b.to.uplink <- struct{}{}
+		<-time.After(d * time.Duration(n) / (64 << 10))
+		<-b.to.uplink
+	}
+	if b.to.down.Load() {
+		return 0, errLost
+	}
+	return n, err
 }
 
 func (r remote) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
@@ -293,6 +328,7 @@ func (r remote) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSee
 		<-ctx.Done()
 		return register.Record{}, nil, ctx.Err()
 	}
+	r.gets.Add(1)
 	return r.Coordinator.Get(ctx, k)
 }
 

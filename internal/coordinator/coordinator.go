@@ -22,7 +22,7 @@
 // coordinates the request itself. Otherwise it forwards the request to a live replica. There is one hop at most:
 // Execute and Get, which serve forwarded requests, never forward again.
 //
-// A key's preferred replica is the first live one in the key's preference order. Writes of a contended key go to the
+// A key's preferred replica is the first live one in the key's preference order that is not far from the others. Writes of a contended key go to the
 // preferred replica, and queue there instead of preempting each other's ballots. If the key does not seem contended,
 // the replica that receives a write coordinates that write itself. But contention may begin at any moment, and retries
 // at several replicas would compete. So only the preferred replica retries. Any other replica tries just one round (the
@@ -43,16 +43,16 @@
 // # The nearest majority
 //
 // Requests for a replica's state (Look and Prepare) go to just enough replicas for a majority: this node first, then
-// those that have not been slow recently. The other replicas are asked only if an answer is missing, disagrees, or is
+// the nearest of those that have not been slow recently. The other replicas are asked only if an answer is missing, disagrees, or is
 // later than usual. Such an extra request is called a hedge (Dean and Barroso, 'The Tail at Scale', 2013). Accepts go
 // to all replicas. A replica that is known to be down is neither asked nor waited for.
 //
 // # Long values
 //
 // A value that is too long to travel in its record is staged at all replicas at once, while the body is still being
-// read. The coordinator buffers only a few chunks of the body, so the replicas must keep pace with each other. A
-// replica that does not keep up is left behind, as long as a majority remains. Staged values that remain unused after
-// the write are dropped.
+// read. The fastest majority sets the pace. What the others have yet to read waits in memory or in a scratch file, and
+// their uploads trail behind the write (trailing.go). A replica that falls too far behind is left to repair. Staged
+// values that remain unused after the write are dropped.
 package coordinator
 
 import (
@@ -64,6 +64,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -98,6 +99,10 @@ type Config struct {
 	// OnMissedWrite is called when a replica may lack a write: the replica did not answer the accept, or is in another
 	// ring epoch. The callback may run after the write has ended. It must not block, and may be nil.
 	OnMissedWrite func(node ring.NodeID, k key.Key)
+	// OwnLink returns what this node says of its own speed; see Peer.Link. It must be quick, and may be nil.
+	OwnLink func() health.Link
+	// Scratch makes a file for the part of a value that a slow replica has yet to read. It may be nil.
+	Scratch func(id register.Stamp, size int64) (Scratch, error)
 	// StartTTL returns the time at which a TTL begins. It is required if a write has a lifetime.
 	StartTTL func(context.Context) (time.Time, error)
 	// Now dates the records. If it is nil, they have no date.
@@ -121,6 +126,8 @@ type Coordinator struct {
 	onNewerEpoch  func(uint64)               // never nil
 	tableOutdated func() bool                // never nil
 	onMissedWrite func(ring.NodeID, key.Key) // never nil
+	ownLink       func() health.Link         // never nil
+	scratch       func(register.Stamp, int64) (Scratch, error)
 	startTTL      func(context.Context) (time.Time, error)
 	now           register.Calendar
 	jitter        func(time.Duration) time.Duration
@@ -137,6 +144,11 @@ type Coordinator struct {
 	latencies  latencyCounts
 	stragglers sync.WaitGroup // counts the messages and goroutines that may outlive their operation
 	pool       stack.Pool     // runs the requests to this node's replica that may have to wait
+
+	spareChunks chan struct{}   // a slot for each chunk that a spread holds beyond its window
+	backlogs    sync.Map        // ring.NodeID → *backlog
+	stopping    context.Context // ends the uploads that trail behind their writes, and their accepts
+	stop        context.CancelFunc
 }
 
 // New makes a coordinator; it starts nothing.
@@ -161,6 +173,10 @@ func New(c Config) *Coordinator {
 	if c.Jitter == nil {
 		c.Jitter = func(limit time.Duration) time.Duration { return rand.N(limit + 1) }
 	}
+	if c.OwnLink == nil {
+		c.OwnLink = func() health.Link { return health.Link{} }
+	}
+	stopping, stop := context.WithCancel(context.Background())
 	return &Coordinator{
 		node:          c.Node,
 		local:         c.Local,
@@ -179,6 +195,11 @@ func New(c Config) *Coordinator {
 		timeout:       c.Timeout,
 		events:        c.Events,
 		turns:         turns{queues: map[key.Key][]*waiter{}},
+		ownLink:       c.OwnLink,
+		scratch:       c.Scratch,
+		spareChunks:   make(chan struct{}, spareChunksMax),
+		stopping:      stopping,
+		stop:          stop,
 	}
 }
 
@@ -314,12 +335,17 @@ func (c *Coordinator) canCoordinate(node ring.NodeID) bool {
 // Status reports how many operations are running, and how many writes are waiting for their turn.
 func (c *Coordinator) Status() Status {
 	keys, waiting := c.turns.status()
-	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
+	s := Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting, Trailing: map[ring.NodeID]int{}}
+	for node, b := range c.backlogs.Range {
+		s.Trailing[node.(ring.NodeID)] = int(b.(*backlog).uploads.Load())
+	}
+	return s
 }
 
-// Wait waits for messages that are still in flight after their operation has ended. Each message times out after
-// Config.Timeout. Wait also ends the coordinator's idle goroutines, so call it when the node stops.
+// Wait waits for messages that are still in flight after their operation has ended. It gives them Config.Timeout.
+// Wait also ends the coordinator's idle goroutines, so call it when the node stops.
 func (c *Coordinator) Wait() {
+	defer time.AfterFunc(c.timeout, c.stop).Stop()
 	c.pool.Close()
 	c.stragglers.Wait()
 }

@@ -66,4 +66,6 @@ type Status struct {
 	Limit      int // upper limit for Operations
 	Turns      int // keys that are being written
 	Waiting    int // writes that are queued behind another write of the same key
+	// Trailing counts, for each replica, the uploads that go on although a majority has the value.
+	Trailing map[ring.NodeID]int
 }

@@ -41,6 +41,7 @@ type exchange struct {
 	waiting bool           // the answer is still to come
 	sentAt  time.Time      // when the message was sent
 	late    bool           // no answer came in time
+	granted bool           // the replica's answer counts towards the quorum
 	version register.Stamp // the version that the replica reported or accepted
 	err     error
 }
@@ -138,6 +139,7 @@ func (p *proposer) recordReply(resp *reply) {
 				p.latency.observe(time.Since(ex.sentAt))
 			}
 			ex.waiting, ex.late, ex.err = false, false, resp.err
+			ex.granted = resp.isOK(ex.round) || resp.err == nil && resp.answer.Reply == register.Accepted
 			ex.version = resp.answer.Record.Version
 			if resp.answer.Reply == register.Accepted {
 				ex.version = resp.message.Record.Version

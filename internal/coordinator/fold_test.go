@@ -109,6 +109,7 @@ func TestFailedFoldLeavesNoOutcomeUnknown(t *testing.T) {
 		for _, other := range c.nodes[1:] {
 			var accepts atomic.Int32
 			other.shouldDrop = func(m register.Message) bool { return m.Phase == register.Accept && accepts.Add(1) == 2 }
+			other.resets = true
 			other.dropsMessages.Store(true)
 		}
 		var wg sync.WaitGroup

@@ -42,7 +42,7 @@ func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) 
 	defer c.running.Add(-1)
 	began := time.Now()
 	defer c.latencies.observeSince(began)
-	deadline := began.Add(c.timeout)
+	deadline := began.Add(c.timeoutFor(o.Value))
 	if o.Assignment.MaxBallot.IsZero() {
 		return c.coordinate(ctx, k, o, c.timeout, deadline)
 	}

@@ -66,7 +66,7 @@ func (b *resumingBody) Read(p []byte) (int, error) {
 // resume switches to another replica that has the same version, and seeks to the current offset. It reports whether it
 // succeeded.
 func (b *resumingBody) resume() bool {
-	for node := range b.set.Members() {
+	for _, node := range b.nearestFirst(b.set.Members()) {
 		if slices.Contains(b.tried, node) || !b.isUp(node) || b.ctx.Err() != nil {
 			continue
 		}

@@ -123,8 +123,8 @@ func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 			if _, unknown := errors.AsType[*register.UnknownError](err); !unknown {
 				t.Errorf("from n%d: %v, want an UnknownError", entry+1, err)
 			}
-			if took := time.Since(began); took > coordinator.DefaultTimeout+time.Second {
-				t.Errorf("from n%d: the write took %v, want at most DefaultTimeout plus 1s", entry+1, took)
+			if took := time.Since(began); took > register.WriteTimeMax+time.Second {
+				t.Errorf("from n%d: the write took %v, want at most WriteTimeMax plus 1s", entry+1, took)
 			}
 			if noBytesErrors.Load() == 0 {
 				t.Errorf("from n%d: no replica reported ErrNoBytes", entry+1)
@@ -165,11 +165,11 @@ func TestUploadSucceedsIfMajorityStages(t *testing.T) {
 		{"one replica is full", withStageHook(2, full), nil, long, 0},
 		{"one replica is known to be down", nil, func(c *cluster) { c.nodes[2].knownDown.Store(true) }, long, 0},
 		{"one replica refuses", nil, func(c *cluster) { c.nodes[2].down.Store(true) }, long, 0},
-		{"one replica stalls while the body is read", withStageHook(2, stall(time.Minute)), nil, long, 2 * time.Second},
+		{"one replica stalls while the body is read", withStageHook(2, stall(time.Minute)), nil, long, 0},
 		{"one replica stalls, and another starts late", func(n int, c *coordinator.Config, s *replicatest.Store) {
 			withStageHook(0, stall([]time.Duration{0, 3 * time.Second, time.Minute, 0}[n]))(n, c, s)
 		}, nil, long, 3 * time.Second},
-		{"one replica stalls at the end of the body", withStageHook(2, stall(time.Minute)), nil, long[:3*register.InlineMax], 250 * time.Millisecond},
+		{"one replica stalls at the end of the body", withStageHook(2, stall(time.Minute)), nil, long[:3*register.InlineMax], 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -35,14 +35,14 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	}
 	defer c.running.Add(-1)
 	_, set := c.locate(k)
-	value, err := c.stage(ctx, k, set, body, size)
+	value, abort, err := c.stage(ctx, k, set, body, size)
 	if err != nil {
 		return register.Outcome{}, err
 	}
 	if change.Lifetime.TTL != 0 { // only now, so that a slow upload does not use up the TTL
 		now, err := c.startTTL(ctx)
 		if err != nil {
-			c.unstage(set, value, false)
+			c.unstage(set, value, abort, false)
 			return register.Outcome{}, err
 		}
 		change.Metadata = change.Lifetime.Begin(change.Metadata, now)
@@ -61,8 +61,16 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 		c.events.Unknown(ctx, unknownErr)
 	}
 	maybeUsed := report.Err == nil || outcomeUnknown || report.Sent && !errors.Is(report.Err, register.ErrPrecondition)
-	c.unstage(set, value, maybeUsed)
+	c.unstage(set, value, abort, maybeUsed)
 	return report.Outcome, report.Err
+}
+
+// timeoutFor returns the time limit of a write. A staged value needs three syncs in a row, not one, so it gets more.
+func (c *Coordinator) timeoutFor(value register.Value) time.Duration {
+	if value.Stage.IsZero() {
+		return c.timeout
+	}
+	return c.timeout * (register.WriteTimeMax / DefaultTimeout)
 }
 
 // Reasons to stop waiting for another node.
@@ -110,7 +118,7 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	}
 	d := &delegation{
 		Coordinator: c, state: register.NewDelegation(id), k: k, set: set, change: change, value: value,
-		deadline: time.Now().Add(c.timeout), assignedAt: id,
+		deadline: time.Now().Add(c.timeoutFor(value)), assignedAt: id,
 	}
 	defer d.close()
 	d.tryOptimisticRound(ctx)
@@ -139,21 +147,20 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 }
 
 // tryOptimisticRound tries to decide the write in a single round at this node. Success saves forwarding the write to
-// its usual coordinator, the first live node in the key's replica set. The round runs only if this node holds a copy
-// and nobody else seems to be writing the key.
+// its usual coordinator, the key's preferred replica. The round runs only if nobody else seems to be writing the key.
 //
 // If the round fails, the usual coordinator takes over and must find out whether the round applied the write. For that
 // it needs the key's recent states (see Lineage), which an older release does not keep. So the round is skipped if
 // the usual coordinator runs such a release.
 func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := d.nextCoordinator(ctx)
-	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {
+	if !ok || first == d.node || !d.canCoordinate(d.node) {
 		return
 	}
 	if peer := d.peer(first); peer == nil || !peer.KeepsLineage() {
 		return
 	}
-	if d.local.RecentlyWritten(d.k, contentionWindow) || !d.turns.tryAcquire(d.k) {
+	if !d.seemsIdle(ctx, first) || !d.turns.tryAcquire(d.k) {
 		return
 	}
 	defer d.turns.release(d.k)
@@ -166,8 +173,15 @@ func (d *delegation) tryOptimisticRound(ctx context.Context) {
 	}
 }
 
-// nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the first live node in
-// the replica set. Next comes this node if it holds a copy, because a local report cannot be lost. Then come the other
+func (d *delegation) seemsIdle(ctx context.Context, preferred ring.NodeID) bool {
+	if d.set.Holds(d.node) {
+		return !d.local.RecentlyWritten(d.k, contentionWindow)
+	}
+	return d.seemsIdleNearby(ctx, d.k, d.set, preferred, d.assignedAt.Time)
+}
+
+// nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the key's preferred
+// replica. Next comes this node if it holds a copy, because a local report cannot be lost. Then come the other
 // live replicas. This node comes last if it has no copy.
 func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
 	if len(d.assignees) >= coordinatorsMax || d.failures.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
@@ -176,9 +190,11 @@ func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
 	if len(d.assignees) > 0 && d.set.Holds(d.node) && d.canCoordinate(d.node) && d.untried(d.node) {
 		return d.node, true
 	}
-	for node := range d.set.Members() {
-		if d.untried(node) && d.canCoordinate(node) {
-			return node, true
+	for _, outliers := range [...]bool{false, true} {
+		for node := range d.set.Members() {
+			if d.untried(node) && d.canCoordinate(node) && (outliers || !d.isOutlier(d.set, node)) {
+				return node, true
+			}
 		}
 	}
 	return d.node, d.untried(d.node)
@@ -231,7 +247,11 @@ func (d *delegation) coordinateLocally(ctx context.Context) {
 // coordinateRemotely delegates the write to another node and waits a while for the report. The write continues even if
 // ctx ends meanwhile, because cancelling it would leave its outcome unknown.
 func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
-	timeout := max(min(assignmentTimeout, time.Until(d.deadline)), time.Millisecond) // 0 would mean no limit
+	syncs := time.Duration(2) // the accept may wait for one sync of the journal, and needs another
+	if !d.value.Stage.IsZero() {
+		syncs = 5 // the same for the value's folder, and one for its file
+	}
+	timeout := max(min(assignmentTimeout+syncs*d.quorumSlowSync(d.set), time.Until(d.deadline)), time.Millisecond) // 0 would mean no limit
 	number, assignment := d.state.BeginAssignment(register.LastBallot(d.assignedAt.Time.Add(timeout)))
 	order := register.Order{Assignment: assignment, Change: d.change, Value: d.value, Clock: d.assignedAt.Time}
 	peer := d.peer(to)
@@ -241,7 +261,7 @@ func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
 	}
 	if d.reports == nil {
 		d.reports = make(chan assignmentResult, coordinatorsMax)
-		d.assignmentCtx, d.cancelAssignments = context.WithTimeout(context.WithoutCancel(ctx), d.timeout)
+		d.assignmentCtx, d.cancelAssignments = context.WithTimeout(context.WithoutCancel(ctx), d.timeoutFor(d.value))
 	}
 	d.stragglers.Go(func() {
 		stack.Grow()

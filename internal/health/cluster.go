@@ -3,6 +3,7 @@ package health
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -24,6 +25,10 @@ type Report struct {
 	Damaged     ring.Partitions // see ring.Condition
 	Unreachable []ring.NodeID   // the members that the node cannot reach
 	Behind      []ring.NodeID   // the members that have yet to receive writes that they missed, from this node
+	Lossy       []ring.NodeID   // the members that the node's large packets do not reach
+
+	Remoteness time.Duration // the median round trip to the node's peers
+	SlowSync   time.Duration // how long a sync of its journal takes; 0 unless that is slow
 }
 
 // condition returns the condition of a node that is up, and has sent this report.

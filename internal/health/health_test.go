@@ -29,7 +29,8 @@ func testCluster(members int, holders ...ring.NodeID) Cluster {
 }
 
 // with reads one letter for each node: well (+), down (-), incomplete (i), full (f), failed disk (r), hung disk (h),
-// about to stop (d), cut off from n2 (c), owing writes to n2 (o), late by its own answer (l), or silent when asked (s).
+// about to stop (d), cut off from n2 (c) or also from n3 (a), owing writes to n2 (o), late by its own answer (l), or
+// silent when asked (s).
 func (c Cluster) with(letters string) Cluster {
 	c.Reports = map[ring.NodeID]Report{}
 	for i, letter := range letters {
@@ -37,6 +38,7 @@ func (c Cluster) with(letters string) Cluster {
 			'+': {Ready: true}, 'i': {Ready: true, Incomplete: ring.NewPartitions([]int{0})}, 'f': {Ready: true, Full: true},
 			'r': {State: ReadOnly}, 'h': {State: DiskHung}, 'd': {State: Draining}, 'l': {Ready: true}, 's': {Ready: true},
 			'o': {Ready: true, Behind: []ring.NodeID{2}}, 'c': {Ready: true, Unreachable: []ring.NodeID{2}},
+			'a': {Ready: true, Unreachable: []ring.NodeID{2, 3}},
 		}[letter]; up {
 			c.Reports[ring.NodeID(i+1)] = r
 		}
@@ -213,6 +215,25 @@ func TestJudgeNamesTheWorstFault(t *testing.T) {
 		got := Judge(tc.facts)
 		if got.State != tc.state || got.Ready() != (tc.notReady == "") || !strings.Contains(got.NotReady, tc.notReady) || (got.NoWrites == "") != tc.writes {
 			t.Errorf("%+v: got %+v; want %s, %q, %v", tc.facts, got, tc.state, tc.notReady, tc.writes)
+		}
+	}
+}
+
+func TestOnlyANodeThatIsWorseOffIsIsolated(t *testing.T) {
+	for _, tc := range []struct {
+		name, nodes string
+		want        bool
+	}{
+		{"all are well", "+++++", false},
+		{"one is down", "+-+++", false},
+		{"n1 reaches nobody", "+----", true},
+		{"n1 misses two that the others reach", "+--++", true},
+		{"two are down for all", "+--aa", false},
+	} {
+		c := testCluster(5, 1, 2, 3).with(tc.nodes)
+		c.Table.Sets = append(c.Table.Sets, ring.Set{Current: []ring.NodeID{1, 4, 5}}, ring.Set{Current: []ring.NodeID{2, 4, 5}})
+		if got := c.Verdict(Verdict{}).Isolated(1); got != tc.want {
+			t.Errorf("%s: got %v", tc.name, got)
 		}
 	}
 }

@@ -45,6 +45,21 @@ func (v Verdict) WithoutWrites(reason string) Verdict {
 	return v
 }
 
+// Isolated reports whether a balancer should prefer other nodes to self, whose verdict this is. That is so if self
+// cannot serve half of the keys, or cannot serve some while a peer reaches more members. An outage that all nodes share
+// alike is no reason.
+func (v Verdict) Isolated(self ring.NodeID) bool {
+	if v.Count[ring.Unavailable]+v.Count[ring.ReadOnly] == 0 {
+		return false
+	}
+	for node, r := range v.Reports {
+		if node != self && r.Ready && len(r.Unreachable)+len(r.Lossy) < len(v.Members)-len(v.Reports) {
+			return true
+		}
+	}
+	return 2*v.Count[ring.Unavailable] >= len(v.Table.Sets)
+}
+
 // Partition returns the verdict on one partition, and the holders whose copies of it do not count.
 func (v Verdict) Partition(part int) (h ring.Health, missing []ring.NodeID) {
 	if h = v.Table.Redundancy(part, v.conditions, v.wanted).Health; v.refusal != "" {

@@ -16,11 +16,13 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/datadir"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
 	"github.com/estorajed/estorajed/internal/observe"
 	"github.com/estorajed/estorajed/internal/peer"
 	"github.com/estorajed/estorajed/internal/rebalance"
+	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/repair"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -77,7 +79,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 		TimeLeft:   n.chain.Expirer.TimeLeft, OnServed: n.chain.Expirer.Served, Now: n.clock.Now, Rules: n.rules.Load, CountRequest: n.chain.Ledger.CountRequest, MembersBelow: n.membersBelow,
 		Destroy: n.chain.Keeper.Destroy, KeptSince: n.keptSince,
 		Events: o.Requests(), Traceparent: o.AppendTraceparent, Hop: o.Hop, RecentRequests: o.RecentRequests,
-		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, CutOff: n.cutOff, Metrics: n.config.Metrics.Handler(),
+		NotReady: func() string { return n.fitness().NotReady }, Problem: n.problem, CutOff: n.cutOff, Isolated: n.isolation, Metrics: n.config.Metrics.Handler(),
 		Limits: n.limits, Watcher: readiness{n},
 		Nodes: n.nodes, Members: n.members, Locate: n.placement, Copies: n.copies, Overview: n.overview,
 		Status:   func(mayRead func(string) bool) any { return n.status().Within(mayRead) },
@@ -113,17 +115,21 @@ func (n *Node) build(view *cluster.View) (err error) {
 	copiedTombstones := new(atomic.Int64)
 	p.replica = replica.New(replica.Config{
 		Node: n.identity.Node, Store: notifyingStore{o.Store(p.store), n.chain.Expirer, p.feed, copiedTombstones}, Disk: n.disk, Events: o.ReplicaEvents(), Fetch: n.fetch, OnNewerEpoch: n.onPeerEpoch,
-		Epoch: n.epoch,
+		Epoch: n.epoch, Distance: func(node ring.NodeID) int { return n.linkTo(node).Distance() },
 	})
 	p.coord = coordinator.New(coordinator.Config{
 		Node: n.identity.Node, Local: p.replica, Clock: p.replica, StartTTL: n.clock.Start, Now: n.clock.Now, Peer: n.peerFor, OnNewerEpoch: n.onPeerEpoch,
 		Outdated: func() bool { return n.outdatedTable() != nil },
 		Table:    n.table, Hash: n.hash, Name: n.nameOf, Events: o.CoordinatorEvents(n.identity.Node),
 		OnMissedWrite: func(node ring.NodeID, k key.Key) { p.repair.Missed(node, k) },
+		OwnLink: func() health.Link {
+			return health.Link{Remoteness: p.peers.Remoteness(), SlowSync: p.replica.SlowSync()}
+		},
+		Scratch: func(id register.Stamp, size int64) (coordinator.Scratch, error) { return p.store.Scratch(id, size) },
 	})
 	p.repair = repair.New(repair.Config{
 		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerFor, Coordinator: p.coord, Clock: p.replica,
-		Table: n.table, Hash: n.hash, Slow: p.coord.Slow, Events: o.RepairEvents(), Rate: n.repairRate.Load,
+		Table: n.table, Hash: n.hash, Slow: p.coord.Slow, Events: o.RepairEvents(), Rate: n.repairRate.Load, Link: n.linkTo,
 		Tombstones: func() int64 { return p.store.Status().Tombstones - copiedTombstones.Load() }, // a backlog is no overload
 		Records: func(part int) int64 {
 			tally := p.store.Tally(part)

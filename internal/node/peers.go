@@ -67,6 +67,9 @@ func (n *Node) onPeerState(s health.Report) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)
 		n.onPeerEpoch(s.Epoch)
+		if s.SlowSync > 0 { // this node's disk may be as slow; see replica.Replica.SlowSync
+			parts.replica.MarkActive()
+		}
 	}
 }
 
@@ -85,6 +88,14 @@ func (n *Node) peerFor(id ring.NodeID) coordinator.Peer {
 	}
 	observed, _ := parts.observedPeers.LoadOrStore(id, n.observer.Peer(p))
 	return observed.(coordinator.Peer)
+}
+
+// linkTo describes the way to another node. It is zero if that node is not a member.
+func (n *Node) linkTo(id ring.NodeID) health.Link {
+	if p := n.peerFor(id); p != nil {
+		return p.Link()
+	}
+	return health.Link{}
 }
 
 // fetch reads another node's copy of a value.

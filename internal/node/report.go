@@ -17,7 +17,7 @@ func (n *Node) report() health.Report {
 	fit, clock := n.fitness(), p.replica.ClockReport()
 	s := health.Report{
 		Clock: clock.Now, Stored: clock.Stored, Bound: clock.Bound, Policy: n.policy.Serial(), SavedPolicy: n.policy.Saved(),
-		State: fit.State, Ready: fit.Ready(), Epoch: view.Table.Epoch, Full: n.diskFull(), Behind: p.repair.NodesBehind(),
+		State: fit.State, Ready: fit.Ready(), Epoch: view.Table.Epoch, Full: n.diskFull(), Behind: p.repair.NodesBehind(), SlowSync: p.replica.SlowSync(),
 		Incomplete: ring.NewPartitions(p.repair.Incomplete()), Damaged: ring.NewPartitions(p.store.UntrustedPartitions()),
 	}
 	for _, m := range view.Members {

@@ -200,7 +200,7 @@ func (n *Node) repairStatus(parts *parts) *apitypes.Repair {
 	status := parts.repair.Status()
 	s := &apitypes.Repair{Digest: fmt.Sprintf("%016x", parts.repair.Digest()), CatchingUp: status.CatchingUp, Peers: []apitypes.PeerCopies{}}
 	for _, p := range status.Peers {
-		c := apitypes.PeerCopies{Name: n.nameOf(p.Node), OwedKeys: p.Owed, Differing: p.Differing}
+		c := apitypes.PeerCopies{Name: n.nameOf(p.Node), OwedKeys: p.Owed, OwedGrows: p.Grows, Differing: p.Differing}
 		if !p.AgreedAt.IsZero() {
 			c.AgreedSeconds = max(time.Since(p.AgreedAt).Round(time.Millisecond).Seconds(), 0.001)
 		}

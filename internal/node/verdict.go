@@ -2,7 +2,9 @@ package node
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/estorajed/estorajed/internal/cluster"
@@ -101,6 +103,46 @@ func (n *Node) cutOff() string {
 	return ""
 }
 
+// isolation implements api.Config.Isolated.
+func (n *Node) isolation() string {
+	if !n.serving() {
+		return ""
+	}
+	view, lossy := n.view.Load(), n.lossyPeers()
+	v := n.verdict(view)
+	if len(lossy) > 0 {
+		facts := v.Cluster
+		facts.Reports = maps.Clone(facts.Reports)
+		maps.DeleteFunc(facts.Reports, func(node ring.NodeID, _ health.Report) bool { return slices.Contains(lossy, node) })
+		v = facts.Verdict(v)
+	}
+	if !v.Isolated(n.identity.Node) {
+		return ""
+	}
+	return health.Join(v.Trouble(), n.linkProblem())
+}
+
+// lossyPeers returns the peers to or from which large packets are lost.
+func (n *Node) lossyPeers() (nodes []ring.NodeID) {
+	if p := n.parts.Load(); p != nil {
+		for _, s := range p.peers.Status() {
+			if s.Lossy {
+				nodes = append(nodes, s.Node)
+			}
+		}
+	}
+	return nodes
+}
+
+func (n *Node) linkProblem() string {
+	lossy := n.lossyPeers()
+	if len(lossy) == 0 {
+		return ""
+	}
+	names := health.Cluster{Name: n.nameOf}.Names(lossy)
+	return "large packets between this node and " + strings.Join(names, ", ") + " are lost: check the MTU of the path"
+}
+
 // nodeProblem is the part of Node.problem that does not concern the copies.
 func (n *Node) nodeProblem(keysServed bool) string {
 	status := n.cluster.Status()
@@ -108,7 +150,7 @@ func (n *Node) nodeProblem(keysServed bool) string {
 	if msg != "" && keysServed {
 		msg += "; keys are served"
 	}
-	msg = health.Join(msg, n.clockProblem(), n.certificateProblem())
+	msg = health.Join(msg, n.linkProblem(), n.clockProblem(), n.certificateProblem())
 	if open, limit := n.connections(); open >= limit {
 		msg = health.Join(msg, fmt.Sprintf("all %d connections are in use, so further ones are closed after one request, and may get 429", limit))
 	}

@@ -71,6 +71,13 @@ func (o *Observer) PeerEvents() peer.Events {
 				o.logger.Info("peer cannot be reached; retrying", "peer", o.nameOf(node), "error", cause)
 			}
 		},
+		Lossy: func(node ring.NodeID, lossy bool) {
+			if lossy {
+				o.logger.Warn("large packets to a peer are lost, so this node avoids it", "peer", o.nameOf(node), "hint", "check the MTU of the path")
+			} else {
+				o.logger.Info("large packets reach a peer again", "peer", o.nameOf(node))
+			}
+		},
 		Overloaded: func(ring.NodeID) { m.PeerOverloads.At().Inc() },
 	}
 }
@@ -98,7 +105,7 @@ func (e *lastPeerErrors) isNew(node ring.NodeID, cause string) bool {
 	return prev != cause
 }
 
-func (o *Observer) scrapePeers(s *telemetry.Scrape, peers []peer.Status) {
+func (o *Observer) scrapePeers(s *telemetry.Scrape, peers []peer.Status, trailing map[ring.NodeID]int) {
 	for _, p := range peers {
 		name, late := o.nameOf(p.Node), uint64(0)
 		if count, ok := o.lateAnswers.Load(p.Node); ok {
@@ -106,6 +113,7 @@ func (o *Observer) scrapePeers(s *telemetry.Scrape, peers []peer.Status) {
 		}
 		s.Report(p, name)
 		s.Report(lateAnswers(late), name)
+		s.Report(trailingUploads(trailing[p.Node]), name)
 	}
 }
 

@@ -74,7 +74,9 @@ type fakePeer struct{ fakeEndpoint }
 func (f *fakePeer) Node() ring.NodeID  { return 2 }
 func (f *fakePeer) Up() bool           { return true }
 func (f *fakePeer) KeepsLineage() bool { return true }
-func (f *fakePeer) Ready() bool        { return true }
+
+func (f *fakePeer) Link() health.Link { return health.Link{} }
+func (f *fakePeer) Ready() bool       { return true }
 
 func (f *fakePeer) AskAsync(_ context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) func() {
 	f.args = append(f.args, k, m, deadline)

@@ -134,6 +134,12 @@ func (f *families) coordinator() []telemetry.Metric {
 			Target: telemetry.CounterOf(func(s lateAnswers) float64 { return float64(s) }),
 		},
 		{
+			Name: "coordinator_trailing_uploads", Unit: "uploads", Labels: []telemetry.Label{Nodes},
+			Help:   "Uploads that go on after a majority has the value.",
+			Use:    "Stays high for a replica with a slow link or disk. What does not fit is left to repair; see repair_hints_pending_keys.",
+			Target: telemetry.GaugeOf(func(s trailingUploads) float64 { return float64(s) }),
+		},
+		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Target: &f.Forwards,
 			Help: "Operations forwarded to another node, because this node has no copy of the key or the key is contended.",
 			Use:  "If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy. The reason 'preferred' means that the key was written recently, so its first live replica coordinates the write. Recently means within 50 ms, or within 10 s if the earlier write changed nothing.",

@@ -21,6 +21,12 @@ func (f *families) peer() []telemetry.Metric {
 			Target: telemetry.GaugeOf(func(s peer.Status) float64 { return s.RTT.Seconds() }),
 		},
 		{
+			Name: "peer_large_packets_lost", Unit: "0 or 1", Labels: byPeer,
+			Help:   "1 while only small packets pass to or from the peer.",
+			Use:    "The nodes avoid the path. Check its MTU, and that no firewall drops ICMP.",
+			Target: telemetry.FlagOf(func(s peer.Status) bool { return s.Lossy }),
+		},
+		{
 			Name: "peer_queue_length", Unit: "messages", Labels: byPeer,
 			Help:   "Messages waiting to be sent to the peer.",
 			Use:    "If it grows, the peer or the network is too slow. Beyond a limit, messages are rejected; see peer_overloads_total.",

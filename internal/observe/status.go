@@ -44,20 +44,25 @@ type Status struct {
 
 // A row names the status that it reads by its type. These are the statuses that have no type of their own.
 type (
-	connections   struct{ open, limit int }
-	tokensRefused bool
-	tokenExpiry   time.Time
-	policySerial  uint64
-	certExpiry    time.Time
-	spareCopies   int
-	lateAnswers   uint64
+	connections     struct{ open, limit int }
+	tokensRefused   bool
+	tokenExpiry     time.Time
+	policySerial    uint64
+	certExpiry      time.Time
+	spareCopies     int
+	lateAnswers     uint64
+	trailingUploads int
 )
 
 // RegisterStatus registers the given functions to be called on every scrape of /metrics.
 func (o *Observer) RegisterStatus(parts Status) {
 	o.metrics.OnScrape(func(s *telemetry.Scrape) {
 		report(s, parts.Replica)
-		report(s, parts.Coordinator)
+		var load coordinator.Status
+		if parts.Coordinator != nil {
+			load = parts.Coordinator()
+			s.Report(load)
+		}
 		report(s, parts.Expiry)
 		report(s, parts.Cluster)
 		report(s, parts.Rebalancer)
@@ -68,7 +73,7 @@ func (o *Observer) RegisterStatus(parts Status) {
 			s.Report(scrubStatus{status.Scrub, o.scrubPeriod})
 		}
 		if parts.Peers != nil {
-			o.scrapePeers(s, parts.Peers())
+			o.scrapePeers(s, parts.Peers(), load.Trailing)
 		}
 		if parts.Prefixes != nil {
 			scrapePrefixes(s, parts.Prefixes())

@@ -85,6 +85,8 @@ func (a *adviser) onUnfitNodes() {
 			a.add("", "Free disk space on %s: delete large values or other files, or grow the disk. Writes resume by themselves.", m.Name)
 		case m.State == health.ReadOnly || m.State == health.Serving && !m.Ready:
 			a.add(healthCommand(m), "Check the disk of %s. This command says what the node needs.", m.Name)
+		case m.FallsBehind:
+			a.add("", "%s takes writes more slowly than they come, so more and more keys lack its copy. Check its link and its disk, or write less.", m.Name)
 		}
 	}
 }

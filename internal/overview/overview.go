@@ -31,9 +31,10 @@ type Cluster struct {
 // A Member is one node of a Cluster.
 type Member struct {
 	apitypes.Member
-	Rate       float64 `json:"requests_per_second"`
-	Missed     int     `json:"missed_keys"` // keys whose writes this node missed; the highest count that a peer reports
-	CatchingUp bool    `json:"catching_up"`
+	Rate        float64 `json:"requests_per_second"`
+	Missed      int     `json:"missed_keys"`            // keys whose writes this node missed; the highest count that a peer reports
+	FallsBehind bool    `json:"falls_behind,omitempty"` // that count grows although the node is up
+	CatchingUp  bool    `json:"catching_up"`
 }
 
 // Merge adds the other nodes' statuses to a node's own. statuses has one element for each of own.Members. It is zero
@@ -85,6 +86,7 @@ func Merge(own apitypes.Status, statuses []apitypes.Status, fetchedAt time.Time)
 			for _, p := range status.Repair.Peers {
 				if p.Name == o.Members[j].Name {
 					o.Members[j].Missed = max(o.Members[j].Missed, p.OwedKeys)
+					o.Members[j].FallsBehind = o.Members[j].FallsBehind || p.OwedGrows
 				}
 			}
 		}

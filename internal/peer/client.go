@@ -112,10 +112,20 @@ func (p *Peer) readRecord(ctx context.Context, k key.Key, kind wire.Kind) (regis
 	if err != nil {
 		return register.Record{}, nil, fmt.Errorf("read at %v: %w", p.name(), err)
 	}
-	if answer.GetCopy().GetLong() {
-		return p.fetch(ctx, k, kind == wire.Kind_GET)
+	if !answer.GetCopy().GetLong() {
+		return p.decodeInlineCopy(answer.GetCopy())
 	}
-	return p.decodeInlineCopy(answer.GetCopy())
+	// A version's bytes never change. So the peer's own copy of the version that it has just read saves a second quorum.
+	if read, err := decodeRecord(answer.GetCopy().GetRecord()); kind == wire.Kind_GET && err == nil && read.Present() {
+		rec, body, err := p.fetch(ctx, k, false)
+		if err == nil && rec.Version == read.Version {
+			return rec, body, nil
+		}
+		if body != nil {
+			body.Close()
+		}
+	}
+	return p.fetch(ctx, k, kind == wire.Kind_GET)
 }
 
 // decodeInlineCopy decodes the answer to a read that needs no separate fetch: the value, if any, arrived with the

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -25,13 +25,9 @@ func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, 
 		return nil, errNotMember
 	}
 	s := &session{peer: p, began: time.Now(), outbox: newOutbox(), done: make(chan struct{}), transfersDone: make(chan struct{}, 1), calls: map[uint64]*call{}}
-	for _, conn := range []**grpc.ClientConn{&s.conn, &s.bulkConn} {
-		if *conn, err = grpc.NewClient("passthrough:///"+address, p.peers.dialOptions()...); err != nil {
-			if s.conn != nil {
-				s.conn.Close()
-			}
-			return nil, err
-		}
+	s.uploadWindow = make(chan struct{}, wideWindow/pieceBytes)
+	if s.conn, err = p.peers.newClient(address, wideWindow, p.peers.dial); err != nil {
+		return nil, err
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	timer := time.AfterFunc(timeout, s.cancel)
@@ -60,10 +56,26 @@ func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, 
 		return nil, err
 	}
 	s.recordPeerState(s.handshake.GetState())
+	window := int32(streamWindow)
+	if s.handshake.GetPaced() {
+		window = wideWindow
+	}
+	if s.bulkConn, err = p.peers.newClient(address, window, s.dialBulk); err != nil {
+		return nil, err
+	}
 	s.heartbeats, err = client.Pulse(s.withHandshake(s.ctx, s.handshake.GetStart()))
 	s.bulkClient = wire.NewPeerClient(s.bulkConn)
 	s.bulkConn.Connect()
 	return s, err
+}
+
+// dialBulk dials the connection for long values, and keeps it for Peer.setLossy.
+func (s *session) dialBulk(ctx context.Context, address string) (net.Conn, error) {
+	c, err := s.peer.peers.dial(ctx, address)
+	if err == nil {
+		s.bulkSocket.Store(&c)
+	}
+	return c, err
 }
 
 // reportOutdated calls Config.OnOutdated if the peer refused the connection for one of two reasons: this node was
@@ -108,6 +120,9 @@ func (p *Peer) run(ctx context.Context) {
 	case <-p.peers.begun: // an earlier handshake would spoil the peer's answer to Recall
 	case <-ctx.Done():
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	p.peers.sessions.Go(func() { p.probeLoop(ctx) })
 	backoff, timeout := connectBackoffMin, connectTimeoutMin
 	for ctx.Err() == nil {
 		if _, known := p.peers.config.Address(p.node); !known {

@@ -61,6 +61,8 @@ type Events struct {
 	Down func(node ring.NodeID, reason string, cause error)
 	// Failed is called when an attempt to open a session with the node fails.
 	Failed func(node ring.NodeID, cause error)
+	// Lossy is called when large packets to the node begin to get lost, and when they arrive again.
+	Lossy func(node ring.NodeID, lossy bool)
 	// Overloaded is called when an operation is refused because of overload. Either a queue to the node is full, or the
 	// local server is running too many operations for that node.
 	Overloaded func(node ring.NodeID)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -23,9 +24,12 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 		return register.Record{}, nil, fmt.Errorf("fetch from %v: %w", p.name(), err)
 	}
 	f := &fetchReader{session: s}
+	if s.handshake.GetPaced() {
+		f.window.pool = p.peers.fetchWindows
+	}
 	var cancel context.CancelCauseFunc
 	f.ctx, cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	f.cancel = func() { cancel(nil); s.endTransfer() }
+	f.cancel = func() { cancel(nil); f.window.close(); s.endTransfer() }
 	f.stallTimer = newWatchdog(p.peers.stallTimeout, func() { cancel(errStalled) })
 	stop := context.AfterFunc(ctx, func() { cancel(ctx.Err()) })
 	p.peers.config.Events.reportMessage(KindFetch, true)
@@ -56,6 +60,8 @@ type fetchReader struct {
 	cancel     func()
 	stallTimer *watchdog
 	stream     grpc.BidiStreamingClient[wire.Wanted, wire.Given]
+	window     fetchWindow
+	start      int64 // offset of the latest request
 	length     int64
 	offset     int64  // offset of the next byte that Read returns
 	streaming  bool   // the peer was asked to stream from the current offset
@@ -117,14 +123,17 @@ var errReaderClosed = errors.New("the value's reader is closed")
 // receivePiece waits for the next piece. If necessary, it first asks the peer to stream from the current offset.
 func (f *fetchReader) receivePiece() error {
 	return f.stallTimer.guard(func() error {
-		if !f.streaming {
-			f.seq++
-			if err := f.stream.Send(&wire.Wanted{Number: f.seq, Offset: f.offset}); err != nil && !errors.Is(err, io.EOF) {
+		if !f.streaming || f.window.due(f.offset, f.length) {
+			if !f.streaming {
+				f.seq, f.start, f.streaming, f.window.limit = f.seq+1, f.offset, true, 0
+			}
+			if err := f.stream.Send(&wire.Wanted{Number: f.seq, Offset: f.start, Limit: f.window.move(f.offset)}); err != nil && !errors.Is(err, io.EOF) {
 				return f.session.transferError(f.ctx, err)
 			}
-			f.streaming = true
 		}
+		began := time.Now()
 		resp, err := f.stream.Recv()
+		f.window.waited += time.Since(began)
 		if err != nil {
 			return f.session.transferError(f.ctx, err)
 		}
@@ -234,30 +243,32 @@ func (vs *valueSender) receiveRequests() {
 	}
 }
 
+// run sends the value from the requested offset on, up to the requested limit. Between pieces, it takes new requests.
 func (vs *valueSender) run() error {
-	for {
-		req, open := <-vs.requests
-		if !open {
-			return nil
-		}
-		if err := vs.sendFromOffset(req); err != nil {
-			return err
-		}
-	}
-}
-
-// sendFromOffset sends the value from the requested offset on, until the value ends or another request arrives.
-func (vs *valueSender) sendFromOffset(req *wire.Wanted) error {
 	buffer := piecePool.Get().(*[pieceBytes]byte)
 	defer piecePool.Put(buffer)
-	_, err := vs.body.Seek(req.GetOffset(), io.SeekStart)
-	for eof := false; !eof && len(vs.requests) == 0; {
+	var req *wire.Wanted
+	var offset int64
+	var err error
+	for eof := true; ; {
+		if eof || req.GetLimit() > 0 && offset >= req.GetLimit() || len(vs.requests) > 0 {
+			next, open := <-vs.requests
+			if !open {
+				return nil
+			}
+			if req == nil || next.GetNumber() != req.GetNumber() {
+				offset, eof = next.GetOffset(), false
+				_, err = vs.body.Seek(offset, io.SeekStart)
+			}
+			req = next
+			continue
+		}
 		resp := &wire.Given{Number: req.GetNumber()}
 		var n int
 		if err == nil {
 			n, eof, err = valueio.Fill(vs.body, buffer[:])
 		}
-		resp.Piece = buffer[:n]
+		resp.Piece, offset = buffer[:n], offset+int64(n)
 		if err != nil && n == 0 {
 			resp.Fault, eof = encodeFault(err), true
 		}
@@ -265,5 +276,4 @@ func (vs *valueSender) sendFromOffset(req *wire.Wanted) error {
 			return sendErr
 		}
 	}
-	return nil
 }

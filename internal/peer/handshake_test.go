@@ -142,7 +142,7 @@ func TestStreamsWithInvalidHelloAreRefused(t *testing.T) {
 				"stage": func() error {
 					s, err := client.Stage(ctx)
 					if err == nil {
-						_, err = s.CloseAndRecv()
+						_, err = s.Recv()
 					}
 					return err
 				},

@@ -3,6 +3,7 @@ package peer
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -72,6 +73,7 @@ func silenceTimeout(delay, rtt time.Duration) time.Duration {
 
 // receiveHeartbeats receives the answers to this node's heartbeats.
 func (s *session) receiveHeartbeats() {
+	var recent []int64
 	for {
 		beat, err := s.heartbeats.Recv()
 		if err != nil {
@@ -88,6 +90,8 @@ func (s *session) receiveHeartbeats() {
 		if onClock, wall := s.peer.peers.config.OnClock, beat.GetState().GetWall(); onClock != nil && wall != 0 {
 			onClock(s.peer.node, time.UnixMicro(wall), time.Duration(rtt))
 		}
+		recent = append(recent[max(len(recent)-rttSamples+1, 0):], rtt)
+		s.minRTT.Store(slices.Min(recent))
 		if smoothed := s.rtt.Load(); smoothed > 0 {
 			rtt = smoothed + (rtt-smoothed)/rttSmoothing
 		}
@@ -98,6 +102,9 @@ func (s *session) receiveHeartbeats() {
 // In the moving average of the round-trip time, each new sample has a weight of 1/rttSmoothing.
 const rttSmoothing = 4
 
+// rttSamples is the number of heartbeats of which session.minRTT is the shortest.
+const rttSamples = 16
+
 // recordPeerState records the state that the other node reports.
 func (s *session) recordPeerState(state *wire.State) {
 	reported := &health.Report{
@@ -105,6 +112,7 @@ func (s *session) recordPeerState(state *wire.State) {
 		Stored: register.Time(state.GetStored()), Bound: register.Time(state.GetBound()), Policy: state.GetPolicy(), SavedPolicy: state.GetSavedPolicy(),
 		Full: state.GetFull(), Incomplete: ring.Partitions(state.GetIncomplete()), Damaged: ring.Partitions(state.GetDamaged()),
 		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
+		Lossy: convertAll[ring.NodeID](state.GetLossy()), Remoteness: time.Duration(state.GetRemoteness()), SlowSync: time.Duration(state.GetSlowSync()),
 	}
 	s.reported.Store(reported)
 	s.peer.peers.recordProgress(s.peer.node, state.GetMark(), state.GetEpoch())
@@ -131,7 +139,9 @@ func (p *Peers) state() *wire.State {
 			agreed = now.UnixMicro()
 		}
 	}
+	lossy := p.reviewLinks()
 	return &wire.State{
+		Lossy: lossy, Remoteness: p.remoteness.Load(), SlowSync: int64(s.SlowSync),
 		Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: string(s.State), Mark: p.lsn(), Wall: wall,
 		Stored: uint64(s.Stored), Bound: uint64(s.Bound), Agreed: agreed, Policy: s.Policy, SavedPolicy: s.SavedPolicy,
 		Full: s.Full, Incomplete: []byte(s.Incomplete), Damaged: []byte(s.Damaged),

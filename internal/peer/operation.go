@@ -180,7 +180,8 @@ func (op *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSee
 	}
 	_, queuedBytes := op.outbox.queued()
 	if rec.Value.Length > register.InlineMax || queuedBytes > answerBytesMax {
-		return &wire.Envelope{Copy: &wire.Copy{Long: true}}, nil
+		rec.Value.Inline, rec.Value.Stage = nil, register.Stamp{}
+		return &wire.Envelope{Copy: &wire.Copy{Long: true, Record: encodeRecord(&rec)}}, nil
 	}
 	if rec.Value.Inline == nil {
 		rec.Value.Inline = make([]byte, rec.Value.Length)

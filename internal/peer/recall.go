@@ -31,7 +31,7 @@ const announcementKey = "addresses-bin"
 // empty. The other node may refuse the request with ErrForeign, ErrExpelled or ErrRunning. After any other error, the
 // caller should act as if the node had not answered. If that node has a newer policy, Config.Policy learns it.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
-	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
+	conn, err := p.newClient(address, streamWindow, p.dial)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,7 @@ type session struct {
 	conn       *grpc.ClientConn // carries requests and heartbeats
 	bulkConn   *grpc.ClientConn // carries long values; gRPC reconnects it automatically
 	bulkClient wire.PeerClient  // client on the bulk connection
+	bulkSocket atomic.Pointer[net.Conn]
 	requests   wire.Peer_TalkClient
 	heartbeats wire.Peer_PulseClient
 	outbox     *outbox
@@ -32,12 +34,14 @@ type session struct {
 	done       chan struct{} // closed when the session has ended
 
 	rtt      atomic.Int64                  // smoothed round-trip time of heartbeats, in nanoseconds
+	minRTT   atomic.Int64                  // the shortest of the recent ones
 	reported atomic.Pointer[health.Report] // what the peer last said of itself
 	received atomic.Bool                   // a message has arrived since the last check for silence
 	began    time.Time                     // the base of sentAt, so that a step of the wall clock changes no round-trip time
 	sentAt   sentTimes
 
 	transfersDone chan struct{} // signaled when the last transfer of a long value ends; capacity 1
+	uploadWindow  chan struct{} // see uploadWindow.pool
 
 	mu       sync.Mutex       // guards the fields below
 	calls    map[uint64]*call // requests that wait for their answers, by envelope id
@@ -70,7 +74,9 @@ func (s *session) serve() time.Duration {
 func (s *session) close() {
 	s.cancel()
 	s.conn.Close()
-	s.bulkConn.Close()
+	if s.bulkConn != nil {
+		s.bulkConn.Close()
+	}
 }
 
 // sendRequests sends the requests that are queued in the outbox.

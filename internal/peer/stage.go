@@ -1,17 +1,16 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"sync"
-	"time"
-
-	"google.golang.org/grpc"
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
@@ -27,7 +26,8 @@ func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, siz
 	defer s.endTransfer()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	u := &upload{session: s, ctx: ctx, stallTimer: newWatchdog(p.peers.stallTimeout, func() { cancel(errStalled) })}
+	u := &upload{session: s, ctx: ctx, cancel: cancel, stallTimer: newWatchdog(p.peers.stallTimeout, func() { cancel(errStalled) }), ended: make(chan struct{})}
+	u.window.own, u.window.pool = make(chan struct{}, piecesPerAck), s.uploadWindow
 	p.peers.config.Events.reportMessage(KindStage, true)
 	v, err := u.run(id, body, size)
 	if err != nil {
@@ -41,12 +41,17 @@ func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, siz
 type upload struct {
 	session    *session
 	ctx        context.Context
+	cancel     context.CancelCauseFunc
 	stallTimer *watchdog
-	stream     grpc.ClientStreamingClient[wire.Upload, wire.Staged]
+	stream     wire.Peer_StageClient
+	window     uploadWindow
 
-	mu   sync.Mutex   // held while a piece is sent
-	next *wire.Upload // message for the next piece; nil after the last piece, or after an error
-	err  error        // error from the latest send
+	ended     chan struct{} // closed when the two fields below are set
+	result    *wire.Staged
+	streamErr error
+
+	mu  sync.Mutex // held while a message is sent
+	err error      // error from the latest send; io.EOF also after the last piece
 }
 
 func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.Value, err error) {
@@ -54,135 +59,84 @@ func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.
 	if err != nil {
 		return v, u.session.transferError(u.ctx, err)
 	}
+	go u.receive()
+	defer func() {
+		u.cancel(nil)
+		<-u.ended
+		u.window.release(u.window.borrowed.Load())
+	}()
+	staging := &wire.Staging{Time: uint64(id.Time), Node: uint32(id.Node), Size: size, Paced: u.session.handshake.GetPaced()}
+	staging.Traceparent, staging.Tracestate = u.session.peer.peers.inject(u.ctx)
 	buffer := piecePool.Get().(*[pieceBytes]byte)
 	defer piecePool.Put(buffer)
-	staging := &wire.Staging{Time: uint64(id.Time), Node: uint32(id.Node), Size: size}
-	staging.Traceparent, staging.Tracestate = u.session.peer.peers.inject(u.ctx)
-	u.next = &wire.Upload{Staging: staging}
-	done := make(chan struct{})
-	defer close(done)
-	go u.keepAlive(done)
-	for {
-		n, eof, err := valueio.Fill(body, buffer[:])
-		if err != nil {
-			return v, err // Stage cancels the stream, so the peer does not treat the partial value as complete
+	// The header goes ahead alone, because the write's accept must not overtake it by much.
+	err = u.send(&wire.Upload{Staging: staging})
+	go u.keepAlive()
+	for err == nil {
+		n, eof, readErr := valueio.Fill(body, buffer[:])
+		if readErr != nil {
+			return v, readErr // this cancels the stream, so the peer does not treat the partial value as complete
 		}
-		if err := u.send(buffer[:n], eof); err != nil || eof {
-			return u.close(err)
-		}
+		err = u.send(&wire.Upload{Piece: buffer[:n], Last: eof})
 	}
+	return u.awaitResult(err)
 }
 
-// send sends one piece of the value. An empty piece with last == false is a keepalive.
-func (u *upload) send(piece []byte, last bool) error {
+// send sends one message. It returns io.EOF if no more can follow.
+func (u *upload) send(m *wire.Upload) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.next == nil {
+	if u.err != nil {
 		return u.err
 	}
-	u.next.Piece = piece
-	u.err = u.stallTimer.guard(func() error { return u.stream.Send(u.next) })
-	if u.next = nil; !last && u.err == nil {
-		u.next = &wire.Upload{}
+	u.err = u.stallTimer.guard(func() error {
+		if len(m.GetPiece()) > 0 && u.session.handshake.GetPaced() {
+			if err := u.window.acquire(u.ended); err != nil {
+				return err
+			}
+		}
+		return u.stream.Send(m)
+	})
+	if m.GetLast() && u.err == nil { // only now: older releases take a closed stream for a whole value
+		u.err = cmp.Or(u.stream.CloseSend(), io.EOF)
 	}
 	return u.err
 }
 
+// receive reads the peer's acknowledgements, and then its result.
+func (u *upload) receive() {
+	defer close(u.ended)
+	for {
+		if u.result, u.streamErr = u.stream.Recv(); u.result.GetTaken() == 0 {
+			return
+		}
+		u.window.release(int64(u.result.GetTaken()))
+	}
+}
+
 // keepAlive sends empty pieces at regular intervals, in case reading the body blocks. The HTTP client that sends the
 // body may pause for minutes, but the peer aborts an upload that is silent for too long.
-func (u *upload) keepAlive(done <-chan struct{}) {
-	ticker := time.NewTicker(u.session.peer.peers.stallTimeout / 3)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			if u.send(nil, false) != nil {
-				return // upload.run gets the same error when it sends the next piece
-			}
-		case <-done:
-			return
+func (u *upload) keepAlive() {
+	for range sleep.Every(u.ctx, u.session.peer.peers.stallTimeout/3) {
+		if u.send(&wire.Upload{}) != nil {
+			return // upload.run gets the same error when it sends the next piece
 		}
 	}
 }
 
-// close waits for the peer's answer. sendErr is the error from the last send; io.EOF means that the peer has already
-// answered.
-func (u *upload) close(sendErr error) (v register.Value, err error) {
-	if sendErr != nil && !errors.Is(sendErr, io.EOF) {
-		return v, u.session.transferError(u.ctx, sendErr)
+// awaitResult waits for the peer's answer. sendErr is the error from the last send.
+func (u *upload) awaitResult(sendErr error) (v register.Value, err error) {
+	if err = sendErr; errors.Is(sendErr, io.EOF) {
+		err = u.stallTimer.guard(func() error {
+			<-u.ended
+			return u.streamErr
+		})
 	}
-	var staged *wire.Staged
-	err = u.stallTimer.guard(func() (err error) {
-		staged, err = u.stream.CloseAndRecv()
-		return err
-	})
 	if err != nil {
 		return v, u.session.transferError(u.ctx, err)
 	}
-	if staged.GetFault() != nil {
-		return v, decodeFault(staged.GetFault())
+	if u.result.GetFault() != nil {
+		return v, decodeFault(u.result.GetFault())
 	}
-	return decodeValue(staged.GetValue())
-}
-
-// Stage is the server side of Peer.Stage. It stores the value at this node's replica.
-func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Staged]) error {
-	return s.runWithWatchdog(func(stallTimer *watchdog) error {
-		body := &uploadReader{stream: stream, stallTimer: stallTimer}
-		if err := body.receivePiece(); err != nil {
-			return err
-		}
-		staging := body.piece.GetStaging()
-		if staging == nil {
-			return &refusal{ReasonMalformed, "the upload does not start with a staging ID"}
-		}
-		s.peers.config.Events.reportMessage(KindStage, false)
-		ctx := stream.Context()
-		if staging.GetTraceparent() != "" {
-			ctx = s.peers.extract(ctx, staging.GetTraceparent(), staging.GetTracestate())
-		}
-		v, err := s.peers.config.Local.Stage(ctx, decodeStamp(staging.GetTime(), staging.GetNode()), body, staging.GetSize())
-		if body.streamErr != nil {
-			return body.streamErr // the stream has failed, so no answer can be sent
-		}
-		s.peers.config.Events.reportMessage(KindStage, true)
-		if err != nil {
-			return stream.SendAndClose(&wire.Staged{Fault: encodeFault(err)})
-		}
-		return stream.SendAndClose(&wire.Staged{Value: encodeValue(&v)})
-	})
-}
-
-// An uploadReader is an io.Reader for a value that arrives on an upload stream.
-type uploadReader struct {
-	stream     grpc.ClientStreamingServer[wire.Upload, wire.Staged]
-	stallTimer *watchdog
-	piece      *wire.Upload
-	rest       []byte // unread part of piece
-	streamErr  error  // error that interrupted the stream
-}
-
-func (r *uploadReader) receivePiece() (err error) {
-	err = r.stallTimer.guard(func() error {
-		r.piece, err = r.stream.Recv()
-		return err
-	})
-	r.rest = r.piece.GetPiece()
-	return err
-}
-
-func (r *uploadReader) Read(p []byte) (int, error) {
-	for len(r.rest) == 0 {
-		if r.streamErr != nil {
-			return 0, r.streamErr
-		}
-		if err := r.receivePiece(); err == io.EOF {
-			return 0, io.EOF
-		} else if err != nil {
-			r.streamErr = err
-		}
-	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
-	return n, nil
+	return decodeValue(u.result.GetValue())
 }

@@ -120,15 +120,15 @@ func TestStagingWaitsForDisk(t *testing.T) {
 		done <- err
 	}()
 	poll.Until(t, testTimeout, func() error {
-		if body.offset.Load() < streamWindow {
-			return errors.New("the client has not read a full stream window of the body")
+		if body.offset.Load() < wideWindow-streamWindow {
+			return errors.New("the client has not read a wide window of the body")
 		}
 		return nil
 	})
 	for range 100 {
 		runtime.Gosched()
-		if bytesRead := body.offset.Load(); bytesRead > 4*streamWindow {
-			t.Fatalf("%d bytes of the body were read while the disk was blocked, want at most 4 stream windows", bytesRead)
+		if bytesRead := body.offset.Load(); bytesRead > wideWindow+2*streamWindow {
+			t.Fatalf("%d bytes of the body were read while the disk was blocked, want about one wide window", bytesRead)
 		}
 	}
 	if n := peer.status().Streams; n != 1 {

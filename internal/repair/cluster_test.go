@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -238,6 +239,8 @@ func (l link) Up() bool    { return !l.down.Load() && !l.from.down.Load() }
 func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
+
+func (l link) Link() health.Link { return health.Link{} }
 
 func (l link) AskAsync(ctx context.Context, k key.Key, m register.Message, deadline time.Time, done func(register.Answer, error)) func() {
 	ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline)

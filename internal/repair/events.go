@@ -115,6 +115,7 @@ type Status struct {
 type PeerStatus struct {
 	Node      ring.NodeID
 	Owed      int       // number of hints that this node has yet to replay to the peer
+	Grows     bool      // Owed has lately grown although the peer is up
 	Differing int       // partitions that differed in the latest round
 	AgreedAt  time.Time // when a round last found no difference; reset to zero when the peer reconnects
 }

@@ -8,12 +8,15 @@ import (
 	"sync"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
 const (
-	fillConcurrency = 4               // fills that run at once
+	fillConcurrency = 4  // fills that run at once, between near nodes
+	stretchMax      = 16 // see Repairer.updateStretch
+	nearRTT         = 3 * time.Millisecond
 	hintsWaitMax    = maxPostponement // longest time for which fills wait for the replay of hints to this node
 	briefReplay     = 2 * time.Second // a node whose hints take longer to replay counts as behind
 )
@@ -24,7 +27,7 @@ func (r *Repairer) fillLoop(ctx context.Context) {
 	defer wg.Wait()
 	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
-	ended, running := make(chan struct{}, fillConcurrency), 0
+	ended, running := make(chan struct{}, fillConcurrency*stretchMax), 0
 	wait := hintsWait{wanted: true}
 	for {
 		select {
@@ -33,6 +36,7 @@ func (r *Repairer) fillLoop(ctx context.Context) {
 		case <-ended:
 			running--
 		case <-poll.C:
+			r.updateStretch()
 		}
 		if r.updateFiller() {
 			wait = hintsWait{wanted: true}
@@ -40,7 +44,7 @@ func (r *Repairer) fillLoop(ctx context.Context) {
 		if r.awaitsHints(ctx, &wait) {
 			continue
 		}
-		for ; running < fillConcurrency; running++ {
+		for ; running < fillConcurrency*r.stretched(stretchMax); running++ {
 			r.mu.Lock()
 			fill, ok := r.filler.Next(time.Now(), r.upCache())
 			r.mu.Unlock()
@@ -54,6 +58,22 @@ func (r *Repairer) fillLoop(ctx context.Context) {
 		}
 	}
 }
+
+// updateStretch notes how many times farther than nearRTT the most distant peer is. Copying mostly waits for answers, so
+// that much more of it must run at once.
+func (r *Repairer) updateStretch() {
+	var rtt time.Duration
+	for _, node := range r.peerIDs() {
+		rtt = max(rtt, r.config.Link(node).RTT)
+	}
+	if !health.Far(rtt, 0) {
+		rtt = 0
+	}
+	r.stretch.Store(int64(rtt / nearRTT))
+}
+
+// stretched returns the factor of updateStretch, between 1 and limit.
+func (r *Repairer) stretched(limit int) int { return min(max(int(r.stretch.Load()), 1), limit) }
 
 // updateFiller tells the Filler about the ring table and the peers, and tells the schedule whether this node is
 // catching up. It reports whether the node has just been cut off, or has fallen behind otherwise.

@@ -25,8 +25,9 @@ type Filler struct {
 	copies     completeness
 	claimed    map[int]bool // partitions of the running fills
 	retries    map[source]fillRetry
-	lastPicked map[ring.NodeID]int // for each node, the value of picks when Next last picked that node
-	picks      int                 // number of times that Next has picked a node
+	lastPicked map[ring.NodeID]int    // for each node, the value of picks when Next last picked that node
+	picks      int                    // number of times that Next has picked a node
+	isFar      func(ring.NodeID) bool // such a source is picked last; may be nil
 }
 
 // A source is a holder from which a partition can be filled.
@@ -88,7 +89,11 @@ func (f *Filler) Next(now time.Time, isUp func(ring.NodeID) bool) (Fill, bool) {
 	if len(partsByNode) == 0 {
 		return Fill{}, false
 	}
-	node := slices.MinFunc(slices.Sorted(maps.Keys(partsByNode)), func(a, b ring.NodeID) int { return f.lastPicked[a] - f.lastPicked[b] })
+	nodes := slices.Sorted(maps.Keys(partsByNode))
+	if f.isFar != nil && slices.ContainsFunc(nodes, func(node ring.NodeID) bool { return !f.isFar(node) }) {
+		nodes = slices.DeleteFunc(nodes, f.isFar)
+	}
+	node := slices.MinFunc(nodes, func(a, b ring.NodeID) int { return f.lastPicked[a] - f.lastPicked[b] })
 	f.picks++
 	f.lastPicked[node] = f.picks
 	fill := Fill{Source: node, Parts: partsByNode[node], table: f.table, began: f.copies.resets}

@@ -11,9 +11,10 @@ import (
 )
 
 const (
-	hintsMax     = 64 << 10 // hints for one peer
-	hintBytesMax = 4 << 20  // total size of the keys in one peer's hints
-	hintTriesMax = 4        // maximum attempts to replay a hint; see recordAttempt for which failures count
+	hintsMax     = 64 << 10        // hints for one peer
+	hintBytesMax = 4 << 20         // total size of the keys in one peer's hints
+	hintTriesMax = 4               // maximum attempts to replay a hint; see recordAttempt for which failures count
+	trendPeriod  = 5 * time.Second // over which a queue is judged to grow
 )
 
 // The hints type holds one queue per peer. A hint is a note that a replica missed a write to a key. To replay a hint is
@@ -31,7 +32,25 @@ type hintQueue struct {
 	tries    map[key.Key]int // by key: how many replay attempts have failed; see retryOrDrop
 	began    time.Time       // when the replay began
 	result   ReplayResult    // the result so far
+
+	sampled   int       // hints at sampledAt
+	sampledAt time.Time // zero while the replica is down
+	grows     bool      // the queue has grown, or was full, in the latest trendPeriod
 }
+
+// noteTrend samples the length of the queue.
+func (q *hintQueue) noteTrend(now time.Time, up bool) {
+	pending := len(q.keys) + q.inFlight
+	switch {
+	case !up:
+		q.sampledAt, q.grows = time.Time{}, false
+	case now.Sub(q.sampledAt) >= trendPeriod:
+		q.grows = !q.sampledAt.IsZero() && (pending > q.sampled || pending >= hintsMax)
+		q.sampled, q.sampledAt = pending, now
+	}
+}
+
+func (h *hints) grows(node ring.NodeID) bool { return h.queues[node] != nil && h.queues[node].grows }
 
 // add stores a hint, or returns false if there is no space for it. Dropping a hint is safe: the replica finds the key
 // in its next repair round, when it compares its copies with those of other nodes.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -102,5 +103,18 @@ func TestRefusedHintIsRetriedAFewTimes(t *testing.T) {
 	h.take(2, 2)
 	if !h.retryOrDrop(2, "k") {
 		t.Error("a renewed hint was dropped at its first refusal; want its count of attempts reset")
+	}
+}
+
+func TestBacklogGrowsOnlyWhileItsNodeIsUp(t *testing.T) {
+	q, now := &hintQueue{}, time.Now()
+	for i, step := range []struct {
+		pending   int
+		up, grows bool
+	}{{10, false, false}, {90, false, false}, {99, true, false}, {50, true, false}, {60, true, true}, {hintsMax, true, true}, {hintsMax, true, true}, {hintsMax, false, false}} {
+		q.inFlight, now = step.pending, now.Add(trendPeriod)
+		if q.noteTrend(now, step.up); q.grows != step.grows {
+			t.Errorf("step %d, %+v: grows is %v", i, step, q.grows)
+		}
 	}
 }

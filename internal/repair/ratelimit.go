@@ -23,7 +23,8 @@ const (
 	// Short values share a stream with the messages of clients, which must not queue behind too many of them.
 	bytesInFlightMax = 4 << 20
 	// A long value has a stream of its own, whose window bounds the bytes in flight. So 16 are copied at once.
-	longValueInFlight = 256 << 10
+	longValueInFlight  = 256 << 10
+	inFlightStretchMax = 4 // both limits grow up to this factor between distant nodes
 )
 
 // An amount is some work that the rate limit must grant.
@@ -143,6 +144,7 @@ func (r *Repairer) batchSize() int {
 // admit waits until the given bytes of short values may be in flight, or until ctx ends. The caller calls release when
 // the transfer has ended.
 func (r *Repairer) admit(ctx context.Context, bytes int64) (release func()) {
+	bytes /= int64(r.stretched(inFlightStretchMax))
 	if r.inFlight.Acquire(ctx, bytes) != nil {
 		return func() {}
 	}

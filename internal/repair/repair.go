@@ -52,6 +52,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/ring"
@@ -65,6 +66,7 @@ const (
 
 	requestTimeout = 10 * time.Second       // timeout of one request to another node
 	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
+	slowestCopy    = 32 << 10               // bytes a second; the copy of a long value gets this much more time
 	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
 )
 
@@ -89,6 +91,8 @@ type Config struct {
 	Rate func() int64
 	// Slow reports whether this node's clients were served slowly since the previous call. Slow may be nil.
 	Slow func() bool
+	// Link describes the way to another node. It may be nil.
+	Link func(node ring.NodeID) health.Link
 	// Tombstones returns how many this node has. It may be nil.
 	Tombstones func() int64
 	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
@@ -105,6 +109,8 @@ type Repairer struct {
 	bytesSemaphore chan struct{}             // semaphore of 1, held while a caller waits for the byte rate limit
 	inFlight       *semaphore.Weighted       // bytes of values that are being copied
 	purgePass      atomic.Pointer[purgePass] // the one under way, or nil
+
+	stretch atomic.Int64 // see Repairer.updateStretch
 
 	mu         sync.Mutex // guards the fields below
 	hints      hints
@@ -134,14 +140,19 @@ func New(c Config) *Repairer {
 	if c.Records == nil {
 		c.Records = func(int) int64 { return 0 }
 	}
+	if c.Link == nil {
+		c.Link = func(ring.NodeID) health.Link { return health.Link{} }
+	}
 	if c.Rate == nil {
 		c.Rate = func() int64 { return 0 }
 	}
+	filler := NewFiller(c.Node)
+	filler.isFar = func(node ring.NodeID) bool { return c.Link(node).Lossy || health.Far(c.Link(node).RTT, 0) }
 	return &Repairer{
 		config: c, listSemaphore: make(chan struct{}, listConcurrency),
 		bytesSemaphore: make(chan struct{}, 1), inFlight: semaphore.NewWeighted(bytesInFlightMax),
 		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter),
-		filler: NewFiller(c.Node),
+		filler: filler,
 	}
 }
 
@@ -177,7 +188,7 @@ func (r *Repairer) Status() Status {
 	defer r.mu.Unlock()
 	s := Status{CatchingUp: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Rests: time.Now().Before(r.restsUntil)}
 	for node, ps := range r.schedule.peers {
-		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: ps.differing, AgreedAt: ps.agreedAt})
+		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Grows: r.hints.grows(node), Differing: ps.differing, AgreedAt: ps.agreedAt})
 	}
 	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return int(a.Node) - int(b.Node) })
 	return s

@@ -37,6 +37,7 @@ func (r *Repairer) claimReplays() (list []ring.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for node, q := range r.hints.queues {
+		q.noteTrend(time.Now(), r.isUp(node))
 		switch {
 		case r.replaying[node]:
 		case r.config.Peer(node) == nil:

@@ -37,7 +37,11 @@ func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, askLast ring
 
 // stepCopy carries out one step of a CopyRepair.
 func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step CopyStep) {
-	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
+	timeout := stepTimeout
+	if step == SendUpdate && c.reserved > register.InlineMax {
+		timeout += time.Duration(c.reserved/slowestCopy) * time.Second
+	}
+	stepCtx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	switch step {
 	case BeginSurvey:

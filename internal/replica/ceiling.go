@@ -15,10 +15,12 @@ import (
 // The ceiling is a time that is kept on disk. This node promises and generates only ballots below the ceiling. A
 // restarted node has forgotten its promises, but still knows that they all lie below the ceiling.
 const (
-	ceilingLead         = 6 * time.Second  // how far ahead of the clock a new ceiling is set
-	minCeilingLead      = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
-	tickInterval        = 1 * time.Second  // interval between ticks of Run
-	raiseCeilingTimeout = 10 * time.Second // timeout when Run raises the ceiling
+	ceilingLead         = 6 * time.Second        // how far ahead of the clock a new ceiling is set
+	minCeilingLead      = 3 * time.Second        // Run raises the ceiling when it is less than this far ahead of the clock
+	tickInterval        = 1 * time.Second        // interval between ticks of Run
+	raiseCeilingTimeout = 10 * time.Second       // timeout when Run raises the ceiling
+	slowSync            = 300 * time.Millisecond // see SlowSync
+	maxSlowSync         = 5 * time.Second        // no write succeeds beyond this
 )
 
 // Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock, raises the floor (see
@@ -42,14 +44,28 @@ func (r *Replica) tick(ctx context.Context) {
 	r.mu.Lock()
 	now := r.clock.Time(r.wall.now())
 	r.acceptor.Tick(now)
-	covered := r.acceptor.Covers(now.Add(minCeilingLead))
+	wanted := now.Add(minCeilingLead + 2*r.SlowSync()) // a raise may wait for one sync, and needs another
+	covered := r.acceptor.Covers(wanted)
 	r.mu.Unlock()
-	if covered || r.Unfit() != nil || !r.active.Swap(false) && !r.ceilingStuck.Load() {
+	if covered || r.Unfit() != nil || !r.active.Swap(false) && !r.ceilingStuck.Load() && r.SlowSync() == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, raiseCeilingTimeout)
 	defer cancel()
-	_ = r.raiseCeiling(ctx, now.Add(minCeilingLead), false) // errors go to Events.CeilingRaised; requests retry on demand
+	_ = r.raiseCeiling(ctx, wanted, false) // errors go to Events.CeilingRaised; requests retry on demand
+}
+
+// SlowSync returns how long it takes to raise the ceiling, or 0 if that is quick. A write on slow disks has no time for
+// a raise at one replica after another. So the ceiling then stays ahead even without requests.
+func (r *Replica) SlowSync() time.Duration {
+	took := time.Duration(r.raiseTook.Load())
+	if since := r.raisingSince.Load(); since != nil {
+		took = max(took, time.Since(*since))
+	}
+	if took < slowSync {
+		return 0
+	}
+	return min(took, maxSlowSync)
 }
 
 // Wall returns this node's wall clock. Unlike the hybrid clock, it does not follow other nodes.
@@ -63,7 +79,7 @@ func (r *Replica) Wall() time.Time {
 // and above every stamp that this node has generated or received. The call blocks until the durable ceiling lies above
 // the result. Errors: *register.SkewError; those of Unfit, the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
-	r.markActive()
+	r.MarkActive()
 	r.mu.Lock()
 	wall := r.wall.now()
 	if err := cmp.Or(r.Unfit(), r.clock.Merge(above, wall)); err != nil {
@@ -82,8 +98,8 @@ func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stam
 	return s, nil
 }
 
-// markActive records that the ceiling is in use, so that Run keeps it ahead of the clock.
-func (r *Replica) markActive() {
+// MarkActive records that the ceiling is in use, so that Run keeps it ahead of the clock.
+func (r *Replica) MarkActive() {
 	if !r.active.Load() { // skip the redundant write, so that the cache line stays shared
 		r.active.Store(true)
 	}
@@ -139,7 +155,10 @@ func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bo
 		return nil
 	}
 	began := time.Now()
+	r.raisingSince.Store(&began)
 	_, err := hang.Call(r.disk, func() (struct{}, error) { return struct{}{}, r.store.RaiseCeiling(ctx, ceiling) }, nil)
+	r.raiseTook.Store(int64(time.Since(began)))
+	r.raisingSince.Store(nil)
 	r.ceilingStuck.Store(err != nil)
 	if r.events.CeilingRaised != nil {
 		r.events.CeilingRaised(ceiling, time.Since(began), onDemand, err)

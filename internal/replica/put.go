@@ -18,7 +18,7 @@ import (
 // put stores the message's record. If the value's bytes are not in the message or on this node, put fetches them from
 // another replica.
 func (r *Replica) put(ctx context.Context, k key.Key, q *register.Request) error {
-	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
+	err := r.putUploaded(ctx, k, &q.Message)
 	if errors.Is(err, register.ErrNoBytes) && r.fetch != nil {
 		err = r.putFetched(ctx, k, q, err)
 	}
@@ -33,6 +33,20 @@ func (r *Replica) put(ctx context.Context, k key.Key, q *register.Request) error
 		return &register.NotWrittenError{Cause: err}
 	}
 	return unwrapUnknown(err)
+}
+
+// putUploaded stores the message's record. If the bytes can only come by their upload, it waits for that.
+func (r *Replica) putUploaded(ctx context.Context, k key.Key, m *register.Message) error {
+	id := m.Record.Value.Stage
+	if id.IsZero() || len(m.Sources) > 0 {
+		return r.store.Put(ctx, k, m.Epoch, *m.Record)
+	}
+	known := r.uploads.await(ctx, k, id, 0)
+	err := r.store.Put(ctx, k, m.Epoch, *m.Record)
+	if errors.Is(err, register.ErrNoBytes) && !known && r.uploads.await(ctx, k, id, overtakeMax) {
+		err = r.store.Put(ctx, k, m.Epoch, *m.Record)
+	}
+	return err
 }
 
 // isNothingWritten reports whether an error of Store.Put guarantees that nothing was written.
@@ -62,7 +76,7 @@ func unwrapUnknown(err error) error {
 // quorum among the remaining replicas.
 func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, noBytesErr error) error {
 	rec, err := *q.Message.Record, noBytesErr
-	for _, from := range q.Message.Sources {
+	for _, from := range r.nearestFirst(q.Message.Sources) {
 		if from == r.node {
 			continue
 		}
@@ -85,6 +99,13 @@ func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request
 		return err
 	}
 	return &register.NotWrittenError{Cause: err}
+}
+
+func (r *Replica) nearestFirst(nodes []ring.NodeID) []ring.NodeID {
+	if r.distance == nil {
+		return nodes
+	}
+	return slices.SortedStableFunc(slices.Values(nodes), func(a, b ring.NodeID) int { return r.distance(a) - r.distance(b) })
 }
 
 // fetchValue fetches the bytes of rec's value from another replica. Version, length and checksum must match those of

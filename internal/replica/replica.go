@@ -50,7 +50,8 @@ type Config struct {
 	// Fetch returns another node's copy of k and its bytes, if that copy has the given version. The caller closes body.
 	// If Fetch is nil, the replica fetches nothing.
 	Fetch     func(ctx context.Context, from ring.NodeID, k key.Key, version register.Stamp) (rec register.Record, body io.ReadCloser, err error)
-	WallClock func() time.Time // reads the wall clock; defaults to time.Now
+	Distance  func(node ring.NodeID) int // Fetch goes to the node with the lowest first; may be nil
+	WallClock func() time.Time           // reads the wall clock; defaults to time.Now
 	Events    Events
 }
 
@@ -61,14 +62,18 @@ type Replica struct {
 	epoch        func(key.Key) uint64
 	onNewerEpoch func(uint64) // never nil
 	fetch        func(context.Context, ring.NodeID, key.Key, register.Stamp) (register.Record, io.ReadCloser, error)
+	distance     func(ring.NodeID) int
 	disk         *hang.Detector
 	events       Events
+	uploads      uploads
 
-	active       atomic.Bool   // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
-	ceilingSem   chan struct{} // held by the goroutine that raises the ceiling; capacity 1
-	ceilingStuck atomic.Bool   // the latest attempt to raise the ceiling has failed
-	purging      atomic.Bool   // tombstones are being removed
-	lead         atomic.Int64  // see Status.Lead
+	active       atomic.Bool               // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
+	ceilingSem   chan struct{}             // held by the goroutine that raises the ceiling; capacity 1
+	ceilingStuck atomic.Bool               // the latest attempt to raise the ceiling has failed
+	raiseTook    atomic.Int64              // how long the latest raise of the ceiling took
+	raisingSince atomic.Pointer[time.Time] // nil unless the ceiling is being raised
+	purging      atomic.Bool               // tombstones are being removed
+	lead         atomic.Int64              // see Status.Lead
 
 	mu       sync.Mutex // guards the fields below; never held during I/O
 	wall     wallClock
@@ -95,7 +100,9 @@ func New(c Config) *Replica {
 		epoch:        c.Epoch,
 		onNewerEpoch: c.OnNewerEpoch,
 		fetch:        c.Fetch,
+		distance:     c.Distance,
 		disk:         c.Disk,
+		uploads:      uploads{ended: map[register.Stamp]chan struct{}{}, waiting: map[key.Key]context.CancelFunc{}},
 		wall:         wallClock{system: c.WallClock},
 		events:       c.Events,
 		ceilingSem:   make(chan struct{}, 1),
@@ -159,7 +166,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.admit(m.Time()); err != nil {
 		return register.Answer{}, refusal(m.Phase, err)
 	}
-	r.markActive()
+	r.MarkActive()
 	q := r.acceptor.Begin(string(k), m)
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v: %w", m.Phase, err)
@@ -214,7 +221,7 @@ func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, b
 		case register.Done:
 			return nil
 		case register.AwaitTurn:
-			err = r.awaitTurn(ctx, q.Message.Phase, turn)
+			err = r.awaitTurn(ctx, k, q.Message.Phase, turn)
 		case register.RaiseCeiling:
 			err = r.raiseCeiling(ctx, q.Message.Time(), true)
 		case register.LoadRecord:
@@ -278,9 +285,12 @@ func (r *Replica) wake(k key.Key) {
 	}
 }
 
-func (r *Replica) awaitTurn(ctx context.Context, phase register.Phase, turn chan struct{}) error {
+func (r *Replica) awaitTurn(ctx context.Context, k key.Key, phase register.Phase, turn chan struct{}) error {
 	if turn == nil {
 		return register.ErrOverload
+	}
+	if phase == register.Prepare {
+		defer time.AfterFunc(yieldAfter, func() { r.uploads.interrupt(k) }).Stop()
 	}
 	began := time.Now()
 	var err error
@@ -356,6 +366,9 @@ func (r *Replica) Read(ctx context.Context, k key.Key) (rec register.Record, bod
 // must be a new stamp. size is the expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed,
 // those of body.
 func (r *Replica) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	if size < 0 || size > register.InlineMax {
+		defer r.uploads.begin(id)()
+	}
 	if err := r.Unfit(); err != nil {
 		return register.Value{}, err
 	}
@@ -363,8 +376,11 @@ func (r *Replica) Stage(ctx context.Context, id register.Stamp, body io.Reader, 
 }
 
 // Unstage discards a staged value. It does nothing if the value was accepted. On a hung disk it leaves the value to
-// expire.
+// expire. If the value's upload has not begun, no accept will wait for it.
 func (r *Replica) Unstage(v register.Value) {
+	if !v.Stage.IsZero() {
+		r.uploads.begin(v.Stage)()
+	}
 	if r.disk.Err() == nil {
 		r.store.Unstage(v)
 	}

@@ -150,6 +150,34 @@ func (s *Store) writeBlocks(ctx context.Context, f vfs.File, body io.Reader) (*s
 	return v, nil
 }
 
+// Scratch returns a file without a name for up to size bytes, or an unknown number if size is -1. It is gone once it is
+// closed. id must be a new stamp.
+func (s *Store) Scratch(id register.Stamp, size int64) (vfs.File, error) {
+	if err := s.Writable(size); err != nil {
+		return nil, err
+	}
+	name := uploadPath(id)
+	f, err := s.fs.Create(name)
+	if err != nil {
+		return nil, err
+	}
+	_ = s.fs.Remove(name) // recovery removes the file if this fails
+	return scratchFile{f, s.space}, nil
+}
+
+// A scratchFile leaves the disk's reserve alone.
+type scratchFile struct {
+	vfs.File
+	space *space
+}
+
+func (f scratchFile) WriteAt(p []byte, offset int64) (int, error) {
+	if err := f.space.reserve(int64(len(p)), 0); err != nil {
+		return 0, err
+	}
+	return f.File.WriteAt(p, offset)
+}
+
 // Unstage removes a staged value that no record refers to. It does nothing if the value is inline or if Put has already
 // taken ownership of it.
 func (s *Store) Unstage(v register.Value) {

@@ -232,7 +232,7 @@ func (s *Store) IsSuspect(leafID inventory.LeafID) bool {
 // The wait is needed because this node may have acknowledged a record and then lost it. At another node, the same
 // record may still be queued for writing. That node's key list omits queued records, so repair would miss the lost
 // record if it asked at once. A record stays queued for at most a coordinator's timeout.
-const suspectRepairDelay = 6 * time.Second
+const suspectRepairDelay = register.WriteTimeMax + time.Second
 
 var (
 	errListedTooSoon   = errors.New("the suspect leaf's keys were listed too early: the lists from other nodes may omit writes that were still in flight")

@@ -51,6 +51,7 @@ type Repair struct {
 type PeerCopies struct {
 	Name      string `json:"name"`
 	OwedKeys  int    `json:"owed_keys"`            // keys whose writes the peer missed and has not received yet
+	OwedGrows bool   `json:"owed_grows,omitempty"` // the peer is up, but misses writes faster than it catches up
 	Differing int    `json:"differing_partitions"` // partitions that differed at the last comparison
 	// AgreedSeconds is the time since the copies of both nodes last matched. It is 0 until the first match after the
 	// peer came up.

@@ -21,12 +21,11 @@
 package wire
 
 import (
+	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
-
-	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
-	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 )
 
 const (
@@ -210,23 +209,25 @@ func (Fault_Code) EnumDescriptor() ([]byte, []int) {
 
 // A Hello is the handshake message. It identifies the sender and the intended receiver.
 type Hello struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                 // version of the wire protocol
-	Cluster       string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                  // ID of the sender's cluster
-	Node          uint32                 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`                       // the sender's node number
-	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                        // the sender's name
-	Start         uint64                 `protobuf:"fixed64,5,opt,name=start,proto3" json:"start,omitempty"`                    // the sender's incarnation number
-	Release       string                 `protobuf:"bytes,6,opt,name=release,proto3" json:"release,omitempty"`                  // the sender's software version
-	To            uint32                 `protobuf:"varint,7,opt,name=to,proto3" json:"to,omitempty"`                           // the receiver's node number; 0 in the server's Hello
-	ToStart       uint64                 `protobuf:"fixed64,8,opt,name=to_start,json=toStart,proto3" json:"to_start,omitempty"` // incarnation number that the receiver must have; 0 if any will do
-	State         *State                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                      // set only in the server's Hello
-	Life          string                 `protobuf:"bytes,10,opt,name=life,proto3" json:"life,omitempty"`                       // random ID of the sender's incarnation; older releases leave it empty
-	Past          *Past                  `protobuf:"bytes,11,opt,name=past,proto3" json:"past,omitempty"`                       // progress of the sender's data directory at startup
-	Lineage       bool                   `protobuf:"varint,12,opt,name=lineage,proto3" json:"lineage,omitempty"`                // the sender remembers states that are too old for a record's history (register.Lineage)
-	Scan          bool                   `protobuf:"varint,13,opt,name=scan,proto3" json:"scan,omitempty"`                      // the sender answers SCAN requests
-	Status        bool                   `protobuf:"varint,14,opt,name=status,proto3" json:"status,omitempty"`                  // the sender answers STATUS requests
-	Policy        bool                   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                  // the sender obeys the tokens and rules that a cluster holds
-	Known         *Heard                 `protobuf:"bytes,16,opt,name=known,proto3" json:"known,omitempty"`                     // what the sender knows of the receiver's progress; older releases leave it out
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Version uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                 // version of the wire protocol
+	Cluster string                 `protobuf:"bytes,2,opt,name=cluster,proto3" json:"cluster,omitempty"`                  // ID of the sender's cluster
+	Node    uint32                 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`                       // the sender's node number
+	Name    string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`                        // the sender's name
+	Start   uint64                 `protobuf:"fixed64,5,opt,name=start,proto3" json:"start,omitempty"`                    // the sender's incarnation number
+	Release string                 `protobuf:"bytes,6,opt,name=release,proto3" json:"release,omitempty"`                  // the sender's software version
+	To      uint32                 `protobuf:"varint,7,opt,name=to,proto3" json:"to,omitempty"`                           // the receiver's node number; 0 in the server's Hello
+	ToStart uint64                 `protobuf:"fixed64,8,opt,name=to_start,json=toStart,proto3" json:"to_start,omitempty"` // incarnation number that the receiver must have; 0 if any will do
+	State   *State                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                      // set only in the server's Hello
+	Life    string                 `protobuf:"bytes,10,opt,name=life,proto3" json:"life,omitempty"`                       // random ID of the sender's incarnation; older releases leave it empty
+	Past    *Past                  `protobuf:"bytes,11,opt,name=past,proto3" json:"past,omitempty"`                       // progress of the sender's data directory at startup
+	Lineage bool                   `protobuf:"varint,12,opt,name=lineage,proto3" json:"lineage,omitempty"`                // the sender remembers states that are too old for a record's history (register.Lineage)
+	Scan    bool                   `protobuf:"varint,13,opt,name=scan,proto3" json:"scan,omitempty"`                      // the sender answers SCAN requests
+	Status  bool                   `protobuf:"varint,14,opt,name=status,proto3" json:"status,omitempty"`                  // the sender answers STATUS requests
+	Policy  bool                   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                  // the sender obeys the tokens and rules that a cluster holds
+	Known   *Heard                 `protobuf:"bytes,16,opt,name=known,proto3" json:"known,omitempty"`                     // what the sender knows of the receiver's progress; older releases leave it out
+	// The sender paces long values itself (Staging.paced, Wanted.limit), and an accept waits there for its upload.
+	Paced         bool `protobuf:"varint,17,opt,name=paced,proto3" json:"paced,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -371,6 +372,13 @@ func (x *Hello) GetKnown() *Heard {
 		return x.Known
 	}
 	return nil
+}
+
+func (x *Hello) GetPaced() bool {
+	if x != nil {
+		return x.Paced
+	}
+	return false
 }
 
 // A Past tells how up to date a node's data directory was at startup (peer.Progress). A directory that is behind the
@@ -654,9 +662,12 @@ type State struct {
 	Stored uint64 `protobuf:"fixed64,12,opt,name=stored,proto3" json:"stored,omitempty"` // the highest ballot of its records
 	Bound  uint64 `protobuf:"fixed64,13,opt,name=bound,proto3" json:"bound,omitempty"`   // the time below which no node may set its clock back
 	// The time on which the clocks have agreed (expiry.Clock.Agreed), in Unix microseconds; 0 if the node knows none.
-	Agreed        int64  `protobuf:"varint,14,opt,name=agreed,proto3" json:"agreed,omitempty"`
-	Policy        uint64 `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                              // serial of the policy that the node obeys
-	SavedPolicy   uint64 `protobuf:"varint,16,opt,name=saved_policy,json=savedPolicy,proto3" json:"saved_policy,omitempty"` // serial of the policy on its disk
+	Agreed        int64    `protobuf:"varint,14,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	Policy        uint64   `protobuf:"varint,15,opt,name=policy,proto3" json:"policy,omitempty"`                              // serial of the policy that the node obeys
+	SavedPolicy   uint64   `protobuf:"varint,16,opt,name=saved_policy,json=savedPolicy,proto3" json:"saved_policy,omitempty"` // serial of the policy on its disk
+	Remoteness    int64    `protobuf:"varint,17,opt,name=remoteness,proto3" json:"remoteness,omitempty"`                      // the median round trip to the node's peers, in nanoseconds
+	SlowSync      int64    `protobuf:"varint,18,opt,name=slow_sync,json=slowSync,proto3" json:"slow_sync,omitempty"`          // how long a sync takes there, in nanoseconds; 0 unless that is slow
+	Lossy         []uint32 `protobuf:"varint,19,rep,packed,name=lossy,proto3" json:"lossy,omitempty"`                         // the members that the node's large packets do not reach
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -803,12 +814,34 @@ func (x *State) GetSavedPolicy() uint64 {
 	return 0
 }
 
+func (x *State) GetRemoteness() int64 {
+	if x != nil {
+		return x.Remoteness
+	}
+	return 0
+}
+
+func (x *State) GetSlowSync() int64 {
+	if x != nil {
+		return x.SlowSync
+	}
+	return 0
+}
+
+func (x *State) GetLossy() []uint32 {
+	if x != nil {
+		return x.Lossy
+	}
+	return nil
+}
+
 // A Beat is a heartbeat, or the answer to one.
 type Beat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"` // sequence number of the heartbeat; the answer repeats it
-	State         *State                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`    // the server's state; set only in an answer
-	Start         uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`  // the server's incarnation number; set only in an answer
+	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`  // sequence number of the heartbeat; the answer repeats it
+	State         *State                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"`     // the server's state; set only in an answer
+	Start         uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`   // the server's incarnation number; set only in an answer
+	Padding       []byte                 `protobuf:"bytes,4,opt,name=padding,proto3" json:"padding,omitempty"` // makes the heartbeat a probe for large packets
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -862,6 +895,13 @@ func (x *Beat) GetStart() uint64 {
 		return x.Start
 	}
 	return 0
+}
+
+func (x *Beat) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
 }
 
 // A Batch holds requests, or answers, that are sent together on a Talk stream.
@@ -2538,8 +2578,8 @@ func (x *Report) GetWritten() int64 {
 type Copy struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Record *Record                `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
-	// If this flag is set, the record is omitted, and the caller must repeat the read with Fetch. Either the value is too
-	// long for an Envelope, or the server has too many bytes of answers queued.
+	// If this flag is set, the caller must get the value with Fetch. Either the value is too long for an Envelope, or the
+	// server has too many bytes of answers queued. Older releases then omit the record.
 	Long          bool `protobuf:"varint,2,opt,name=long,proto3" json:"long,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2671,6 +2711,7 @@ type Upload struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Staging       *Staging               `protobuf:"bytes,1,opt,name=staging,proto3" json:"staging,omitempty"` // set only in the first message
 	Piece         []byte                 `protobuf:"bytes,2,opt,name=piece,proto3" json:"piece,omitempty"`     // the next bytes of the value; empty in a keepalive
+	Last          bool                   `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`      // the value ends here
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2719,6 +2760,13 @@ func (x *Upload) GetPiece() []byte {
 	return nil
 }
 
+func (x *Upload) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
 // A Staging message is the header of an upload.
 type Staging struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2727,6 +2775,7 @@ type Staging struct {
 	Size          int64                  `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"` // length of the value in bytes; -1 if unknown
 	Traceparent   string                 `protobuf:"bytes,4,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	Tracestate    string                 `protobuf:"bytes,5,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	Paced         bool                   `protobuf:"varint,6,opt,name=paced,proto3" json:"paced,omitempty"` // the caller waits for acknowledgements, and marks the last piece
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2796,11 +2845,20 @@ func (x *Staging) GetTracestate() string {
 	return ""
 }
 
-// A Staged message is the result of an upload: either a description of the stored value, or an error.
+func (x *Staging) GetPaced() bool {
+	if x != nil {
+		return x.Paced
+	}
+	return false
+}
+
+// A Staged message is the result of an upload: either a description of the stored value, or an error. In a paced
+// upload, acknowledgements precede the result.
 type Staged struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Value         *Value                 `protobuf:"bytes,1,opt,name=value,proto3" json:"value,omitempty"`
 	Fault         *Fault                 `protobuf:"bytes,2,opt,name=fault,proto3" json:"fault,omitempty"`
+	Taken         uint32                 `protobuf:"varint,3,opt,name=taken,proto3" json:"taken,omitempty"` // set only in an acknowledgement: how many more pieces the server has taken
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2849,17 +2907,26 @@ func (x *Staged) GetFault() *Fault {
 	return nil
 }
 
+func (x *Staged) GetTaken() uint32 {
+	if x != nil {
+		return x.Taken
+	}
+	return 0
+}
+
 // A Wanted message is a request on a Fetch stream; peer.fetchReader sends it. The first request sets fields 1 to 3 and 6, and
 // asks for the key's record. Each later request sets fields 4 and 5, and asks for the value's bytes. A new request
 // replaces the previous one, which lets the caller seek.
 type Wanted struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
-	Coordinated   bool                   `protobuf:"varint,2,opt,name=coordinated,proto3" json:"coordinated,omitempty"` // true asks for a linearizable read, false for the server's own copy
-	Traceparent   string                 `protobuf:"bytes,3,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
-	Tracestate    string                 `protobuf:"bytes,6,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
-	Number        uint32                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"` // sequence number of this request
-	Offset        int64                  `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"` // position of the first byte to send
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Key         []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Coordinated bool                   `protobuf:"varint,2,opt,name=coordinated,proto3" json:"coordinated,omitempty"` // true asks for a linearizable read, false for the server's own copy
+	Traceparent string                 `protobuf:"bytes,3,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Tracestate  string                 `protobuf:"bytes,6,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
+	Number      uint32                 `protobuf:"varint,4,opt,name=number,proto3" json:"number,omitempty"` // sequence number of this request
+	Offset      int64                  `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"` // position of the first byte to send
+	// The server begins no piece at or beyond this position; 0 sets no limit. A request with the same number moves it.
+	Limit         int64 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2932,6 +2999,13 @@ func (x *Wanted) GetNumber() uint32 {
 func (x *Wanted) GetOffset() int64 {
 	if x != nil {
 		return x.Offset
+	}
+	return 0
+}
+
+func (x *Wanted) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
 	}
 	return 0
 }
@@ -3111,7 +3185,7 @@ var File_internal_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xbd\x03\n" +
+	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xd3\x03\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -3129,7 +3203,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04scan\x18\r \x01(\bR\x04scan\x12\x16\n" +
 	"\x06status\x18\x0e \x01(\bR\x06status\x12\x16\n" +
 	"\x06policy\x18\x0f \x01(\bR\x06policy\x12.\n" +
-	"\x05known\x18\x10 \x01(\v2\x18.estorajed.peer.v1.HeardR\x05known\"Z\n" +
+	"\x05known\x18\x10 \x01(\v2\x18.estorajed.peer.v1.HeardR\x05known\x12\x14\n" +
+	"\x05paced\x18\x11 \x01(\bR\x05paced\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
@@ -3147,7 +3222,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x04mark\x18\x04 \x01(\x06R\x04mark\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\funix_seconds\x18\x06 \x01(\x03R\vunixSeconds\x12\x14\n" +
-	"\x05began\x18\a \x01(\x06R\x05began\"\x8e\x03\n" +
+	"\x05began\x18\a \x01(\x06R\x05began\"\xe1\x03\n" +
 	"\x05State\x12\x14\n" +
 	"\x05ready\x18\x01 \x01(\bR\x05ready\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x14\n" +
@@ -3167,11 +3242,17 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05bound\x18\r \x01(\x06R\x05bound\x12\x16\n" +
 	"\x06agreed\x18\x0e \x01(\x03R\x06agreed\x12\x16\n" +
 	"\x06policy\x18\x0f \x01(\x04R\x06policy\x12!\n" +
-	"\fsaved_policy\x18\x10 \x01(\x04R\vsavedPolicy\"d\n" +
+	"\fsaved_policy\x18\x10 \x01(\x04R\vsavedPolicy\x12\x1e\n" +
+	"\n" +
+	"remoteness\x18\x11 \x01(\x03R\n" +
+	"remoteness\x12\x1b\n" +
+	"\tslow_sync\x18\x12 \x01(\x03R\bslowSync\x12\x14\n" +
+	"\x05lossy\x18\x13 \x03(\rR\x05lossy\"~\n" +
 	"\x04Beat\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12.\n" +
 	"\x05state\x18\x02 \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x14\n" +
-	"\x05start\x18\x03 \x01(\x06R\x05start\"p\n" +
+	"\x05start\x18\x03 \x01(\x06R\x05start\x12\x18\n" +
+	"\apadding\x18\x04 \x01(\fR\apadding\"p\n" +
 	"\x05Batch\x129\n" +
 	"\tenvelopes\x18\x01 \x03(\v2\x1b.estorajed.peer.v1.EnvelopeR\tenvelopes\x12\x18\n" +
 	"\aclosing\x18\x02 \x01(\bR\aclosing\x12\x12\n" +
@@ -3345,10 +3426,11 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"stage_time\x18\x04 \x01(\x06R\tstageTime\x12\x1d\n" +
 	"\n" +
 	"stage_node\x18\x05 \x01(\rR\tstageNodeB\t\n" +
-	"\a_inline\"T\n" +
+	"\a_inline\"h\n" +
 	"\x06Upload\x124\n" +
 	"\astaging\x18\x01 \x01(\v2\x1a.estorajed.peer.v1.StagingR\astaging\x12\x14\n" +
-	"\x05piece\x18\x02 \x01(\fR\x05piece\"\x87\x01\n" +
+	"\x05piece\x18\x02 \x01(\fR\x05piece\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\bR\x04last\"\x9d\x01\n" +
 	"\aStaging\x12\x12\n" +
 	"\x04time\x18\x01 \x01(\x06R\x04time\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\rR\x04node\x12\x12\n" +
@@ -3356,10 +3438,12 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\vtraceparent\x18\x04 \x01(\tR\vtraceparent\x12\x1e\n" +
 	"\n" +
 	"tracestate\x18\x05 \x01(\tR\n" +
-	"tracestate\"h\n" +
+	"tracestate\x12\x14\n" +
+	"\x05paced\x18\x06 \x01(\bR\x05paced\"~\n" +
 	"\x06Staged\x12.\n" +
 	"\x05value\x18\x01 \x01(\v2\x18.estorajed.peer.v1.ValueR\x05value\x12.\n" +
-	"\x05fault\x18\x02 \x01(\v2\x18.estorajed.peer.v1.FaultR\x05fault\"\xae\x01\n" +
+	"\x05fault\x18\x02 \x01(\v2\x18.estorajed.peer.v1.FaultR\x05fault\x12\x14\n" +
+	"\x05taken\x18\x03 \x01(\rR\x05taken\"\xc4\x01\n" +
 	"\x06Wanted\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\fR\x03key\x12 \n" +
 	"\vcoordinated\x18\x02 \x01(\bR\vcoordinated\x12 \n" +
@@ -3368,7 +3452,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"tracestate\x18\x06 \x01(\tR\n" +
 	"tracestate\x12\x16\n" +
 	"\x06number\x18\x04 \x01(\rR\x06number\x12\x16\n" +
-	"\x06offset\x18\x05 \x01(\x03R\x06offset\"\x92\x01\n" +
+	"\x06offset\x18\x05 \x01(\x03R\x06offset\x12\x14\n" +
+	"\x05limit\x18\a \x01(\x03R\x05limit\"\x92\x01\n" +
 	"\x05Given\x12+\n" +
 	"\x04copy\x18\x01 \x01(\v2\x17.estorajed.peer.v1.CopyR\x04copy\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -3422,11 +3507,11 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x12\b\n" +
 	"\x04FEED\x10\v\x12\n" +
 	"\n" +
-	"\x06STATUS\x10\f2\xca\x02\n" +
+	"\x06STATUS\x10\f2\xcc\x02\n" +
 	"\x04Peer\x12>\n" +
 	"\x04Talk\x12\x18.estorajed.peer.v1.Batch\x1a\x18.estorajed.peer.v1.Batch(\x010\x01\x12=\n" +
-	"\x05Pulse\x12\x17.estorajed.peer.v1.Beat\x1a\x17.estorajed.peer.v1.Beat(\x010\x01\x12?\n" +
-	"\x05Stage\x12\x19.estorajed.peer.v1.Upload\x1a\x19.estorajed.peer.v1.Staged(\x01\x12@\n" +
+	"\x05Pulse\x12\x17.estorajed.peer.v1.Beat\x1a\x17.estorajed.peer.v1.Beat(\x010\x01\x12A\n" +
+	"\x05Stage\x12\x19.estorajed.peer.v1.Upload\x1a\x19.estorajed.peer.v1.Staged(\x010\x01\x12@\n" +
 	"\x05Fetch\x12\x19.estorajed.peer.v1.Wanted\x1a\x18.estorajed.peer.v1.Given(\x010\x01\x12@\n" +
 	"\x06Recall\x12\x1b.estorajed.peer.v1.Question\x1a\x19.estorajed.peer.v1.MemoryB3Z1github.com/estorajed/estorajed/internal/peer/wireb\x06proto3"
 
@@ -3442,47 +3527,44 @@ func file_internal_peer_wire_peer_proto_rawDescGZIP() []byte {
 	return file_internal_peer_wire_peer_proto_rawDescData
 }
 
-var (
-	file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-	file_internal_peer_wire_peer_proto_msgTypes  = make([]protoimpl.MessageInfo, 32)
-	file_internal_peer_wire_peer_proto_goTypes   = []any{
-		Kind(0),             // 0: estorajed.peer.v1.Kind
-		Fault_Code(0),       // 1: estorajed.peer.v1.Fault.Code
-		(*Hello)(nil),       // 2: estorajed.peer.v1.Hello
-		(*Past)(nil),        // 3: estorajed.peer.v1.Past
-		(*Question)(nil),    // 4: estorajed.peer.v1.Question
-		(*Memory)(nil),      // 5: estorajed.peer.v1.Memory
-		(*Heard)(nil),       // 6: estorajed.peer.v1.Heard
-		(*State)(nil),       // 7: estorajed.peer.v1.State
-		(*Beat)(nil),        // 8: estorajed.peer.v1.Beat
-		(*Batch)(nil),       // 9: estorajed.peer.v1.Batch
-		(*Envelope)(nil),    // 10: estorajed.peer.v1.Envelope
-		(*Feed)(nil),        // 11: estorajed.peer.v1.Feed
-		(*ScanRequest)(nil), // 12: estorajed.peer.v1.ScanRequest
-		(*ScanAnswer)(nil),  // 13: estorajed.peer.v1.ScanAnswer
-		(*Inquiry)(nil),     // 14: estorajed.peer.v1.Inquiry
-		(*Digests)(nil),     // 15: estorajed.peer.v1.Digests
-		(*Move)(nil),        // 16: estorajed.peer.v1.Move
-		(*Listing)(nil),     // 17: estorajed.peer.v1.Listing
-		(*Entries)(nil),     // 18: estorajed.peer.v1.Entries
-		(*Entry)(nil),       // 19: estorajed.peer.v1.Entry
-		(*Record)(nil),      // 20: estorajed.peer.v1.Record
-		(*Ask)(nil),         // 21: estorajed.peer.v1.Ask
-		(*Answer)(nil),      // 22: estorajed.peer.v1.Answer
-		(*Order)(nil),       // 23: estorajed.peer.v1.Order
-		(*Tags)(nil),        // 24: estorajed.peer.v1.Tags
-		(*Report)(nil),      // 25: estorajed.peer.v1.Report
-		(*Copy)(nil),        // 26: estorajed.peer.v1.Copy
-		(*Value)(nil),       // 27: estorajed.peer.v1.Value
-		(*Upload)(nil),      // 28: estorajed.peer.v1.Upload
-		(*Staging)(nil),     // 29: estorajed.peer.v1.Staging
-		(*Staged)(nil),      // 30: estorajed.peer.v1.Staged
-		(*Wanted)(nil),      // 31: estorajed.peer.v1.Wanted
-		(*Given)(nil),       // 32: estorajed.peer.v1.Given
-		(*Fault)(nil),       // 33: estorajed.peer.v1.Fault
-	}
-)
-
+var file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_internal_peer_wire_peer_proto_goTypes = []any{
+	(Kind)(0),           // 0: estorajed.peer.v1.Kind
+	(Fault_Code)(0),     // 1: estorajed.peer.v1.Fault.Code
+	(*Hello)(nil),       // 2: estorajed.peer.v1.Hello
+	(*Past)(nil),        // 3: estorajed.peer.v1.Past
+	(*Question)(nil),    // 4: estorajed.peer.v1.Question
+	(*Memory)(nil),      // 5: estorajed.peer.v1.Memory
+	(*Heard)(nil),       // 6: estorajed.peer.v1.Heard
+	(*State)(nil),       // 7: estorajed.peer.v1.State
+	(*Beat)(nil),        // 8: estorajed.peer.v1.Beat
+	(*Batch)(nil),       // 9: estorajed.peer.v1.Batch
+	(*Envelope)(nil),    // 10: estorajed.peer.v1.Envelope
+	(*Feed)(nil),        // 11: estorajed.peer.v1.Feed
+	(*ScanRequest)(nil), // 12: estorajed.peer.v1.ScanRequest
+	(*ScanAnswer)(nil),  // 13: estorajed.peer.v1.ScanAnswer
+	(*Inquiry)(nil),     // 14: estorajed.peer.v1.Inquiry
+	(*Digests)(nil),     // 15: estorajed.peer.v1.Digests
+	(*Move)(nil),        // 16: estorajed.peer.v1.Move
+	(*Listing)(nil),     // 17: estorajed.peer.v1.Listing
+	(*Entries)(nil),     // 18: estorajed.peer.v1.Entries
+	(*Entry)(nil),       // 19: estorajed.peer.v1.Entry
+	(*Record)(nil),      // 20: estorajed.peer.v1.Record
+	(*Ask)(nil),         // 21: estorajed.peer.v1.Ask
+	(*Answer)(nil),      // 22: estorajed.peer.v1.Answer
+	(*Order)(nil),       // 23: estorajed.peer.v1.Order
+	(*Tags)(nil),        // 24: estorajed.peer.v1.Tags
+	(*Report)(nil),      // 25: estorajed.peer.v1.Report
+	(*Copy)(nil),        // 26: estorajed.peer.v1.Copy
+	(*Value)(nil),       // 27: estorajed.peer.v1.Value
+	(*Upload)(nil),      // 28: estorajed.peer.v1.Upload
+	(*Staging)(nil),     // 29: estorajed.peer.v1.Staging
+	(*Staged)(nil),      // 30: estorajed.peer.v1.Staged
+	(*Wanted)(nil),      // 31: estorajed.peer.v1.Wanted
+	(*Given)(nil),       // 32: estorajed.peer.v1.Given
+	(*Fault)(nil),       // 33: estorajed.peer.v1.Fault
+}
 var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
 	3,  // 1: estorajed.peer.v1.Hello.past:type_name -> estorajed.peer.v1.Past

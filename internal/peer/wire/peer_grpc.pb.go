@@ -52,7 +52,7 @@ type PeerClient interface {
 	// Pulse carries heartbeats and their answers.
 	Pulse(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Beat, Beat], error)
 	// Stage uploads a long value to a replica. A later write refers to the value by its staging ID.
-	Stage(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[Upload, Staged], error)
+	Stage(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Upload, Staged], error)
 	// Fetch downloads one value. The first request names the key, and is answered with the key's record. Each later
 	// request names an offset, and is answered with the value's bytes from that offset on.
 	Fetch(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Wanted, Given], error)
@@ -96,7 +96,7 @@ func (c *peerClient) Pulse(ctx context.Context, opts ...grpc.CallOption) (grpc.B
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Peer_PulseClient = grpc.BidiStreamingClient[Beat, Beat]
 
-func (c *peerClient) Stage(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[Upload, Staged], error) {
+func (c *peerClient) Stage(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Upload, Staged], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Peer_ServiceDesc.Streams[2], Peer_Stage_FullMethodName, cOpts...)
 	if err != nil {
@@ -107,7 +107,7 @@ func (c *peerClient) Stage(ctx context.Context, opts ...grpc.CallOption) (grpc.C
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Peer_StageClient = grpc.ClientStreamingClient[Upload, Staged]
+type Peer_StageClient = grpc.BidiStreamingClient[Upload, Staged]
 
 func (c *peerClient) Fetch(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Wanted, Given], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -144,7 +144,7 @@ type PeerServer interface {
 	// Pulse carries heartbeats and their answers.
 	Pulse(grpc.BidiStreamingServer[Beat, Beat]) error
 	// Stage uploads a long value to a replica. A later write refers to the value by its staging ID.
-	Stage(grpc.ClientStreamingServer[Upload, Staged]) error
+	Stage(grpc.BidiStreamingServer[Upload, Staged]) error
 	// Fetch downloads one value. The first request names the key, and is answered with the key's record. Each later
 	// request names an offset, and is answered with the value's bytes from that offset on.
 	Fetch(grpc.BidiStreamingServer[Wanted, Given]) error
@@ -168,7 +168,7 @@ func (UnimplementedPeerServer) Talk(grpc.BidiStreamingServer[Batch, Batch]) erro
 func (UnimplementedPeerServer) Pulse(grpc.BidiStreamingServer[Beat, Beat]) error {
 	return status.Error(codes.Unimplemented, "method Pulse not implemented")
 }
-func (UnimplementedPeerServer) Stage(grpc.ClientStreamingServer[Upload, Staged]) error {
+func (UnimplementedPeerServer) Stage(grpc.BidiStreamingServer[Upload, Staged]) error {
 	return status.Error(codes.Unimplemented, "method Stage not implemented")
 }
 func (UnimplementedPeerServer) Fetch(grpc.BidiStreamingServer[Wanted, Given]) error {
@@ -217,7 +217,7 @@ func _Peer_Stage_Handler(srv interface{}, stream grpc.ServerStream) error {
 }
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
-type Peer_StageServer = grpc.ClientStreamingServer[Upload, Staged]
+type Peer_StageServer = grpc.BidiStreamingServer[Upload, Staged]
 
 func _Peer_Fetch_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(PeerServer).Fetch(&grpc.GenericServerStream[Wanted, Given]{ServerStream: stream})
@@ -272,6 +272,7 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Stage",
 			Handler:       _Peer_Stage_Handler,
+			ServerStreams: true,
 			ClientStreams: true,
 		},
 		{

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/rig"
 )
 
@@ -27,6 +28,8 @@ type fakeNode struct {
 	address  string
 	draining atomic.Bool
 	hung     atomic.Bool  // if set, readiness probes get no answer
+	cutOff   atomic.Bool  // the strict probe and all requests fail, except eventual reads
+	busy     atomic.Bool  // probes take longer than the strict one may
 	probes   atomic.Int64 // requests for /_ready
 
 	mu      sync.Mutex // guards the fields below
@@ -49,7 +52,10 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			<-r.Context().Done()
 			return
 		}
-		if n.draining.Load() {
+		if n.busy.Load() {
+			_ = sleep.For(r.Context(), 3*time.Second)
+		}
+		if n.draining.Load() || n.cutOff.Load() && r.URL.Query().Has("strict") {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
 		return
@@ -57,6 +63,11 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
 	n.seen = append(n.seen, r.Method+" "+r.RequestURI)
 	n.mu.Unlock()
+	if n.cutOff.Load() && !r.URL.Query().Has("consistency") {
+		_, _ = io.Copy(io.Discard, r.Body)
+		http.Error(w, "no quorum", http.StatusServiceUnavailable)
+		return
+	}
 	n.handler(w, r)
 }
 

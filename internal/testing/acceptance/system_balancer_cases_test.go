@@ -16,6 +16,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/api/apitypes"
 	"github.com/estorajed/estorajed/internal/client"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/testing/harness"
 	"github.com/estorajed/estorajed/internal/testing/poll"
 	"github.com/estorajed/estorajed/internal/testing/rig"
@@ -240,5 +241,54 @@ func headersPass(t *testing.T, start startBalancer) {
 				t.Errorf("%s in %s: got %v with %v, %v", name, request, got, got.Header, err)
 			}
 		}
+	}
+}
+
+// requests has a request of each kind: its method, path, Depth and body.
+var requests = append([][4]string{{"GET", "/key"}, {"PUT", "/key", "", "value"}, {"POST", "/key", "", strings.Repeat("long", 1<<18)}, {"DELETE", "/key"}}, lists...)
+
+// askAll sends each request often enough to reach every node.
+func askAll(ctx context.Context, b harness.Server, requests ...[4]string) (err error) {
+	for _, request := range requests {
+		for range 4 {
+			err = errors.Join(err, askEcho(ctx, b, request))
+		}
+	}
+	return err
+}
+
+func cutOffNodeIsLeftOut(t *testing.T, start startBalancer) {
+	nodes := []*fakeNode{newFakeNode(t, echoRequest), newFakeNode(t, echoRequest), newFakeNode(t, echoRequest)}
+	b := start(nodes[0].address, nodes[1].address, nodes[2].address)
+	nodes[0].cutOff.Store(true)
+	poll.Until(t, 5*time.Second, func() error { return askAll(t.Context(), b, requests...) })
+
+	nodes[1].cutOff.Store(true)
+	nodes[2].cutOff.Store(true)
+	for began := time.Now(); time.Since(began) < 3*time.Second && !t.Failed(); {
+		if err := askAll(t.Context(), b, [4]string{"GET", "/key?consistency=eventual"}); err != nil {
+			t.Errorf("with all nodes cut off: %v", err)
+		}
+		got, err := harness.NewClient(b, 1).Put(t.Context(), "key", "value")
+		if err != nil || got.Status != http.StatusServiceUnavailable || !strings.Contains(string(got.Body), "no quorum") {
+			t.Errorf("with all nodes cut off, a write gets %v, %v; want the node's answer", got, err)
+		}
+		_ = sleep.For(t.Context(), 100*time.Millisecond)
+	}
+}
+
+func overloadedNodesStayInUse(t *testing.T, start startBalancer) {
+	good, bad := newFakeNode(t, echoRequest), newFakeNode(t, dropConnection)
+	toGood, toBad := start(good.address, good.address, good.address), start(bad.address, bad.address, bad.address)
+	good.busy.Store(true)
+	bad.busy.Store(true)
+	writes := 0
+	for began := time.Now(); time.Since(began) < 7*time.Second && !t.Failed(); writes++ {
+		concurrently(t, len(requests), func(i int) error { return askEcho(t.Context(), toGood, requests[i]) })
+		got, err := harness.NewClient(toBad, 1).Put(t.Context(), "key", "value")
+		if err != nil || got.Status != http.StatusBadGateway || bad.requests() != writes+1 {
+			t.Errorf("a write whose connection broke got %v, %v; %d writes have arrived %d times", got, err, writes+1, bad.requests())
+		}
+		_ = sleep.For(t.Context(), 200*time.Millisecond)
 	}
 }

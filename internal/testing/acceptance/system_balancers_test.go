@@ -94,6 +94,8 @@ func TestSystemBalancersBehaveAlike(t *testing.T) {
 		"2000 waiters leave room for a writer":            waitersLeaveRoom,
 		"a raw prefix need not be ASCII":                  rawPrefixPasses,
 		"a late warning reaches the client":               lateWarningPasses,
+		"a node that is cut off gets no request":          cutOffNodeIsLeftOut,
+		"overload takes no node out":                      overloadedNodesStayInUse,
 		"headers pass both ways":                          headersPass,
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/testing/poll"
 )
@@ -199,7 +200,26 @@ type SyscallInjector struct{ cmd *exec.Cmd }
 // FailSyncs attaches strace to a process to make system calls fail. The second argument is a comma-separated list of
 // system calls. In each thread, the first use of each listed call fails with EIO. Later uses are not affected.
 func FailSyncs(pid int, calls string) (*SyscallInjector, error) {
-	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
+	return inject(pid, calls, "error=EIO:when=1")
+}
+
+// DelaySyncs attaches strace to a process, so that each sync takes d longer. It returns once strace is attached.
+func DelaySyncs(ctx context.Context, pid int, d time.Duration) (*SyscallInjector, error) {
+	inj, err := inject(pid, "fsync,fdatasync,syncfs", fmt.Sprint("delay_enter=", d.Microseconds()))
+	if err != nil {
+		return nil, err
+	}
+	return inj, poll.Await(ctx, func() error {
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+		if strings.Contains(string(status), "TracerPid:\t0") {
+			return errors.New("strace is not attached")
+		}
+		return err
+	})
+}
+
+func inject(pid int, calls, effect string) (*SyscallInjector, error) {
+	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":"+effect, "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = endWithParent(syscall.SIGTERM)
 	if err := cmd.Start(); err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/health"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -32,6 +33,14 @@ func (l link) Up() bool    { return l.currentSession() != nil }
 func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
+
+// Link implements coordinator.Peer. A slow path seems distant, and makes its far end seem remote.
+func (l link) Link() health.Link {
+	if l.slow.Load() {
+		return health.Link{RTT: 40 * ms, Remoteness: 40 * ms}
+	}
+	return health.Link{}
+}
 
 // exchange runs handler at the other node and waits for the answer. The result 'sent' reports whether the request left
 // this node. If it did, handler may have started even when err is not nil. If mayDuplicate is true, the request may

@@ -17,6 +17,7 @@
 // The load generator is a process of its own on one core; the servers share another core. The generator and the other
 // servers are subcommands of this binary: 'bench load', 'bench bare', 'bench files' and 'bench etcd'. Two more
 // subcommands help: 'bench pin' pins a process to its core, and 'bench watch' collects the daemon's metrics and traces.
+// 'bench links' and 'bench sink' run in the network namespaces of the part 'links'.
 package main
 
 import (
@@ -49,7 +50,7 @@ func main() {
 
 // run runs the subcommand that args names, or the benchmarks if args names none.
 func run(ctx context.Context, args []string) error {
-	subcommands := map[string]func([]string) error{"pin": pin, "load": runGenerator, "bare": serveBare, "files": serveFiles, "etcd": serveEtcd, "watch": watch}
+	subcommands := map[string]func([]string) error{"pin": pin, "load": runGenerator, "bare": serveBare, "files": serveFiles, "etcd": serveEtcd, "watch": watch, "links": runLinks, "sink": serveSink}
 	if len(args) > 0 {
 		if subcommand, ok := subcommands[args[0]]; ok {
 			return subcommand(args[1:])
@@ -107,6 +108,7 @@ func parts() []part {
 		{"telemetry", "What telemetry costs", (*bench).measureTelemetry},
 		{"tls", "What TLS costs", (*bench).measureTLS},
 		{"policy", "What many tokens and rules cost", (*bench).measurePolicy},
+		{"links", "Links with delay", (*bench).measureLinks},
 		{"baseline", "Reads and writes against another build", (*bench).measureAgainstBaseline},
 		{"files", "One node against file servers", (*bench).measureAgainstFileServers},
 		{"cluster", "Three nodes against three members of etcd", (*bench).measureCluster},
@@ -121,10 +123,10 @@ type part struct {
 func parseFlags(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated benchmarks to run: syncs, keys, rebuild, lists, expiry, quotas, steady, waiters, moves, overload, telemetry, tls, policy, baseline, files, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: syncs, keys, rebuild, lists, expiry, quotas, steady, waiters, moves, overload, telemetry, tls, policy, links, baseline, files, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	rebuild := flags.String("rebuild", "", "comma-separated cases of the 'rebuild' benchmark: few, small, large, load, load-large, away, many; small=20000 also sets the number of keys (default all)")
-	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' benchmark whose name has this text, such as hot, or one of several, such as 'hot|new' (default all)")
+	flags.StringVar(&b.rows, "rows", "", "measure only those rows of the 'cluster' or 'links' benchmark whose name has this text, such as hot, or one of several, such as 'hot|new' (default all)")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.IntVar(&b.repetitions, "repeat", 3, "number of repetitions of the 'cluster' and 'telemetry' benchmarks, in place of -rounds")
 	flags.DurationVar(&b.duration, "length", 2*time.Second, "duration of one measurement")

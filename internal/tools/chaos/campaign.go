@@ -70,8 +70,9 @@ type campaign struct {
 
 	mu       sync.Mutex // guards the fields below
 	report   *report
-	requests []clientRequest // requests for the hot keys of the current step
-	judgedAt []time.Time     // by node: when it was last probed under a steady verdict, or gave no verdict
+	requests []clientRequest   // requests for the hot keys of the current step
+	counted  []harness.Request // all requests of the current step at servers that its faults do not affect
+	judgedAt []time.Time       // by node: when it was last probed under a steady verdict, or gave no verdict
 }
 
 // run runs steps until the time is up, and then makes the final checks. It returns an error only if this tool fails.
@@ -173,6 +174,9 @@ func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.report.addRequest(r)
+		if unaffected {
+			c.counted = append(c.counted, r)
+		}
 		if hot {
 			c.requests = append(c.requests, clientRequest{r, unaffected})
 		}
@@ -189,7 +193,7 @@ type stepHistory struct {
 // runStep runs step number n under client load and checks the results.
 func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.printf("step %d: %v", n, s)
-	c.requests = nil
+	c.requests, c.counted = nil, nil
 	history := harness.NewRecorder(strconv.Itoa(n), hotKeysPerStep, clientTimeout)
 	history.Lists = true
 	clientCtx, stop := context.WithCancel(ctx)
@@ -218,7 +222,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	}
 	ended := time.Now()
 	during, after := longestOutage(c.requests, injected, healed), longestOutage(c.requests, healed, ended)
-	c.report.addStep(s, during, after, recovered.Sub(healed))
+	c.report.addStep(s, during, after, recovered.Sub(healed)).add(c.counted, injected, healed)
 	c.printf("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
 		formatSeconds(healed.Sub(injected)), formatSeconds(recovered.Sub(healed)), formatSeconds(during), formatSeconds(after), len(c.requests))
 	if worst := max(during, after); !s.safetyOnly && worst > maxOutage {

@@ -34,6 +34,12 @@ func (t *targets) checkEffect(ctx context.Context, f fault) error {
 				return err
 			}
 		}
+	case distant:
+		return poll.Await(ctx, func() error { return first.checkDistant(ctx) })
+	case largePacketsLost:
+		return poll.Await(ctx, func() error {
+			return first.checkResponse(ctx, "_ready?strict", http.StatusServiceUnavailable, "cut off")
+		})
 	case diskFull:
 		return poll.Await(ctx, func() error { return first.checkResponse(ctx, "metrics", http.StatusOK, "\nestorajed_disk_full 1\n") })
 	case syncFailed:
@@ -73,6 +79,17 @@ func (m *member) checkResponse(ctx context.Context, path string, status int, sub
 	got, err := m.client.Get(ctx, path)
 	if err == nil && (got.Status != status || !strings.Contains(string(got.Body), substr)) {
 		err = fmt.Errorf("/%s of %s returned status %d; want status %d and a body that contains %q", path, m, got.Status, status, substr)
+	}
+	return err
+}
+
+// distantRE matches a round trip of 30 ms or more in a node's metrics.
+var distantRE = regexp.MustCompile(`estorajed_peer_round_trip_seconds\S+ 0\.(0[3-9]|[1-9])`)
+
+func (m *member) checkDistant(ctx context.Context) error {
+	got, err := m.client.Get(ctx, "metrics")
+	if err == nil && !distantRE.Match(got.Body) {
+		err = fmt.Errorf("%s measures no delay", m)
 	}
 	return err
 }

@@ -30,6 +30,7 @@ type targets struct {
 	members  []*member
 	balancer guardedBalancer
 	tracers  map[int]*harness.SyscallInjector // the strace processes that make syncs fail, by node index
+	undo     []func() error                   // ends the faults of slow.go
 	damage   *damageLog
 	journal  journalDamage
 	logf     func(format string, args ...any) // reports a fault's random details and its outcome
@@ -58,6 +59,8 @@ func (t *targets) inject(ctx context.Context, f fault) error {
 		return t.forEachNode(f, func(m *member) error { return m.Signal(syscall.SIGSTOP) })
 	case isolated, inboundCut, outboundCut, linkCut, oneWayCut, split, allIsolated:
 		return cutAll(linksToCut(f, len(t.members)))
+	case distant, slowLink, largePacketsLost, slowDisk, slowDisks:
+		return t.slowDown(ctx, f)
 	case diskFull:
 		if err := first.fillDisk(); err != nil || rng.IntN(2) == 0 {
 			return err
@@ -117,6 +120,8 @@ func (t *targets) heal(ctx context.Context, f fault) error {
 			}
 		}
 		return nil
+	case distant, slowLink, largePacketsLost, slowDisk, slowDisks:
+		return t.speedUp()
 	case diskFull:
 		return errors.Join(first.freeSpace(), t.restartIfAsked(ctx, first))
 	case disksFilled:

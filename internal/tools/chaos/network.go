@@ -89,7 +89,8 @@ const bridgeAddr = "10.0.0.254/24"
 func networkNamespace(i int) string { return fmt.Sprintf("n%d", i+1) }
 
 // makeNetwork makes the network: a namespace for each node, all joined by one bridge. Each namespace has an nftables
-// set named "deaf", which is empty at first. Packets from the addresses in this set are counted and dropped.
+// set named "deaf", which is empty at first. Packets from the addresses in this set are counted and dropped. From
+// those in the set "narrow", only large packets are dropped.
 func makeNetwork(nodes int) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts private: %w", err)
@@ -121,15 +122,14 @@ func makeNetwork(nodes int) error {
 			"ip -n "+ns+" link set lo up",
 		)
 	}
-	for _, line := range lines {
-		if err := runCommand(strings.Fields(line)...); err != nil {
-			return err
-		}
+	if err := runLines(lines...); err != nil {
+		return err
 	}
 	for i := range nodes {
 		err := runNft(i, `table ip chaos {
 	set deaf { type ipv4_addr; counter; }
-	chain heard { type filter hook input priority 0; ip saddr @deaf drop; }
+	set narrow { type ipv4_addr; }
+	chain heard { type filter hook input priority 0; ip saddr @deaf drop; ip saddr @narrow meta length > 1300 drop; }
 }`)
 		if err != nil {
 			return err
@@ -167,7 +167,7 @@ func checkPrerequisites(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("the campaign needs root for namespaces, mounts and ptrace")
 	}
-	for _, name := range []string{"ip", "nft", "nsenter", "mount", "mkfs.ext4", "strace", "go"} {
+	for _, name := range []string{"ip", "tc", "nft", "nsenter", "mount", "mkfs.ext4", "strace", "go"} {
 		if _, err := exec.LookPath(name); err != nil {
 			return fmt.Errorf("%w: install Go and the Debian packages iproute2, nftables, util-linux, mount, e2fsprogs and strace", err)
 		}

@@ -64,6 +64,26 @@ type faultStats struct {
 	outageDuring time.Duration // the longest time without success during the fault
 	outageAfter  time.Duration // the longest time without success from the end of the fault to the end of the step
 	recovery     time.Duration // the longest time from the end of the fault until every node reported a healthy cluster
+	requestCounts
+}
+
+// slowRequest is the time from which a request counts as slow.
+const slowRequest = 500 * time.Millisecond
+
+// requestCounts counts the requests that began during a fault, at servers that it did not affect.
+type requestCounts struct{ all, failed, slow int }
+
+func (c *requestCounts) add(requests []harness.Request, from, to time.Time) {
+	for _, req := range requests {
+		if req.Began.Before(from) || req.Began.After(to) {
+			continue
+		}
+		if c.all++; req.Result == harness.Failed || req.Result == harness.Unknown {
+			c.failed++
+		} else if req.Ended.Sub(req.Began) > slowRequest {
+			c.slow++
+		}
+	}
 }
 
 // A report is what a campaign has found so far.
@@ -97,8 +117,8 @@ func (r *report) addRequest(req harness.Request) {
 	}
 }
 
-// addStep adds a finished step.
-func (r *report) addStep(s step, outageDuring, outageAfter, recovery time.Duration) {
+// addStep adds a finished step, and returns the statistics of its faults.
+func (r *report) addStep(s step, outageDuring, outageAfter, recovery time.Duration) *faultStats {
 	stats := r.faults[s.name()]
 	if stats == nil {
 		stats = &faultStats{safetyOnly: s.safetyOnly}
@@ -106,6 +126,7 @@ func (r *report) addStep(s step, outageDuring, outageAfter, recovery time.Durati
 	}
 	stats.count++
 	stats.outageDuring, stats.outageAfter, stats.recovery = max(stats.outageDuring, outageDuring), max(stats.outageAfter, outageAfter), max(stats.recovery, recovery)
+	return stats
 }
 
 func (r *report) total() (byResult [harness.NumResults]int, requests int) {
@@ -132,7 +153,7 @@ func (r *report) write(w io.Writer) {
 	printRow("**all**", byResult)
 	fmt.Fprintf(w, "\n%.2f %% of all outcomes are unknown.\n\n", 100*float64(byResult[harness.Unknown])/float64(max(requests, 1)))
 
-	fmt.Fprint(w, "| fault | times | longest time without success, during the fault | after the fault | longest recovery |\n| --- | ---: | ---: | ---: | ---: |\n")
+	fmt.Fprint(w, "| fault | times | longest time without success, during the fault | after the fault | longest recovery | requests | failed | slow |\n| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: |\n")
 	names := slices.SortedFunc(maps.Keys(r.faults), func(a, b string) int {
 		if x, y := r.faults[a].safetyOnly, r.faults[b].safetyOnly; x != y {
 			if y {
@@ -147,9 +168,11 @@ func (r *report) write(w io.Writer) {
 		if stats.safetyOnly {
 			name += " (beyond)"
 		}
-		fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", name, stats.count, formatSeconds(stats.outageDuring), formatSeconds(stats.outageAfter), formatSeconds(stats.recovery))
+		fmt.Fprintf(w, "| %s | %d | %s | %s | %s | %d | %d | %d |\n", name, stats.count,
+			formatSeconds(stats.outageDuring), formatSeconds(stats.outageAfter), formatSeconds(stats.recovery), stats.all, stats.failed, stats.slow)
 	}
 	fmt.Fprint(w, "\nWithout success: the longest time that any one key went without a successful request, counting only servers that the fault did not affect. "+
+		"Requests: those that began at such servers during the fault; slow ones succeeded after more than "+slowRequest.String()+". "+
 		"Recovery: from the end of the fault until every node reports a healthy cluster. A fault marked (beyond) exceeds what the cluster must tolerate; the cluster may refuse requests, but must not give wrong answers.\n")
 
 	if len(r.causes) > 0 {

@@ -59,7 +59,10 @@ func TestReport(t *testing.T) {
 	}
 	r.addRequest(harness.Request{Kind: "get", Result: harness.Failed, Cause: "connection refused"})
 	killStep := step{faults: []fault{{kind: killed, nodes: []int{1}}}}
-	r.addStep(killStep, time.Second, 2*time.Second, 3*time.Second)
+	from, to := time.Unix(1, 0), time.Unix(2, 0)
+	r.addStep(killStep, time.Second, 2*time.Second, 3*time.Second).add([]harness.Request{
+		{Began: from, Ended: from}, {Began: from, Ended: to}, {Began: from, Ended: to, Result: harness.Unknown}, {Result: harness.Failed},
+	}, from, to)
 	r.addStep(killStep, 3*time.Second, time.Second, time.Second)
 	r.addStep(step{faults: []fault{{kind: clusterPowerCut}}, safetyOnly: true}, 7*time.Second, 0, 0)
 	r.verdicts[harness.ServedAgreed], r.verdicts[harness.OutageAgreed] = 9, 4
@@ -70,7 +73,7 @@ func TestReport(t *testing.T) {
 		"## Chaos: 5 nodes, seed 42, 3m0s\n",
 		"| get | 0 | 0 | 1 | 0 |\n| put | 1 | 1 | 1 | 1 |\n| **all** | 1 | 1 | 2 | 1 |\n",
 		"\n20.00 % of all outcomes are unknown.\n",
-		"| kill -9 | 2 | 3.0 s | 2.0 s | 3.0 s |\n| power cut on all nodes (beyond) | 1 | 7.0 s | 0.0 s | 0.0 s |\n",
+		"| kill -9 | 2 | 3.0 s | 2.0 s | 3.0 s | 3 | 1 | 1 |\n| power cut on all nodes (beyond) | 1 | 7.0 s | 0.0 s | 0.0 s | 0 | 0 | 0 |\n",
 		"| connection refused | 1 |\n",
 		"9 rightly said that all keys can be served, 4 rightly reported an outage, 0 were wrong",
 		"- 10 keys\n- **no guarantee was violated**\n",

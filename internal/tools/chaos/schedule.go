@@ -24,6 +24,11 @@ const (
 	outboundCut       faultKind = "mute"             // packets to all other nodes are dropped
 	linkCut           faultKind = "link cut"         // packets between two nodes are dropped in both directions
 	oneWayCut         faultKind = "link cut one way" // packets from the first node to the second are dropped
+	distant           faultKind = "40 ms away"
+	slowLink          faultKind = "link of 16 Mbit/s"
+	largePacketsLost  faultKind = "large packets lost" // to and from all other nodes
+	slowDisk          faultKind = "syncs take 2 s"
+	slowDisks         faultKind = "syncs take 0.8 s on all nodes"
 	diskFull          faultKind = "disk full"
 	syncFailed        faultKind = "sync error"
 	powerCut          faultKind = "power cut" // unsynced data is lost
@@ -52,7 +57,8 @@ const (
 
 // toleratedKinds returns the kinds that affect one or two nodes, or the balancer.
 func toleratedKinds() []faultKind {
-	return append(commonKinds(), restarted, outboundCut, linkCut, oneWayCut, powerCut, rolledBack, journalFlipped, restartedWithSkew, diskLost, drained, removed, balancerKilled)
+	return append(commonKinds(), restarted, outboundCut, linkCut, oneWayCut, powerCut, rolledBack, journalFlipped, restartedWithSkew, diskLost, drained, removed, balancerKilled,
+		distant, slowLink, largePacketsLost, slowDisk, slowDisks)
 }
 
 // commonKinds returns the subset of toleratedKinds that a campaign (one run of this tool) injects first. A campaign
@@ -133,7 +139,7 @@ func (s step) String() string {
 // affectedNodes returns the nodes whose direct clients may see failures during the step.
 func (s step) affectedNodes() (list []int) {
 	for _, f := range s.faults {
-		if f.kind != skewed && f.kind != filesDamaged && f.kind != drained && f.kind != oneWayCut && f.kind != linkCut {
+		if !slices.Contains([]faultKind{skewed, filesDamaged, drained, oneWayCut, linkCut, slowDisks}, f.kind) {
 			list = append(list, f.nodes...)
 		}
 	}
@@ -206,7 +212,7 @@ func (s *schedule) shuffle() {
 // the rest.
 func (s *schedule) steps() (commonSteps, otherSteps []func() step) {
 	for _, k := range toleratedKinds() {
-		otherSteps = append(otherSteps, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(2))}} })
+		otherSteps = append(otherSteps, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(s.nodes))}} })
 	}
 	n := len(commonKinds())
 	commonSteps, otherSteps = otherSteps[:n:n], otherSteps[n:]
@@ -239,7 +245,7 @@ func (s *schedule) fault(k faultKind, nodes []int) fault {
 		f.nodes = nodes[:s.nodes/2+1]
 	case split:
 		f.nodes = nodes[:s.nodes/2]
-	case allIsolated, clusterPowerCut, disksFilled:
+	case allIsolated, clusterPowerCut, disksFilled, slowDisks:
 		f.nodes = nodes
 	case skewed, restartedWithSkew:
 		f.skew = (s.randDuration(2*maxSkew) - maxSkew).Round(time.Second)

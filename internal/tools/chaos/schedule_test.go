@@ -58,8 +58,8 @@ func TestPartsCoverTheWholeSchedule(t *testing.T) {
 				seen[f.kind] = true
 			}
 		}
-		if s.dealt > 10 || len(s.deck) > 0 {
-			t.Errorf("part %d required %d steps and has %d left; want at most 10 and 0", n+1, s.dealt, len(s.deck))
+		if s.dealt > 12 || len(s.deck) > 0 {
+			t.Errorf("part %d required %d steps and has %d left; want at most 12 and 0", n+1, s.dealt, len(s.deck))
 		}
 	}
 	for _, k := range append(toleratedKinds(), safetyOnlyKinds()...) {

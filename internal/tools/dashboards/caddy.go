@@ -12,6 +12,8 @@ func caddyBoard() board {
 		// Caddy counts a request once in each nested handler. To count it only once, select the outermost handler,
 		// which is subroute or reverse_proxy.
 		requestMatchers = instanceMatcher + `,handler=~"subroute|reverse_proxy"`
+		// The strict probes and those of the fallback set the same gauge in turn. The fallback's socket is no node.
+		nodesInUse = `min_over_time(caddy_reverse_proxy_upstreams_healthy{` + instanceMatcher + `,upstream!~"unix/.*"}[1m])`
 	)
 	return board{
 		name:        "caddy",
@@ -25,10 +27,10 @@ func caddyBoard() board {
 			{panels: panels{
 				statPanel(1, "Nodes in use", units.Short,
 					"Nodes that the balancer sends requests to. Normal: all ready nodes. If not, the balancer cannot reach some nodes, or their /_ready returns 503. See EstorajedBalancerLeavesOutNodes in the runbook.",
-					instantQuery("", `min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`}))`)).Thresholds(colourBelow("red", threshold{1, "transparent"})),
+					instantQuery("", `min(sum by (instance) (`+nodesInUse+`))`)).Thresholds(colourBelow("red", threshold{1, "transparent"})),
 				statPanel(2, "Ready, but not in use", units.Short,
 					"Ready nodes that the balancer does not use. Normal: 0. Any nodes counted here are missing from the balancer's list, or the balancer cannot reach them. See EstorajedBalancerLeavesOutNodes in the runbook.",
-					instantQuery("", `clamp_min(sum(estorajed_ready{$cluster}) - min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`})), 0)`)).Thresholds(warnAt(threshold{1, "orange"})),
+					instantQuery("", `clamp_min(sum(estorajed_ready{$cluster}) - min(sum by (instance) (`+nodesInUse+`)), 0)`)).Thresholds(warnAt(threshold{1, "orange"})),
 				statPanel(3, "Error rate", units.PercentUnit,
 					"Share of responses with a 5xx status, over the last 5 minutes. Normal: below 0.1 %. If this is higher than the failure rate that the nodes report, the balancer cannot reach some nodes. See EstorajedBalancerErrors in the runbook.",
 					instantQuery("", `sum(rate(caddy_http_request_duration_seconds_count{`+requestMatchers+`,code=~"5.."}[5m])) / (sum(rate(caddy_http_request_duration_seconds_count{`+requestMatchers+`}[5m])) > 0) or 0 * sum(rate(caddy_http_request_duration_seconds_count{`+requestMatchers+`}[5m]) > 0)`)).
@@ -55,7 +57,7 @@ func caddyBoard() board {
 				timeline(12, "Upstream health",
 					"Normal: green for every node of the cluster. If a node is red, run 'estorajed health' on its machine. If the node is ready, check that the balancer can reach it. BALANCER_NODES may also list nodes that do not exist yet, such as node4 and node5 after 'make start'. These are always red and need no action.",
 					textMapping(map[string]colouredText{"0": {"left out", "red"}, "1": {"in use", "green"}}),
-					query("{{upstream}}", `min by (upstream) (caddy_reverse_proxy_upstreams_healthy{`+instanceMatcher+`})`)).Span(third),
+					query("{{upstream}}", `min by (upstream) (`+nodesInUse+`)`)).Span(third),
 			}},
 			{title: "Balancer resources", panels: panels{
 				graph(20, "Requests in flight", units.Short,

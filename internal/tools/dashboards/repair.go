@@ -31,8 +31,9 @@ func repairBoard() board {
 			}},
 			{title: "Repair backlog", panels: panels{
 				graph(10, "Undelivered writes, by target node", units.Short,
-					"Keys for which a node missed a write. Each of the node's peers counts these keys separately, and the graph shows the sum. Normal: 0. The number grows while the node is down, and falls once it is up. Start the node. If the number does not fall, see EstorajedCopiesDiffer in the runbook.",
-					query("{{peer}}", `sum by (peer) (estorajed_repair_hints_pending_keys{$cluster})`)).Span(quarter),
+					"Keys for which a node missed a write. Each of the node's peers counts these keys separately, and the graph shows the sum. Normal: 0. The number grows while the node is down, and falls once it is up. Start the node. If the number grows while the node is up, see EstorajedBacklogGrows. If it does not fall, see EstorajedCopiesDiffer in the runbook.",
+					query("{{peer}}", `sum by (peer) (estorajed_repair_hints_pending_keys{$cluster})`),
+					query("{{peer}}, still uploading", `sum by (peer) (estorajed_coordinator_trailing_uploads{$cluster})`)).Span(quarter),
 				graph(11, "Out-of-sync partitions, by node", units.Short,
 					"Partitions in which a node's copies differed from a peer's at the last comparison. Normal: 0. After an outage, the number falls to 0 within minutes. If it does not, see EstorajedCopiesDiffer in the runbook.",
 					query(byNode, `sum by (instance) (estorajed_repair_differing_partitions{$nodes} and estorajed_peer_up{$nodes} == 1)`)).Span(quarter),

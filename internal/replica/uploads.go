@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
+)
+
+// A write goes on once a majority has staged its value. So an accept may reach a slower replica before the bytes do. It
+// then waits for them, with the key's turn, as it would for a slow disk.
+const (
+	overtakeMax = 2 * time.Second       // by how much an accept may precede the start of its upload
+	uploadPoll  = 10 * time.Millisecond // how often such an accept looks for the upload
+	// yieldAfter is how long a prepare waits behind such an accept. No other replica has answered it by then, so the
+	// key needs this one. The accept then gives up.
+	yieldAfter = 1 * time.Second
+)
+
+// The uploads type tracks the long values that are being staged, and the accepts that wait for them.
+type uploads struct {
+	mu      sync.Mutex                       // guards the fields below
+	ended   map[register.Stamp]chan struct{} // by staging ID; closed when the upload ends, and kept for overtakeMax
+	waiting map[key.Key]context.CancelFunc
+}
+
+// begin notes an upload, unless it is known already. The caller must call end.
+func (u *uploads) begin(id register.Stamp) (end func()) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.ended[id] != nil {
+		return func() {}
+	}
+	ended := make(chan struct{})
+	u.ended[id] = ended
+	return func() {
+		close(ended)
+		time.AfterFunc(overtakeMax, func() {
+			u.mu.Lock()
+			defer u.mu.Unlock()
+			delete(u.ended, id)
+		})
+	}
+}
+
+// await waits for the end of an upload. It returns false if the upload does not begin within patience. The caller holds
+// the key's turn.
+func (u *uploads) await(ctx context.Context, k key.Key, id register.Stamp, patience time.Duration) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer func() {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		delete(u.waiting, k)
+	}()
+	for began := time.Now(); ; {
+		u.mu.Lock()
+		ended := u.ended[id]
+		u.waiting[k] = cancel
+		u.mu.Unlock()
+		if ended != nil {
+			select {
+			case <-ended:
+			case <-ctx.Done():
+			}
+			return true
+		}
+		if time.Since(began) >= patience || sleep.For(ctx, uploadPoll) != nil {
+			return false
+		}
+	}
+}
+
+// interrupt ends the wait of the key's accept, if there is one.
+func (u *uploads) interrupt(k key.Key) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if cancel := u.waiting[k]; cancel != nil {
+		cancel()
+	}
+}
