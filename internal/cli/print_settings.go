@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 
@@ -36,6 +37,7 @@ func (p printing) caddy() string {
 
 func (p printing) nginx() string {
 	text := strings.ReplaceAll(from(packaging.Nginx, "# Debian gives"), "#page ", "")
+	text = strings.Replace(text, "_tries 3;", fmt.Sprint("_tries ", len(p.members), ";"), 1)
 	if p.tls {
 		text = strings.NewReplacer("#tls ", "", "listen 8080;", "listen 8443 ssl;", "proxy_pass http:", "proxy_pass https:", printedCAFile, p.caFile).Replace(text)
 	}

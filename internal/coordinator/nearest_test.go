@@ -3,6 +3,7 @@ package coordinator_test
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 const far = 40 * time.Millisecond
@@ -88,29 +90,35 @@ func withSlowSyncs(d time.Duration) func(int, *coordinator.Config, *replicatest.
 	}
 }
 
+// The disks become slow while the nodes are idle, so the first writes must also wait for the ceilings.
 func TestWritesSucceedWhileAllDisksAreSlow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newWideCluster(t, 4, 3, withSlowSyncs(2*time.Second))
-		ctx, cancel := context.WithCancel(t.Context())
-		var running, clients sync.WaitGroup
-		defer running.Wait()
-		defer cancel()
-		for _, m := range c.nodes {
-			running.Go(func() { _ = m.Replica.Run(ctx) })
-			running.Go(func() { _, _ = m.Stamp(ctx, 0) }) // as when a heartbeat tells of a slow disk
-		}
-		time.Sleep(time.Minute)
-		for i, m := range c.nodes {
-			clients.Go(func() {
-				for n := range 10 {
-					time.Sleep(time.Duration(i*n) * 370 * time.Millisecond)
-					if _, err := m.put(ctx, key.Key(fmt.Sprint(i, n)), strings.Repeat("x", n%2*register.InlineMax+1)); err != nil {
-						t.Errorf("write %d at %v: %v", n, m.id, err)
+	for stagger := time.Duration(0); stagger < 3*time.Second; stagger += 170 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			c := newWideCluster(t, 4, 3, withSlowSyncs(2*time.Second))
+			ctx, cancel := context.WithCancel(t.Context())
+			var running, clients sync.WaitGroup
+			defer running.Wait()
+			defer cancel()
+			for i, m := range c.nodes {
+				running.Go(func() { _ = m.Replica.Run(ctx) })
+				running.Go(func() {
+					for range sleep.Every(ctx, 200*time.Millisecond) { // heartbeats
+						if slices.ContainsFunc(c.nodes, func(other *member) bool { return other != m && other.SlowSync() > 0 }) {
+							m.NoteSlowPeer()
+						}
 					}
-				}
-			})
-		}
-		clients.Wait()
-		time.Sleep(time.Minute)
-	})
+				})
+				clients.Go(func() {
+					for n := range 6 {
+						time.Sleep(time.Duration(3-i) * stagger)
+						if _, err := m.put(ctx, key.Key(fmt.Sprint(i, n)), strings.Repeat("x", n%2*register.InlineMax+1)); err != nil {
+							t.Errorf("%v apart, write %d at %v: %v", stagger, n, m.id, err)
+						}
+					}
+				})
+			}
+			clients.Wait()
+			time.Sleep(time.Minute)
+		})
+	}
 }

@@ -67,8 +67,8 @@ func (n *Node) onPeerState(s health.Report) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)
 		n.onPeerEpoch(s.Epoch)
-		if s.SlowSync > 0 { // this node's disk may be as slow; see replica.Replica.SlowSync
-			parts.replica.MarkActive()
+		if s.SlowSync > 0 {
+			parts.replica.NoteSlowPeer()
 		}
 	}
 }

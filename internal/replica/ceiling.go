@@ -21,6 +21,7 @@ const (
 	raiseCeilingTimeout = 10 * time.Second       // timeout when Run raises the ceiling
 	slowSync            = 300 * time.Millisecond // see SlowSync
 	maxSlowSync         = 5 * time.Second        // no write succeeds beyond this
+	assumedSlowSync     = 2 * time.Second        // see NoteSlowPeer
 )
 
 // Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock, raises the floor (see
@@ -29,12 +30,13 @@ const (
 // The replica also works without Run, but requests then wait for each new ceiling, old promises stay in memory longer,
 // and tombstones are never removed.
 func (r *Replica) Run(ctx context.Context) error {
-	var purges sync.WaitGroup
-	defer purges.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { r.followSlowPeers(ctx) })
 	for range sleep.Every(ctx, tickInterval) {
 		r.tick(ctx)
 		if !r.purging.Swap(true) {
-			purges.Go(func() { r.purge(ctx) }) // in the background, so that purges do not delay r.tick
+			background.Go(func() { r.purge(ctx) }) // in the background, so that purges do not delay r.tick
 		}
 	}
 	return nil
@@ -42,12 +44,19 @@ func (r *Replica) Run(ctx context.Context) error {
 
 func (r *Replica) tick(ctx context.Context) {
 	r.mu.Lock()
-	now := r.clock.Time(r.wall.now())
-	r.acceptor.Tick(now)
-	wanted := now.Add(minCeilingLead + 2*r.SlowSync()) // a raise may wait for one sync, and needs another
+	r.acceptor.Tick(r.clock.Time(r.wall.now()))
+	r.mu.Unlock()
+	r.keepAhead(ctx, r.SlowSync())
+}
+
+// keepAhead raises the ceiling in time, if it is in use or syncs are slow. A write on slow disks has no time for a raise
+// at one replica after another.
+func (r *Replica) keepAhead(ctx context.Context, syncTime time.Duration) {
+	r.mu.Lock()
+	wanted := r.clock.Time(r.wall.now()).Add(minCeilingLead + 2*syncTime) // a raise may wait for one sync, and needs another
 	covered := r.acceptor.Covers(wanted)
 	r.mu.Unlock()
-	if covered || r.Unfit() != nil || !r.active.Swap(false) && !r.ceilingStuck.Load() && r.SlowSync() == 0 {
+	if covered || r.Unfit() != nil || !r.active.Swap(false) && !r.ceilingStuck.Load() && syncTime == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, raiseCeilingTimeout)
@@ -55,8 +64,27 @@ func (r *Replica) tick(ctx context.Context) {
 	_ = r.raiseCeiling(ctx, wanted, false) // errors go to Events.CeilingRaised; requests retry on demand
 }
 
-// SlowSync returns how long it takes to raise the ceiling, or 0 if that is quick. A write on slow disks has no time for
-// a raise at one replica after another. So the ceiling then stays ahead even without requests.
+// NoteSlowPeer says that another node's syncs are slow. Disks often slow down together, so this node raises its ceiling
+// before a request has to wait for that.
+func (r *Replica) NoteSlowPeer() {
+	select {
+	case r.slowPeer <- struct{}{}:
+	default:
+	}
+}
+
+func (r *Replica) followSlowPeers(ctx context.Context) {
+	for {
+		select {
+		case <-r.slowPeer:
+			r.keepAhead(ctx, assumedSlowSync)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// SlowSync returns how long it takes to raise the ceiling, or 0 if that is quick.
 func (r *Replica) SlowSync() time.Duration {
 	took := time.Duration(r.raiseTook.Load())
 	if since := r.raisingSince.Load(); since != nil {
@@ -79,7 +107,7 @@ func (r *Replica) Wall() time.Time {
 // and above every stamp that this node has generated or received. The call blocks until the durable ceiling lies above
 // the result. Errors: *register.SkewError; those of Unfit, the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
-	r.MarkActive()
+	r.markActive()
 	r.mu.Lock()
 	wall := r.wall.now()
 	if err := cmp.Or(r.Unfit(), r.clock.Merge(above, wall)); err != nil {
@@ -98,8 +126,8 @@ func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stam
 	return s, nil
 }
 
-// MarkActive records that the ceiling is in use, so that Run keeps it ahead of the clock.
-func (r *Replica) MarkActive() {
+// markActive records that the ceiling is in use, so that Run keeps it ahead of the clock.
+func (r *Replica) markActive() {
 	if !r.active.Load() { // skip the redundant write, so that the cache line stays shared
 		r.active.Store(true)
 	}
@@ -141,12 +169,10 @@ func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 // ceilingLead. So a waiting caller usually finds that the previous caller has raised the ceiling far enough. onDemand
 // is true if a request waits for the result.
 func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bool) error {
-	select {
-	case r.ceilingSem <- struct{}{}:
-		defer func() { <-r.ceilingSem }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if locked, err := r.lockCeiling(ctx, t); !locked {
+		return err
 	}
+	defer func() { <-r.ceilingSem }()
 	r.mu.Lock()
 	covered := r.acceptor.Covers(t)
 	ceiling := max(t, r.clock.Time(r.wall.now())).Add(ceilingLead)
@@ -168,6 +194,28 @@ func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bo
 	}
 	r.mu.Lock()
 	r.acceptor.CeilingRaised(ceiling)
+	close(r.raised)
+	r.raised = make(chan struct{})
 	r.mu.Unlock()
 	return nil
+}
+
+// lockCeiling takes r.ceilingSem, unless another raise covers t meanwhile. So no request waits for a raise that it does
+// not need.
+func (r *Replica) lockCeiling(ctx context.Context, t register.Time) (locked bool, err error) {
+	for {
+		r.mu.Lock()
+		covered, raised := r.acceptor.Covers(t), r.raised
+		r.mu.Unlock()
+		if covered {
+			return false, nil
+		}
+		select {
+		case r.ceilingSem <- struct{}{}:
+			return true, nil
+		case <-raised:
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
 }

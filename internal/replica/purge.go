@@ -66,7 +66,7 @@ var errMendOutdated = errors.New("the copy was overwritten and damaged again dur
 // Mend returns nil, the result is stored. Mend does nothing if the copy is not damaged. It returns an error if the
 // round or the store fails.
 func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error {
-	r.MarkActive()
+	r.markActive()
 	q := r.acceptor.Begin(string(k), register.Message{Phase: register.Mend})
 	err := r.process(ctx, k, &q, nil, func(ctx context.Context) error {
 		res, err := runRound(ctx)

@@ -69,6 +69,7 @@ type Replica struct {
 
 	active       atomic.Bool               // a request has arrived since Run last raised the ceiling; if false, Run does not raise it
 	ceilingSem   chan struct{}             // held by the goroutine that raises the ceiling; capacity 1
+	slowPeer     chan struct{}             // see NoteSlowPeer; capacity 1
 	ceilingStuck atomic.Bool               // the latest attempt to raise the ceiling has failed
 	raiseTook    atomic.Int64              // how long the latest raise of the ceiling took
 	raisingSince atomic.Pointer[time.Time] // nil unless the ceiling is being raised
@@ -81,6 +82,7 @@ type Replica struct {
 	used     register.Time // the latest time that was generated, or asked about, since the start
 	stored   register.Time // see ClockReport.Stored
 	acceptor *register.Acceptor
+	raised   chan struct{}             // closed, and replaced, when the ceiling has been raised
 	turns    map[key.Key]chan struct{} // a channel for each key with waiters; closed when the key's turn is released
 	waiting  int                       // requests that wait for a turn; at most waitingMax
 }
@@ -105,6 +107,8 @@ func New(c Config) *Replica {
 		uploads:      uploads{ended: map[register.Stamp]chan struct{}{}, waiting: map[key.Key]context.CancelFunc{}},
 		wall:         wallClock{system: c.WallClock},
 		events:       c.Events,
+		slowPeer:     make(chan struct{}, 1),
+		raised:       make(chan struct{}),
 		ceilingSem:   make(chan struct{}, 1),
 		clock:        register.NewClock(c.Node, ceiling),
 		acceptor:     register.NewAcceptor(ceiling),
@@ -166,7 +170,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.admit(m.Time()); err != nil {
 		return register.Answer{}, refusal(m.Phase, err)
 	}
-	r.MarkActive()
+	r.markActive()
 	q := r.acceptor.Begin(string(k), m)
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v: %w", m.Phase, err)

@@ -121,7 +121,7 @@ func (r *linkRun) run(ctx context.Context, binary string) error {
 	if r.nodes > numNodes || r.near != r.far {
 		return nil
 	}
-	for _, s := range []struct{ bytes, keys int }{{1 << 10, 50_000}, {128 << 10, 4000}, {4 << 20, 200}} {
+	for _, s := range []struct{ bytes, keys int }{{1 << 10, 20_000}, {128 << 10, 2000}, {4 << 20, 100}} {
 		r.cluster.Kill()
 		if err := errors.Join(r.startNodes(ctx, binary, fmt.Sprint(s.bytes)), r.measureRefill(ctx, s.bytes, s.keys)); err != nil {
 			return err

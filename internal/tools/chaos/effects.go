@@ -38,7 +38,7 @@ func (t *targets) checkEffect(ctx context.Context, f fault) error {
 		return poll.Await(ctx, func() error { return first.checkDistant(ctx) })
 	case largePacketsLost:
 		return poll.Await(ctx, func() error {
-			return first.checkResponse(ctx, "_ready?strict", http.StatusServiceUnavailable, "cut off")
+			return first.checkResponse(ctx, "_ready", http.StatusOK, "large packets")
 		})
 	case diskFull:
 		return poll.Await(ctx, func() error { return first.checkResponse(ctx, "metrics", http.StatusOK, "\nestorajed_disk_full 1\n") })
