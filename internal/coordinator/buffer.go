@@ -85,10 +85,3 @@ func (b *buffer) copyAt(p []byte, offset int64) int {
 	c := b.chunks[(offset-b.start)/chunkSize]
 	return copy(p[:min(int64(len(p)), b.end-offset)], c[offset%chunkSize:])
 }
-
-func (b *buffer) close() {
-	b.freeBelow(b.end)
-	if b.file != nil {
-		b.file.Close()
-	}
-}

@@ -18,9 +18,9 @@ import (
 // but only as long again as its majority took. So a replica that is at least half as fast as the others gets every
 // value. A slower one is overrun: writes leave it out for a moment, and repair brings it what it has missed.
 const (
-	backlogBytes    = 256 << 20 // bytes that one replica has yet to read, plus trailingCost for each upload
-	trailingCost    = 3 << 20   // limits the number of uploads, each of which needs memory at both ends
-	trailingTimeout = register.StageTTL
+	backlogBytes    = 256 << 20              // bytes that one replica has yet to read, plus trailingCost for each upload
+	trailingCost    = 3 << 20                // limits the number of uploads, each of which needs memory at both ends
+	trailingTimeout = 10 * time.Minute       // enough for a full backlog at 4 Mbit/s
 	overrunTime     = 1 * time.Second        // how long writes leave out a replica that was overrun
 	pauseEvery      = 10 * time.Second       // how often writes wait minorityStallTimeout for a replica that pauses
 	olderGrace      = 250 * time.Millisecond // the wait for a replica to which no upload can trail

@@ -206,3 +206,19 @@ func TestStalledMajorityIsNamed(t *testing.T) {
 		time.Sleep(time.Minute)
 	})
 }
+
+// This test relies on the race detector: a chunk that is freed twice would carry the bytes of two writes.
+func TestTrailingUploadsThatFailFreeTheirChunksOnce(t *testing.T) {
+	value := numbered(1)
+	synctest.Test(t, func(t *testing.T) {
+		c := newPacedCluster(t, 0, 0, 10*time.Millisecond)
+		for i := range 20 {
+			c.nodes[0].mustPut(t, key.Key(fmt.Sprint(i)), value)
+		}
+		c.nodes[2].down.Store(true)
+		time.Sleep(time.Minute)
+		if left := c.nodes[0].Coordinator.Status().Trailing[3]; left != 0 || countStaged(c.cluster) != 0 {
+			t.Errorf("%d uploads still trail, and %d values are staged", left, countStaged(c.cluster))
+		}
+	})
+}

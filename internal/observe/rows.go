@@ -142,7 +142,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Target: &f.Forwards,
 			Help: "Operations forwarded to another node, because this node has no copy of the key or the key is contended.",
-			Use:  "If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy. The reason 'preferred' means that the key was written recently, so its first live replica coordinates the write. Recently means within 50 ms, or within 10 s if the earlier write changed nothing.",
+			Use:  "If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy. The reason 'preferred' means that the key was written recently, so its first live replica that is not distant coordinates the write. Recently means within 50 ms, or within 10 s if the earlier write changed nothing.",
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Target: &f.Promises,

@@ -69,7 +69,7 @@ func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, 
 	return s, err
 }
 
-// dialBulk dials the connection for long values, and keeps it for Peer.setLossy.
+// dialBulk dials the connection for long values, and keeps it for resetBulk.
 func (s *session) dialBulk(ctx context.Context, address string) (net.Conn, error) {
 	c, err := s.peer.peers.dial(ctx, address)
 	if err == nil {

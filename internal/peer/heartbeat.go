@@ -114,7 +114,10 @@ func (s *session) recordPeerState(state *wire.State) {
 		Unreachable: convertAll[ring.NodeID](state.GetUnreachable()), Behind: convertAll[ring.NodeID](state.GetBehind()),
 		Lossy: convertAll[ring.NodeID](state.GetLossy()), Remoteness: time.Duration(state.GetRemoteness()), SlowSync: time.Duration(state.GetSlowSync()),
 	}
-	s.reported.Store(reported)
+	self := s.peer.peers.config.Node
+	if prev := s.reported.Swap(reported); prev != nil && slices.Contains(prev.Lossy, self) != slices.Contains(reported.Lossy, self) {
+		s.resetBulk()
+	}
 	s.peer.peers.recordProgress(s.peer.node, state.GetMark(), state.GetEpoch())
 	if onState := s.peer.peers.config.OnPeerState; onState != nil && state != nil {
 		onState(*reported)

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -19,6 +20,8 @@ const (
 	probeInterval = 1 * time.Second // also the least time that a probe may take
 	probesLost    = 2               // in a row; then the path counts as lossy
 )
+
+var errLossy = errors.New("large packets to it are lost")
 
 // Link describes the way to the peer. Only Lossy is known while the peer is down.
 func (p *Peer) Link() health.Link {
@@ -105,16 +108,23 @@ func (s *session) probe(ctx context.Context, conn *grpc.ClientConn) (timedOut bo
 	return !timer.Stop(), err
 }
 
-// setLossy notes the result of the probes. At each change it resets the connection for long values, which is stuck. Its
-// transfers can then go on with other replicas, and need not wait for TCP's backoff after the path has healed.
+// setLossy notes the result of the probes.
 func (p *Peer) setLossy(lossy bool) {
 	if p.lossy.Swap(lossy) == lossy {
 		return
 	}
-	if s := p.link.Load().session; s != nil && s.bulkSocket.Load() != nil {
-		(*s.bulkSocket.Load()).Close()
+	if s := p.link.Load().session; s != nil {
+		s.resetBulk()
 	}
 	if report := p.peers.config.Events.Lossy; report != nil {
 		report(p.node, lossy)
+	}
+}
+
+// resetBulk breaks the connection for long values when a path turns lossy, or heals. That connection is stuck. Its
+// transfers can then go on with other replicas, and new ones need not wait for TCP's backoff.
+func (s *session) resetBulk() {
+	if c := s.bulkSocket.Load(); c != nil {
+		(*c).Close()
 	}
 }

@@ -80,6 +80,9 @@ func TestBothEndsNoticeThatLargePacketsAreLost(t *testing.T) {
 	if err := upload(); err == nil || errors.Is(err, errStalled) || !there.Link().Lossy || !there.Up() {
 		t.Fatalf("the upload ended with %v, and the link is %+v", err, there.Link())
 	}
+	if err := upload(); !errors.Is(err, errLossy) {
+		t.Errorf("the next upload ended with %v", err)
+	}
 	poll.UntilTrue(t, testTimeout, "the other end knows", func() bool { return back.Link().Lossy })
 	path.set.Store(false)
 	poll.UntilTrue(t, testTimeout, "the path has healed", func() bool { return !there.Link().Lossy && !back.Link().Lossy })

@@ -19,6 +19,9 @@ import (
 // the pieces. Stage may fail with the body's read error, a *DownError or a context error. It also returns errors from
 // the peer's replica, such as register.ErrFull and ErrFailed.
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	if p.lossy.Load() {
+		return register.Value{}, errLossy
+	}
 	s, err := p.beginTransfer()
 	if err != nil {
 		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.name(), err)

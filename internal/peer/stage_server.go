@@ -49,6 +49,9 @@ func (s *server) stage(ctx context.Context, body *uploadReader) *wire.Staged {
 		ctx = s.peers.extract(ctx, staging.GetTraceparent(), staging.GetTracestate())
 	}
 	v, err := s.peers.config.Local.Stage(ctx, decodeStamp(staging.GetTime(), staging.GetNode()), body, staging.GetSize())
+	if err == nil && ctx.Err() != nil {
+		s.peers.config.Local.Unstage(v) // the sender has given up
+	}
 	switch {
 	case body.err != nil && body.err != io.EOF:
 		return nil

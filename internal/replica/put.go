@@ -75,6 +75,8 @@ func unwrapUnknown(err error) error {
 // the missing value. The key stays locked at this replica during the fetch. Meanwhile, other writes can still reach a
 // quorum among the remaining replicas.
 func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, noBytesErr error) error {
+	ctx, done := r.uploads.interruptible(ctx, k, true)
+	defer done()
 	rec, err := *q.Message.Record, noBytesErr
 	for _, from := range r.nearestFirst(q.Message.Sources) {
 		if from == r.node {

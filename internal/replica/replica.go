@@ -104,7 +104,7 @@ func New(c Config) *Replica {
 		fetch:        c.Fetch,
 		distance:     c.Distance,
 		disk:         c.Disk,
-		uploads:      uploads{ended: map[register.Stamp]chan struct{}{}, waiting: map[key.Key]context.CancelFunc{}},
+		uploads:      uploads{ended: map[register.Stamp]chan struct{}{}, waiting: map[key.Key]func(bool){}},
 		wall:         wallClock{system: c.WallClock},
 		events:       c.Events,
 		slowPeer:     make(chan struct{}, 1),
@@ -225,7 +225,7 @@ func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, b
 		case register.Done:
 			return nil
 		case register.AwaitTurn:
-			err = r.awaitTurn(ctx, k, q.Message.Phase, turn)
+			err = r.awaitTurn(ctx, k, q.Message.Phase, q.Message.Unconditional, turn)
 		case register.RaiseCeiling:
 			err = r.raiseCeiling(ctx, q.Message.Time(), true)
 		case register.LoadRecord:
@@ -289,12 +289,12 @@ func (r *Replica) wake(k key.Key) {
 	}
 }
 
-func (r *Replica) awaitTurn(ctx context.Context, k key.Key, phase register.Phase, turn chan struct{}) error {
+func (r *Replica) awaitTurn(ctx context.Context, k key.Key, phase register.Phase, overwrite bool, turn chan struct{}) error {
 	if turn == nil {
 		return register.ErrOverload
 	}
 	if phase == register.Prepare {
-		defer time.AfterFunc(yieldAfter, func() { r.uploads.interrupt(k) }).Stop()
+		defer time.AfterFunc(yieldAfter, func() { r.uploads.interrupt(k, overwrite) }).Stop()
 	}
 	began := time.Now()
 	var err error

@@ -16,7 +16,7 @@ const (
 	overtakeMax = 2 * time.Second       // by how much an accept may precede the start of its upload
 	uploadPoll  = 10 * time.Millisecond // how often such an accept looks for the upload
 	// yieldAfter is how long a prepare waits behind such an accept. No other replica has answered it by then, so the
-	// key needs this one. The accept then gives up.
+	// key needs this one. The accept then gives up. So does a fetch, if the prepare's write does not need the old value.
 	yieldAfter = 1 * time.Second
 )
 
@@ -24,7 +24,7 @@ const (
 type uploads struct {
 	mu      sync.Mutex                       // guards the fields below
 	ended   map[register.Stamp]chan struct{} // by staging ID; closed when the upload ends, and kept for overtakeMax
-	waiting map[key.Key]context.CancelFunc
+	waiting map[key.Key]func(overwrite bool) // ends the wait of the request that has the key's turn
 }
 
 // begin notes an upload, unless it is known already. The caller must call end.
@@ -49,17 +49,11 @@ func (u *uploads) begin(id register.Stamp) (end func()) {
 // await waits for the end of an upload. It returns false if the upload does not begin within patience. The caller holds
 // the key's turn.
 func (u *uploads) await(ctx context.Context, k key.Key, id register.Stamp, patience time.Duration) bool {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer func() {
-		u.mu.Lock()
-		defer u.mu.Unlock()
-		delete(u.waiting, k)
-	}()
+	ctx, done := u.interruptible(ctx, k, false)
+	defer done()
 	for began := time.Now(); ; {
 		u.mu.Lock()
 		ended := u.ended[id]
-		u.waiting[k] = cancel
 		u.mu.Unlock()
 		if ended != nil {
 			select {
@@ -74,11 +68,28 @@ func (u *uploads) await(ctx context.Context, k key.Key, id register.Stamp, patie
 	}
 }
 
-// interrupt ends the wait of the key's accept, if there is one.
-func (u *uploads) interrupt(k key.Key) {
+// interruptible returns a context that u.interrupt ends. The caller holds the key's turn, and must call done.
+func (u *uploads) interruptible(ctx context.Context, k key.Key, onlyToOverwrite bool) (_ context.Context, done func()) {
+	ctx, cancel := context.WithCancel(ctx)
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if cancel := u.waiting[k]; cancel != nil {
+	u.waiting[k] = func(overwrite bool) {
+		if overwrite || !onlyToOverwrite {
+			cancel()
+		}
+	}
+	return ctx, func() {
 		cancel()
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		delete(u.waiting, k)
+	}
+}
+
+func (u *uploads) interrupt(k key.Key, overwrite bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if end := u.waiting[k]; end != nil {
+		end(overwrite)
 	}
 }

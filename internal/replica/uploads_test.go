@@ -1,7 +1,9 @@
 package replica_test
 
 import (
+	"context"
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -9,9 +11,12 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/replica"
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
+	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 func TestAcceptThatOvertakesItsUpload(t *testing.T) {
@@ -36,6 +41,30 @@ func TestAcceptThatOvertakesItsUpload(t *testing.T) {
 			_, err := d.Ask(t.Context(), "k", register.Message{Epoch: 1, Phase: register.Accept, Record: rec})
 			if took := time.Since(began); !errors.Is(err, tc.err) || took.Round(100*time.Millisecond) != tc.took {
 				t.Errorf("%s: got %v after %v, want %v after %v", tc.name, err, took, tc.err, tc.took)
+			}
+		})
+	}
+}
+
+func TestOnlyAnOverwriteInterruptsAFetch(t *testing.T) {
+	for overwrite, want := range map[bool]time.Duration{true: time.Second, false: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			d := driver{t, replica.New(replica.Config{
+				Node: 1, Store: &replicatest.Store{}, Epoch: func(key.Key) uint64 { return 1 },
+				Fetch: func(ctx context.Context, _ ring.NodeID, _ key.Key, _ register.Stamp) (register.Record, io.ReadCloser, error) {
+					_ = sleep.For(ctx, time.Minute)
+					return register.Record{}, nil, register.ErrUnreachable
+				},
+			})}
+			rec := valueRecord(d.stamp())
+			rec.Value = register.Value{Length: 1 << 30}
+			go func() {
+				_, _ = d.Ask(t.Context(), "k", register.Message{Epoch: 1, Phase: register.Accept, Record: rec, Sources: []ring.NodeID{2}})
+			}()
+			synctest.Wait()
+			began := time.Now()
+			if d.ask("k", register.Message{Phase: register.Prepare, Ballot: d.stamp(), Unconditional: overwrite}); time.Since(began) != want {
+				t.Errorf("overwrite %v: the prepare took %v, want %v", overwrite, time.Since(began), want)
 			}
 		})
 	}
