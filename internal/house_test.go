@@ -67,8 +67,8 @@ func layers() map[string][]string {
 		"access":        {"access/policy", "access/token", "api/apitypes", "api/errcode", "release", "ring", "rules", "sleep"},
 		"access/invite": {"api/apitypes", "api/errcode"},
 		"rollback":      {"ring", "sleep"},
-		"coordinator":   {"key", "ring", "register", "stack", "valueio"},
-		"repair":        {"key", "ring", "register", "inventory", "sleep"},
+		"coordinator":   {"key", "ring", "register", "health", "sleep", "stack", "valueio"},
+		"repair":        {"key", "ring", "register", "health", "inventory", "sleep"},
 		"rebalance":     {"ring", "inventory", "sleep"},
 		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":        {"api/errcode", "health"},

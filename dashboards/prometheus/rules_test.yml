@@ -653,11 +653,11 @@ tests:
     alert_rule_test:
       - {eval_time: 8m, alertname: EstorajedBacklogGrows}
     promql_expr_test:
-      - expr: ALERTS{alertstate="firing",alertname="EstorajedBacklogGrows"}
+      - expr: ALERTS{alertstate="firing"}
         eval_time: 15m
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedBacklogGrows",alertstate="firing",job="estorajed",peer="node_3",severity="ticket"}', value: 1}
-      - expr: ALERTS{alertstate="firing",alertname="EstorajedBacklogGrows"}
+      - expr: ALERTS{alertstate="firing"}
         eval_time: 50m
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedBacklogGrows",alertstate="firing",job="estorajed",peer="node_3",severity="ticket"}', value: 1}

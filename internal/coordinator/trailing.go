@@ -132,10 +132,16 @@ func (r *bodyReader) awaitRoom(ctx context.Context, cost int64, took time.Durati
 	return true
 }
 
-// trailingAccept returns the lifetime of an accept that may have to wait for its upload. It is nil for other messages.
-func (c *Coordinator) trailingAccept(m *register.Message) (lifetime context.Context, end context.CancelFunc) {
+// lifetimeOf returns how long a replica may take for a message. If that is long, the context ends when the node stops
+// or the caller calls end. Otherwise it is nil.
+func (c *Coordinator) lifetimeOf(m *register.Message) (limit time.Duration, lifetime context.Context, end context.CancelFunc) {
 	if m.Phase != register.Accept || m.Record.Value.Length <= register.InlineMax {
-		return nil, func() {}
+		return c.timeout, nil, func() {}
 	}
-	return context.WithCancel(c.stopping)
+	limit = trailingTimeout
+	if len(m.Sources) > 0 { // the replica fetches the value, and waits for no upload
+		limit = register.WriteTimeMax
+	}
+	lifetime, end = context.WithCancel(c.stopping)
+	return limit, lifetime, end
 }

@@ -90,8 +90,9 @@ func (s *session) receiveHeartbeats() {
 		if onClock, wall := s.peer.peers.config.OnClock, beat.GetState().GetWall(); onClock != nil && wall != 0 {
 			onClock(s.peer.node, time.UnixMicro(wall), time.Duration(rtt))
 		}
-		recent = append(recent[max(len(recent)-rttSamples+1, 0):], rtt)
-		s.minRTT.Store(slices.Min(recent))
+		if recent = append(recent[max(len(recent)-rttSamples+1, 0):], rtt); len(recent) >= rttSamplesMin {
+			s.peer.minRTT.Store(slices.Min(recent))
+		}
 		if smoothed := s.rtt.Load(); smoothed > 0 {
 			rtt = smoothed + (rtt-smoothed)/rttSmoothing
 		}
@@ -102,8 +103,11 @@ func (s *session) receiveHeartbeats() {
 // In the moving average of the round-trip time, each new sample has a weight of 1/rttSmoothing.
 const rttSmoothing = 4
 
-// rttSamples is the number of heartbeats of which session.minRTT is the shortest.
-const rttSamples = 16
+// Peer.minRTT is the shortest round trip of so many heartbeats. The first few prove little: a starting node is busy.
+const (
+	rttSamples    = 16
+	rttSamplesMin = 6
+)
 
 // recordPeerState records the state that the other node reports.
 func (s *session) recordPeerState(state *wire.State) {

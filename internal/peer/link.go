@@ -28,7 +28,7 @@ func (p *Peer) Link() health.Link {
 	l := health.Link{Lossy: p.lossy.Load()}
 	if s := p.link.Load().session; s != nil {
 		r := s.reported.Load()
-		l.RTT, l.Older, l.Remoteness, l.SlowSync = time.Duration(s.minRTT.Load()), !s.handshake.GetPaced(), r.Remoteness, r.SlowSync
+		l.RTT, l.Older, l.Remoteness, l.SlowSync = time.Duration(p.minRTT.Load()), !s.handshake.GetPaced(), r.Remoteness, r.SlowSync
 		l.Lossy = l.Lossy || slices.Contains(r.Lossy, p.peers.config.Node)
 	}
 	return l
@@ -43,8 +43,8 @@ func (p *Peers) reviewLinks() (lossy []uint32) {
 	defer p.mu.Unlock()
 	var rtts []int64
 	for node, peer := range p.peers {
-		if s := peer.link.Load().session; s != nil {
-			rtts = append(rtts, s.minRTT.Load())
+		if peer.Up() {
+			rtts = append(rtts, peer.minRTT.Load())
 		}
 		if peer.lossy.Load() {
 			lossy = append(lossy, uint32(node))

@@ -34,7 +34,6 @@ type session struct {
 	done       chan struct{} // closed when the session has ended
 
 	rtt      atomic.Int64                  // smoothed round-trip time of heartbeats, in nanoseconds
-	minRTT   atomic.Int64                  // the shortest of the recent ones
 	reported atomic.Pointer[health.Report] // what the peer last said of itself
 	received atomic.Bool                   // a message has arrived since the last check for silence
 	began    time.Time                     // the base of sentAt, so that a step of the wall clock changes no round-trip time

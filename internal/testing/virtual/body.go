@@ -1,15 +1,21 @@
 package virtual
 
 import (
+	"cmp"
 	"context"
 	"io"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/sleep"
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // chunkSize is the size of one chunk of a streamed value, in bytes.
 const chunkSize = 64 << 10
+
+// stallTimeout is how long a receiver waits for the next chunk of an upload, as in package peer.
+const stallTimeout = 30 * time.Second
 
 // A remoteBody is a value that streams from another node while it is read.
 type remoteBody struct {
@@ -124,8 +130,7 @@ type chunkReader struct {
 func (r *chunkReader) Read(b []byte) (int, error) {
 	for len(r.rest) == 0 {
 		if !r.transmitChunk(r.netPath) || r.rng.chance(r.profile.streamBreakRate) && !r.healed.Load() {
-			<-r.ctx.Done() // the stream hangs
-			return 0, r.ctx.Err()
+			return 0, cmp.Or(sleep.For(r.ctx, stallTimeout), errLost) // the stream hangs
 		}
 		select {
 		case p := <-r.chunks:

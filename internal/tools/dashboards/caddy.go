@@ -13,7 +13,7 @@ func caddyBoard() board {
 		// which is subroute or reverse_proxy.
 		requestMatchers = instanceMatcher + `,handler=~"subroute|reverse_proxy"`
 		// The strict probes and those of the fallback set the same gauge in turn. The fallback's socket is no node.
-		nodesInUse = `min_over_time(caddy_reverse_proxy_upstreams_healthy{` + instanceMatcher + `,upstream!~"unix/.*"}[1m])`
+		nodesInUse = `min_over_time(caddy_reverse_proxy_upstreams_healthy{` + instanceMatcher + `,upstream!~"unix/.*"}[$__rate_interval])`
 	)
 	return board{
 		name:        "caddy",
