@@ -46,12 +46,12 @@ var mutants = []mutant{
 		}
 		inbox.put(resp)
 `)},
-	{"an accept is acknowledged before the store has answered", oneChange(putFile, "	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)\n", `	if q.Message.Phase == register.Accept {
+	{"an accept is acknowledged before the store has answered", oneChange(putFile, "	err := r.putUploaded(ctx, k, &q.Message)\n", `	if q.Message.Phase == register.Accept {
 		go func() { _ = r.store.Put(context.WithoutCancel(ctx), k, q.Message.Epoch, *q.Message.Record) }()
 		q.Stored()
 		return nil
 	}
-	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
+	err := r.putUploaded(ctx, k, &q.Message)
 `)},
 	{"a coordinator that stops answering is assumed not to have started the write", oneChange(writeFile, "	if res.err != nil {\n		if current {\n", `	if res.err != nil {
 		d.state.HandleReport(res.number, register.Report{Err: register.ErrUnreachable})
