@@ -74,7 +74,7 @@ func withSlowSyncs(d time.Duration) func(int, *coordinator.Config, *replicatest.
 		var begins time.Time // of the latest sync
 		s.Before = func(_ context.Context, c replicatest.Call) error {
 			if c.Method == "Put" && !c.Record.Value.Stage.IsZero() {
-				<-time.After(2 * d) // the value's file and its folder
+				<-time.After(3 * d) // the value's file, and its folder after another sync of that
 			}
 			if c.Method == "Put" || c.Method == "RaiseCeiling" {
 				mu.Lock()

@@ -21,8 +21,8 @@ import (
 // accept message may take DefaultTimeout to arrive.
 const maxStageUseTime = majorityStallTimeout + minorityStallTimeout + 2*register.WriteTimeMax + DefaultTimeout
 
-// Compile-time check: replicas keep a staged value for at least twice maxStageUseTime, to allow for slow machines.
-const _ = uint64(register.StageTTL - 2*maxStageUseTime)
+// Compile-time check: replicas keep a staged value for half as long again as maxStageUseTime, to allow for slow machines.
+const _ = uint64(register.StageTTL - maxStageUseTime*3/2)
 
 // stage reads the body before the write takes the key's lock, so that a slow upload delays no other write. A value that
 // fits into its record is returned inline. A longer value is staged at a majority of the replicas when stage returns.

@@ -65,12 +65,12 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	return report.Outcome, report.Err
 }
 
-// timeoutFor returns the time limit of a write. A staged value needs three syncs in a row, not one, so it gets more.
+// timeoutFor returns the time limit of a write. A staged value waits for up to five syncs in a row, not two.
 func (c *Coordinator) timeoutFor(value register.Value) time.Duration {
 	if value.Stage.IsZero() {
 		return c.timeout
 	}
-	return c.timeout * (register.WriteTimeMax / DefaultTimeout)
+	return c.timeout + register.WriteTimeMax - DefaultTimeout
 }
 
 // Reasons to stop waiting for another node.

@@ -38,7 +38,7 @@ const InlineMax = 64 << 10
 const StageTTL = 2 * time.Minute
 
 // WriteTimeMax is the longest time for which a coordinator waits for the answers to an accept.
-const WriteTimeMax = 10 * time.Second
+const WriteTimeMax = 12 * time.Second
 
 // A HistoryEntry identifies an earlier state of a key by its version and by the operation that wrote it.
 type HistoryEntry struct {
