@@ -199,8 +199,9 @@ func (n *Node) memberStatuses(view *cluster.View, reports map[ring.NodeID]health
 func (n *Node) repairStatus(parts *parts) *apitypes.Repair {
 	status := parts.repair.Status()
 	s := &apitypes.Repair{Digest: fmt.Sprintf("%016x", parts.repair.Digest()), CatchingUp: status.CatchingUp, Peers: []apitypes.PeerCopies{}}
+	trailing := parts.coord.Status().Trailing
 	for _, p := range status.Peers {
-		c := apitypes.PeerCopies{Name: n.nameOf(p.Node), OwedKeys: p.Owed, OwedGrows: p.Grows, Differing: p.Differing}
+		c := apitypes.PeerCopies{Name: n.nameOf(p.Node), OwedKeys: p.Owed + trailing[p.Node], OwedGrows: p.Grows, Differing: p.Differing}
 		if !p.AgreedAt.IsZero() {
 			c.AgreedSeconds = max(time.Since(p.AgreedAt).Round(time.Millisecond).Seconds(), 0.001)
 		}

@@ -86,7 +86,7 @@ func (a *adviser) onUnfitNodes() {
 		case m.State == health.ReadOnly || m.State == health.Serving && !m.Ready:
 			a.add(healthCommand(m), "Check the disk of %s. This command says what the node needs.", m.Name)
 		case m.FallsBehind:
-			a.add("", "%s takes writes more slowly than they come, so more and more keys lack its copy. Check its link and its disk, or write less.", m.Name)
+			a.add("", "Give %s a faster link or disk, or write less. Until it has caught up, stop no other node.", m.Name)
 		}
 	}
 }

@@ -143,3 +143,16 @@ func TestShellReadsCommandsAsTheyAreMeant(t *testing.T) {
 		t.Errorf("the shell read %q, %v; want %q", out, err, want)
 	}
 }
+
+func TestGrowingBacklogIsNamed(t *testing.T) {
+	s := healthy(3)
+	s.Own.Repair = &apitypes.Repair{Peers: []apitypes.PeerCopies{{Name: "n2", OwedKeys: 5}, {Name: "n3", OwedKeys: 300, OwedGrows: true}}}
+	o := Merge(s.Own, []apitypes.Status{s.Own, {}, {}}, s.Now)
+	advice, severity := advise(o, s)
+	if text := strings.Join(o.Summary(), "\n"); strings.Count(text, "more slowly") != 1 || !strings.Contains(text, "n3 takes writes more slowly than they come, and lacks 300 keys") {
+		t.Errorf("the summary is:\n%s", text)
+	}
+	if len(advice) != 1 || !strings.HasPrefix(advice[0].Text, "Give n3 a faster") || severity != apitypes.SeverityWarning {
+		t.Errorf("got %v, %s", advice, severity)
+	}
+}

@@ -35,6 +35,9 @@ func (o *Cluster) Summary() []string {
 	}
 	lines = append(lines, o.fullDisks()...)
 	for _, m := range o.Members {
+		if m.FallsBehind {
+			lines = append(lines, fmt.Sprintf("%s takes writes more slowly than they come, and lacks %d keys so far: check its link and its disk.", m.Name, m.Missed))
+		}
 		if m.GaveBack {
 			lines = append(lines, fmt.Sprintf("%s gives its partitions back, because its disk is full: give it a larger disk or a lower -weight, and restart it.", m.Name))
 		}
