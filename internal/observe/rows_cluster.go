@@ -124,8 +124,8 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_impaired_partitions", Unit: "partitions", Labels: []telemetry.Label{Impairments}, Essential: true,
-			Help:   "Partitions of the whole ring that are missing a complete copy, as seen by this node. A copy that is unreachable, lost, still being filled, damaged or read-only counts as missing.",
-			Use:    "Each partition counts under its worst state. 'degraded': all keys are served. 'damaged': the damaged keys cannot be read. 'read_only': writes have no quorum. 'unavailable': reads have none either. 'estorajed status' says why.",
+			Help:   "Partitions of the whole ring that are missing a complete copy, as seen by this node.",
+			Use:    "A copy that is unreachable, lost, still being filled, damaged or read-only counts as missing. Each partition counts under its worst state. 'degraded': all keys are served. 'damaged': the damaged keys cannot be read. 'read_only': writes have no quorum. 'unavailable': reads have none either. 'estorajed status' says why.",
 			Target: telemetry.GaugesOf(impairedPartitions),
 		},
 		{

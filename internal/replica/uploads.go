@@ -7,14 +7,12 @@ import (
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
-	"github.com/estorajed/estorajed/internal/sleep"
 )
 
 // A write goes on once a majority has staged its value. So an accept may reach a slower replica before the bytes do. It
 // then waits for them, with the key's turn, as it would for a slow disk.
 const (
-	overtakeMax = 2 * time.Second       // by how much an accept may precede the start of its upload
-	uploadPoll  = 10 * time.Millisecond // how often such an accept looks for the upload
+	overtakeMax = 2 * time.Second // by how much an accept may precede the start of its upload
 	// yieldAfter is how long a prepare waits behind such an accept. No other replica has answered it by then, so the
 	// key needs this one. The accept then gives up. So does a fetch, if the prepare's write does not need the old value.
 	yieldAfter = 1 * time.Second
@@ -24,6 +22,7 @@ const (
 type uploads struct {
 	mu      sync.Mutex                       // guards the fields below
 	ended   map[register.Stamp]chan struct{} // by staging ID; closed when the upload ends, and kept for overtakeMax
+	begun   chan struct{}                    // closed when the next upload begins; made on demand
 	waiting map[key.Key]func(overwrite bool) // ends the wait of the request that has the key's turn
 }
 
@@ -36,6 +35,10 @@ func (u *uploads) begin(id register.Stamp) (end func()) {
 	}
 	ended := make(chan struct{})
 	u.ended[id] = ended
+	if u.begun != nil {
+		close(u.begun)
+		u.begun = nil
+	}
 	return func() {
 		close(ended)
 		time.AfterFunc(overtakeMax, func() {
@@ -51,9 +54,14 @@ func (u *uploads) begin(id register.Stamp) (end func()) {
 func (u *uploads) await(ctx context.Context, k key.Key, id register.Stamp, patience time.Duration) bool {
 	ctx, done := u.interruptible(ctx, k, false)
 	defer done()
-	for began := time.Now(); ; {
+	beginCtx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
 		u.mu.Lock()
-		ended := u.ended[id]
+		if u.begun == nil {
+			u.begun = make(chan struct{})
+		}
+		ended, begun := u.ended[id], u.begun
 		u.mu.Unlock()
 		if ended != nil {
 			select {
@@ -62,7 +70,9 @@ func (u *uploads) await(ctx context.Context, k key.Key, id register.Stamp, patie
 			}
 			return true
 		}
-		if time.Since(began) >= patience || sleep.For(ctx, uploadPoll) != nil {
+		select {
+		case <-begun:
+		case <-beginCtx.Done():
 			return false
 		}
 	}
