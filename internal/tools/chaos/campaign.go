@@ -71,7 +71,7 @@ type campaign struct {
 	mu       sync.Mutex // guards the fields below
 	report   *report
 	requests []clientRequest   // requests for the hot keys of the current step
-	counted  []harness.Request // all requests of the current step at servers that its faults do not affect
+	counted  []harness.Request // all requests of the current step
 	judgedAt []time.Time       // by node: when it was last probed under a steady verdict, or gave no verdict
 }
 
@@ -174,9 +174,7 @@ func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.report.addRequest(r)
-		if unaffected {
-			c.counted = append(c.counted, r)
-		}
+		c.counted = append(c.counted, r)
 		if hot {
 			c.requests = append(c.requests, clientRequest{r, unaffected})
 		}
@@ -222,7 +220,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	}
 	ended := time.Now()
 	during, after := longestOutage(c.requests, injected, healed), longestOutage(c.requests, healed, ended)
-	c.report.addStep(s, during, after, recovered.Sub(healed)).add(c.counted, injected, healed)
+	c.report.addStep(s, during, after, recovered.Sub(healed)).add(c.unaffectedRequests(s), injected, healed)
 	c.printf("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
 		formatSeconds(healed.Sub(injected)), formatSeconds(recovered.Sub(healed)), formatSeconds(during), formatSeconds(after), len(c.requests))
 	if worst := max(during, after); !s.safetyOnly && worst > maxOutage {
@@ -244,6 +242,16 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	}
 	c.historyChecks.Go(func() error { c.checkLinearizable(finished); return nil })
 	return nil
+}
+
+// unaffectedRequests returns the step's requests, except those to servers that its faults affect.
+func (c *campaign) unaffectedRequests(s step) []harness.Request {
+	return slices.DeleteFunc(c.counted, func(r harness.Request) bool {
+		if i := slices.IndexFunc(c.members, func(m *member) bool { return m.Address() == r.Server }); i >= 0 {
+			return !s.unaffected(i)
+		}
+		return !s.balancerStaysUp()
+	})
 }
 
 // checkLinearizable checks that a step's history, including later reads of its keys, is linearizable.
