@@ -649,6 +649,8 @@ tests:
       - {series: 'estorajed_repair_hints_dropped_total{job="estorajed",instance="node_1"}', values: '0x20 100+100x40'}
       - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_2"}', values: '1x60'}
       - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_3"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_2"}', values: '1x60'}
+      - {series: 'up{job="estorajed",instance="node_3"}', values: '1x60'}
       - {series: 'up{job="estorajed",instance="node_1"}', values: '1x60'}
     alert_rule_test:
       - {eval_time: 8m, alertname: EstorajedBacklogGrows}
