@@ -122,3 +122,26 @@ func TestWritesSucceedWhileAllDisksAreSlow(t *testing.T) {
 		})
 	}
 }
+
+// An older node repairs a lost file after 6 s. Its acceptance must not count towards a quorum that forms later.
+func TestLateAcceptDoesNotCountBesideAnOlderNode(t *testing.T) {
+	for _, older := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			rounds := 1
+			c := newCluster(t, 3, func(i int, config *coordinator.Config, s *replicatest.Store) {
+				if i == 0 {
+					config.Events.Retry = func(context.Context, int, time.Duration) { rounds++ }
+				}
+				if i != 1 {
+					withPutDelay(7*time.Second)(i, config, s)
+				}
+			})
+			c.nodes[1].link.Older = older
+			_, err := c.nodes[0].put(t.Context(), "k", strings.Repeat("x", register.InlineMax+1))
+			if (rounds > 1) != older || !older && err != nil {
+				t.Errorf("older %v: %d rounds, %v", older, rounds, err)
+			}
+			time.Sleep(time.Minute)
+		})
+	}
+}
