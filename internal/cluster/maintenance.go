@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -23,7 +22,7 @@ const (
 	wasteDivisor      = 2        // defragment only if at least 1/wasteDivisor of the file is unused
 	defragTimeout     = time.Minute
 	reclaimRetryDelay = 30 * time.Second // delay after a failed reclaimSpace
-	compactTimeout    = 5 * time.Second  // longest wait for all voters to drop the old revisions
+	compactTimeout    = 10 * time.Second // longest wait for one voter to drop the old revisions
 )
 
 // maintain defragments this node's etcd when that frees enough space. An etcd serves no requests during
@@ -111,9 +110,9 @@ func (c *Cluster) watchQuota(ctx context.Context) error {
 	}
 }
 
-// reclaimSpace drops all old revisions, defragments the healthy voters one after the other, and clears etcd's NOSPACE
-// alarm. A voter that counts as healthy may have just gone down, so reclaimSpace skips voters that do not answer. A
-// skipped voter raises the alarm again if it comes back with a database that is too large.
+// reclaimSpace drops all old revisions, defragments the voters one after the other, and clears etcd's NOSPACE alarm. It
+// also tries the voters that missed the last poll, and skips those that do not answer now. A skipped voter raises the
+// alarm again if it comes back with a database that is too large.
 func (c *Cluster) reclaimSpace(ctx context.Context) error {
 	etcd, err := c.etcdClient()
 	if err != nil {
@@ -128,16 +127,35 @@ func (c *Cluster) reclaimSpace(ctx context.Context) error {
 	if _, err := etcd.Compact(ctx, header.Revision, clientv3.WithCompactPhysical()); err != nil && !errors.Is(err, rpctypes.ErrCompacted) {
 		return fmt.Errorf("compact: %w", err)
 	}
-	for _, url := range c.awaitCompaction(ctx, c.monitor.urls()) {
-		conn, err := c.monitor.conn(url) // the etcd client's own Defragment method races with SetEndpoints
-		if err == nil {
-			_, err = pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
+	for _, v := range c.monitor.status().voters {
+		if v.URL == "" || v.foreign || v.Damaged {
+			continue
 		}
-		if err != nil {
-			return fmt.Errorf("defragment %s: %w", url, err)
+		if err := c.shrinkVoter(ctx, v.URL, header.Revision); err != nil {
+			return fmt.Errorf("defragment %s: %w", v.URL, err)
 		}
 	}
 	return clearQuotaAlarms(ctx, etcd)
+}
+
+// shrinkVoter defragments a voter once it has finished the compaction at the given revision. Before that, its file
+// still holds the old revisions, and cannot shrink. A voter that does not finish in time is skipped.
+//
+// A physical Compact waits only for the voter that serves it. If it is repeated at another voter, that one refuses it,
+// but not before its own compaction is done.
+func (c *Cluster) shrinkVoter(ctx context.Context, url string, revision int64) error {
+	conn, err := c.monitor.conn(url) // the etcd client's own Defragment method races with SetEndpoints
+	if err != nil {
+		return err
+	}
+	wait, cancel := context.WithTimeout(ctx, compactTimeout)
+	defer cancel()
+	_, err = pb.NewKVClient(conn).Compact(wait, &pb.CompactionRequest{Revision: revision, Physical: true})
+	if !errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
+		return nil
+	}
+	_, err = pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
+	return err
 }
 
 // clearQuotaAlarms clears the NOSPACE alarms of all voters. Other alarms stay, because free space does not fix them.
@@ -155,26 +173,4 @@ func clearQuotaAlarms(ctx context.Context, etcd clientv3.Maintenance) error {
 		}
 	}
 	return nil
-}
-
-// awaitCompaction waits up to compactTimeout for all voters to drop the old revisions, and returns the voters that
-// answer. Defragmentation cannot shrink a file that still holds these revisions.
-//
-// A successful Compact call proves only that one voter is done. All voters hold the same data, so they use about the
-// same number of bytes once all are done. So the wait ends when the largest database uses at most twice as many bytes
-// as the smallest.
-func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
-	for began := time.Now(); ; {
-		reachable = nil
-		minSize, maxSize := int64(math.MaxInt64), int64(0)
-		for _, url := range voters {
-			if r := c.monitor.pollOne(ctx, url); r != nil {
-				reachable = append(reachable, url)
-				minSize, maxSize = min(minSize, r.DbSizeInUse), max(maxSize, r.DbSizeInUse)
-			}
-		}
-		if len(reachable) == len(voters) && maxSize <= 2*minSize || time.Since(began) > compactTimeout || sleep.For(ctx, retryDelay) != nil {
-			return reachable
-		}
-	}
 }
