@@ -215,7 +215,7 @@ func (s *Store) Suspects() []inventory.LeafID {
 			notify(s.checkpointWork)
 			return true
 		}
-		return now.Sub(susp.since) < suspectRepairDelay
+		return now.Sub(susp.since) < s.cfg.RepairDelay
 	})
 }
 
@@ -306,7 +306,7 @@ func (s *Store) corrections(a *audit, leafID inventory.LeafID, lastSuspect bool,
 	switch {
 	case !valid || susp == nil:
 		err = errDiscarded
-	case listedAt.Sub(susp.since) < suspectRepairDelay:
+	case listedAt.Sub(susp.since) < s.cfg.RepairDelay:
 		err = errListedTooSoon
 	case len(a.staleHashes(leafID.Leaf)) > 0:
 		err = errStaleKeys

@@ -106,6 +106,7 @@ func (w *world) start(n *node) {
 		s, err := store.OpenStepped(store.Config{
 			FS: n.disk, Partitions: partCount, Locate: w.locate, Salt: w.rng.Uint32,
 			SegmentBytes: 32 << 10, SegmentEntries: w.profile.segmentEntries, BatchBytes: 8 << 10, CacheBytes: -1, Clock: w.monotonicNow,
+			RepairDelay: operationTimeout + time.Second,
 		})
 		if err == nil {
 			n.store = s
