@@ -91,8 +91,8 @@ func (c *Cluster) ownURL() string {
 // errWaiting means that the cluster cannot be formed yet. Cluster.Waiting returns the reason.
 var errWaiting = errors.New("still waiting for other nodes")
 
-// tryForm runs the three steps that form a cluster (agree, register and plan), and stops at the first that cannot
-// complete yet. Each step is idempotent.
+// tryForm runs the steps that form a cluster, and stops at the first that cannot complete yet. Each step is idempotent.
+// Another node's transaction may come first, so the outcome of a step is judged by a new read.
 func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 	etcd, err := c.etcdClient()
 	if err != nil {
@@ -106,7 +106,7 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 	if snap[settingsKey] != nil && c.checkSettings(snap) == nil {
 		c.monitor.setClusterID(header.ClusterId)
 	}
-	for _, step := range []func(context.Context, *clientv3.Client, keySnapshot) (bool, error){c.agree, c.register, c.plan} {
+	for _, step := range []func(context.Context, *clientv3.Client, keySnapshot) (bool, error){c.propose, c.agree, c.register, c.plan} {
 		changed, err := step(ctx, etcd, snap)
 		if err != nil {
 			return View{}, Member{}, err
@@ -122,22 +122,22 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 		return View{}, Member{}, err
 	}
 	c.learnPolicy(snap)
-	self, kv, err := snap.member(c.config.Name)
-	if kv == nil && err == nil {
-		err = errWaiting // this node's registration conflicted with another node's, and must be retried
+	self, _, err := snap.member(c.config.Name)
+	if err == nil && self.Directory != c.config.Self.Directory {
+		err = errConflict // another node has registered at the same time, perhaps under this name
 	}
 	return view, self, err
 }
 
-// agree proposes this node's settings if etcd holds none yet. If etcd has settings, agree compares them with this
-// node's flags. The proposal also sets the counter of node numbers (numberKey), normally to 0. If this node has a
-// number from an earlier standalone run, the counter starts at that number, so that other nodes get higher ones.
-func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
+// propose stores this node's settings if etcd holds none yet. The proposal also sets the counter of node numbers
+// (numberKey), normally to 0. If this node has a number from an earlier standalone run, the counter starts at that
+// number, so that other nodes get higher ones.
+func (c *Cluster) propose(ctx context.Context, etcd *clientv3.Client, snap keySnapshot) (changed bool, err error) {
 	if s, err := snap.settings(); err == nil && s.validate() != nil && snap[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, snap)
 	}
 	if snap[settingsKey] != nil {
-		return false, c.checkSettings(snap)
+		return false, nil
 	}
 	if c.config.isJoining() {
 		c.setWaiting("waiting for %s to form the cluster that this node joins", strings.Join(names(c.voters), ", "))
@@ -161,6 +161,11 @@ func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, sn
 	defer cancel()
 	_, err := etcd.Txn(ctx).If(snap.keyUnchanged(settingsKey), absent(tableKey)).Then(clientv3.OpPut(settingsKey, mustMarshal(c.config.Wanted))).Commit()
 	return err // if another node proposed first, that node's settings apply
+}
+
+// agree refuses this node unless it fits the stored settings, whoever proposed them.
+func (c *Cluster) agree(_ context.Context, _ *clientv3.Client, snap keySnapshot) (changed bool, err error) {
+	return false, c.checkSettings(snap)
 }
 
 // checkSettings checks this node's flags and data directory against the settings that exist already.

@@ -114,8 +114,10 @@ func TestOtherFlagsAreRefused(t *testing.T) {
 	for _, n := range nodes[:3] {
 		go func() { done <- n.form(ctx) }()
 	}
+	waitsForNode4 := func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" }
+	poll.UntilTrue(t, waitTimeout, "the others have agreed", waitsForNode4) // or else node_4's proposal may come first
 	checkRefused(t, nodes[3].form(ctx), "-partitions is 32 here, but 16 in the cluster")
-	poll.UntilTrue(t, waitTimeout, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
+	poll.UntilTrue(t, waitTimeout, "node_1 still waits for node_4 only", waitsForNode4)
 	nodes[3].config.Wanted.Partitions = 16 // the operator corrects the flag and starts the node again
 	nodes[3].stop()
 	nodes[3].mustStart()

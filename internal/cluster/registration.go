@@ -57,7 +57,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, snap keyS
 	}
 	self := c.config.Self
 	self.Joined, self.VoterID = c.config.isJoining() || snap.joinedLater(self.Name), c.voterID("")
-	if self.Node == 0 { // a node that has run standalone already has a number, and keeps it; see Cluster.agree
+	if self.Node == 0 { // a node that has run standalone already has a number, and keeps it; see Cluster.propose
 		number++
 		self.Node = ring.NodeID(number)
 	}
