@@ -123,8 +123,9 @@ func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.Strin
 // stagePath returns the path of a staged value once a record refers to it. The file is already a complete key file, and
 // only needs to be renamed.
 //
-// No id is used twice, so the delayed removal of an old staged file cannot delete a newer one. An uploaded value gets a
-// fresh id. A value copied from the key's existing file (see reuseBytes) uses its record's ballot, which is unique too.
+// No id is used twice, so the delayed removal of an old staged file cannot delete a newer one. An upload can arrive
+// twice, so its id will not do: the store counts these files itself (see Store.lastStageID). Its ids name no node, and
+// so differ from the uploads' ids, which the journal of an older release may hold.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the

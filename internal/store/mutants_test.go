@@ -88,6 +88,8 @@ var mutants = []mutant{
 	{"intact copy marked as damaged without a recheck", "damage.go", "		if isDamage(err) {\n			return seq, nil", "		if true {\n			return seq, nil", "TestCopyRewritten"},
 	{"replaced record not removed from the digest", "digest.go", "recordHash(hash, old.Ballot)^recordHash(hash, rec.Ballot)", "recordHash(hash, rec.Ballot)", ""},
 	{"dropped staged value still tracked", "stage.go", "	delete(s.staged, id)\n", "", ""},
+	{"staged file named after its upload", "stage.go", "	it.Rec.Value.Stage = register.Stamp{Time: register.Time(s.lastStageID.Add(1))}\n", "", "TestRepeatedUploadKeepsItsBytes"},
+	{"ids of staged files repeat after a start", "recover.go", "s.lastStageID.Store(next << 32)", "", "TestRepeatedUploadKeepsItsBytes"},
 	{"staged value never expires", "stage.go", "now.Sub(st.stagedAt) >= register.StageTTL", "now.Sub(st.stagedAt) < 0", ""},
 	{"staged value expires too early", "stage.go", "now.Sub(st.stagedAt) >= register.StageTTL", "now.Sub(st.stagedAt) >= 0", "TestStagedValueExpiresWithoutAccept"},
 	{"file of a dropped staged value left behind", "stage.go", "		_ = s.fs.Remove(uploadPath(id)) // recovery", "		_ = 0 // recovery", ""},

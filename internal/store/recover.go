@@ -187,6 +187,7 @@ func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) erro
 	last := m.currentSegment()
 	m.durable = journal.Position{Segment: last.id, Offset: last.end}
 	m.lsn.Store(m.recoveredPosition().LSN())
+	s.lastStageID.Store(next << 32) // above every id in the journal
 	switch err := s.createSegment(next); {
 	case err == nil:
 		m.segments = append(m.segments, &segment{id: next})

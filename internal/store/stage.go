@@ -243,6 +243,7 @@ func (s *Store) stageBytes(ctx context.Context, it *item) error {
 	}
 	it.Kind = journal.Staged
 	upload := uploadPath(it.Rec.Value.Stage)
+	it.Rec.Value.Stage = register.Stamp{Time: register.Time(s.lastStageID.Add(1))}
 	name := stagePath(it.Rec.Value.Stage)
 	if err := s.seal(it.Key, &it.Rec, st, upload, name); err != nil {
 		st.file.Close()

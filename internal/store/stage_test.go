@@ -62,6 +62,48 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	})
 }
 
+// An upload arrives twice, and its write is proposed twice. The two records must not share a staged file: the work that
+// is left for the first would remove the bytes of the second.
+func TestRepeatedUploadKeepsItsBytes(t *testing.T) {
+	for _, tc := range []struct {
+		name    string
+		between func(*rig)
+	}{
+		{"the first record is still in the journal", func(*rig) {}},
+		{"the first record has its key file", (*rig).writeNextFile},
+		{"the process is killed", (*rig).killAndReopen},
+		{"the process is killed after writing the key file", func(r *rig) { r.writeNextFile(); r.killAndReopen() }},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			r := newRig(t)
+			id, second := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
+			accept := func(ballot register.Stamp) {
+				err := errors.New("not durable yet")
+				r.Put("k", 1, register.Record{Ballot: ballot, Version: id, Operation: id, Kind: register.Data, Value: r.stage(id, "bytes")}, func(e error) { err = e })
+				run, _ := r.NextBatch()
+				if run(); err != nil {
+					t.Fatal(err)
+				}
+			}
+			accept(id)
+			tc.between(r)
+			accept(second)
+			for r.CleanUp() {
+			}
+			r.writeNextFile()
+
+			rec, body, err := r.Read("k")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer body.Close()
+			if got, err := io.ReadAll(body); err != nil || string(got) != "bytes" || rec.Ballot != second {
+				t.Errorf("got %q at ballot %v, error %v; want the value at ballot %v", got, rec.Ballot, err, second)
+			}
+		})
+	}
+}
+
 // slowReader is a reader that waits before each read.
 type slowReader struct {
 	io.Reader

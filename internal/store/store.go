@@ -73,11 +73,12 @@ type Store struct {
 	dirty           dirtyFolders // used only if Config.SyncEach is set
 	blocks          blockPool
 	stagingSyncs    sharedSync
-	evictions       atomic.Int64 // number of cache evictions
-	resultChans     sync.Pool    // result channels (chan error) that Store.write reuses
-	caseInsensitive bool         // the file system is case-insensitive; set by Open, then constant
-	syncMu          sync.Mutex   // held while the whole file system is synced
-	indexSortMu     sync.Mutex   // taken before mu; makes readers sort the index's table in the order of their snapshots
+	lastStageID     atomic.Uint64 // see stagePath; each start counts on from its first segment's number, shifted by 32 bits
+	evictions       atomic.Int64  // number of cache evictions
+	resultChans     sync.Pool     // result channels (chan error) that Store.write reuses
+	caseInsensitive bool          // the file system is case-insensitive; set by Open, then constant
+	syncMu          sync.Mutex    // held while the whole file system is synced
+	indexSortMu     sync.Mutex    // taken before mu; makes readers sort the index's table in the order of their snapshots
 
 	generations []atomic.Uint32 // per partition, the current generation; changed under mu
 	tombstones  []atomic.Uint32 // per partition, whether it may have tombstone files; see lacksTombstones
