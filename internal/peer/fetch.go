@@ -125,7 +125,8 @@ func (f *fetchReader) receivePiece() error {
 	return f.stallTimer.guard(func() error {
 		if !f.streaming || f.window.due(f.offset, f.length) {
 			if !f.streaming {
-				f.seq, f.start, f.streaming, f.window.limit = f.seq+1, f.offset, true, 0
+				f.seq, f.start, f.streaming = f.seq+1, f.offset, true
+				f.window.size, f.window.limit = 0, 0 // the wait after a seek says nothing of the link
 			}
 			if err := f.stream.Send(&wire.Wanted{Number: f.seq, Offset: f.start, Limit: f.window.move(f.offset)}); err != nil && !errors.Is(err, io.EOF) {
 				return f.session.transferError(f.ctx, err)

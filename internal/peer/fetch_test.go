@@ -66,6 +66,9 @@ func TestRangeReadTransfersLittleMore(t *testing.T) {
 		if read := source.offset.Load() - offset; offset < length && (read < 0 || read > 8*streamWindow) {
 			t.Errorf("offset %d: the server read %d bytes to serve 1000, want at most 8 stream windows", offset, read)
 		}
+		if size := body.(*fetchReader).window.size; size > initialFetchWindow {
+			t.Errorf("offset %d: seeks have grown the window to %d bytes", offset, size)
+		}
 	}
 	if got, err := body.Seek(-3, io.SeekCurrent); err != nil || got != length-3 {
 		t.Error(got, err)
