@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math/rand/v2"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/cas"
@@ -18,7 +17,6 @@ const (
 	recountWait  = 500 * time.Millisecond // how long it waits for a count that confirms its refusal, if counts are that quick
 	meteredShare = 6                      // a value of unknown size makes room for itself up to this fraction of the quota
 	roomPoll     = 5 * time.Millisecond
-	roomPollers  = 16 // further writes that wait lengthen the pause, or their polls would starve the eviction
 )
 
 // A Limiter wraps Keys, so that clients' writes stay within the quotas.
@@ -110,15 +108,18 @@ func (u *Upload) reserve(cost int64) error {
 	if err := u.refreshCount(cost); err != nil {
 		return err
 	}
-	refusal := u.try(cost)
+	refusal := u.try(cost, false)
 	if refusal != nil && u.replaces < 0 {
 		u.readReplaced()
-		refusal = u.try(cost)
+		refusal = u.try(cost, false)
 	}
 	if refusal != nil && u.mayWait(cost) {
-		if err := u.withoutSlot(func() { refusal = u.await(cost) }); err != nil {
+		if err := u.withoutSlot(func() { u.await(cost) }); err != nil {
 			return err
 		}
+	}
+	if refusal != nil {
+		refusal = u.try(cost, true) // only a lack of room refuses a write
 	}
 	switch {
 	case refusal == nil:
@@ -154,11 +155,16 @@ func (u *Upload) mayWait(cost int64) bool {
 }
 
 // try raises the reservation if there is room now. A value may always be replaced by one that is no larger.
-func (u *Upload) try(cost int64) *ExceededError {
+//
+// Out of turn, a new write leaves room for those that wait for an eviction. Otherwise later writes could starve them.
+func (u *Upload) try(cost int64, hasTurn bool) *ExceededError {
 	a, growth := u.account, cost-max(u.replaces, 0)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	others := a.used() + a.reserved - u.reserved
+	if a.quota.Evict && !hasTurn && u.reserved == 0 {
+		others += a.queued
+	}
 	if a.quota.Bytes != 0 && growth > u.reserved && others+growth > a.quota.Bytes {
 		return &ExceededError{a.prefix, a.quota, cost, u.remedy(cost, others+growth-a.quota.Bytes)}
 	}
@@ -169,7 +175,7 @@ func (u *Upload) try(cost int64) *ExceededError {
 }
 
 // await asks for a count, and tries again until that has confirmed the refusal. If the quota evicts, it waits for room.
-func (u *Upload) await(cost int64) *ExceededError {
+func (u *Upload) await(cost int64) {
 	a, began := u.account, time.Now()
 	a.mu.Lock()
 	a.waiting, a.wanted, a.queued = a.waiting+1, max(a.wanted, cost), a.queued+cost
@@ -182,6 +188,14 @@ func (u *Upload) await(cost int64) *ExceededError {
 			a.wanted = 0
 		}
 	}()
+	queue := a.newWrites
+	if u.reserved > 0 {
+		queue = a.underWay // a new write may need the room that this one holds
+	}
+	if queue.Acquire(u.ctx, 1) != nil { // those ahead began earlier, so their patience ends first
+		return
+	}
+	defer queue.Release(1)
 	for {
 		signal(a.wake)
 		a.mu.Lock()
@@ -191,11 +205,9 @@ func (u *Upload) await(cost int64) *ExceededError {
 		}
 		mayGetRoom := a.quota.Evict && !a.stuck && !a.last.outdated && time.Since(began) < evictionWait ||
 			a.last.beganAt.Before(began) && time.Since(began)+(1+busyRest)*a.last.took < patience
-		poll := roomPoll * time.Duration(1+a.waiting/roomPollers)
 		a.mu.Unlock()
-		poll = poll/2 + rand.N(poll) // or the same writes would always come last
-		if refusal := u.try(cost); refusal == nil || !mayGetRoom || sleep.For(u.ctx, poll) != nil {
-			return refusal
+		if u.try(cost, true) == nil || !mayGetRoom || sleep.For(u.ctx, roomPoll) != nil {
+			return
 		}
 	}
 }

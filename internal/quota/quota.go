@@ -19,6 +19,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/listing"
@@ -65,6 +67,9 @@ type account struct {
 	wake   chan struct{}           // asks for a count; capacity 1
 	spared map[register.Stamp]bool // versions that must not be evicted; used only by the account's goroutine
 
+	// The writes that wait for room, in the order of their arrival. Only the head of each queue polls.
+	newWrites, underWay *semaphore.Weighted
+
 	requests          [Results]atomic.Uint64
 	bytesIn, bytesOut atomic.Uint64
 
@@ -103,7 +108,8 @@ func (l *Ledger) Reload() {
 	for _, prefix := range slices.SortedFunc(slices.Values(prefixes), rules.LongestFirst) {
 		r, found := old.accounts.For(key.Key(prefix))
 		if !found || r.Prefix != prefix {
-			r = rules.Rule[*account]{Prefix: prefix, Value: &account{prefix: prefix, wake: make(chan struct{}, 1)}}
+			a := &account{prefix: prefix, wake: make(chan struct{}, 1), newWrites: semaphore.NewWeighted(1), underWay: semaphore.NewWeighted(1)}
+			r = rules.Rule[*account]{Prefix: prefix, Value: a}
 		}
 		b.accounts = append(b.accounts, r)
 		quota, found := t.Quota.For(key.Key(prefix))
@@ -161,6 +167,9 @@ func costOf(s *inventory.Summary) int64 {
 	return Cost(s.Key, s.Length)
 }
 
+// underWayMax is the age up to which a record is taken to come from its write, not from repair.
+const underWayMax = time.Second
+
 // Replaced must be called for each record that this node has stored, with the one that it has replaced.
 func (l *Ledger) Replaced(old, stored inventory.Summary) {
 	owner, _ := stored.Key.Owner()
@@ -174,7 +183,9 @@ func (l *Ledger) Replaced(old, stored inventory.Summary) {
 	a, change := r.Value, float64(costOf(&stored)-costOf(&old))
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.last.share == 0 || stored.Version.Time < a.last.began { // repair or a move brings what a list has counted
+	// Repair or a move brings what a list has counted. But the list may have missed a write that was under way.
+	mayBeMissed := change > 0 && time.Since(stored.Version.Time.Wall()).Abs() < underWayMax
+	if a.last.share == 0 || stored.Version.Time < a.last.began && !mayBeMissed {
 		return
 	}
 	// The record stands for those in other partitions, too. But one record is a poor sample, so the guess has a limit.

@@ -69,13 +69,32 @@ func TestUploadsUnderWayHoldTheirRoom(t *testing.T) {
 }
 
 func TestCopiesThatRepairBringsAreNotCountedTwice(t *testing.T) {
+	for _, clockAhead := range []time.Duration{0, time.Hour} {
+		runRig(t, "", "f/=1MiB", true, func(r *rig) {
+			r.mu.Lock()
+			r.clock = max(r.clock, register.TimeOf(time.Now().Add(clockAhead)))
+			r.mu.Unlock()
+			r.mustPut("f/a", mib/2)
+			time.Sleep(idleRestMin)
+			rec, _, _ := r.Read(t.Context(), "f/a", false)
+			r.Replaced(inventory.Summary{Key: "f/a"}, inventory.SummaryOf("f/a", &rec))
+			if got := r.Status()[1].QuotaUsed; got != r.used("f/") {
+				t.Errorf("with the clock %v ahead, the quota counts %d bytes, want %d", clockAhead, got, r.used("f/"))
+			}
+		})
+	}
+}
+
+func TestWriteThatEndsAfterACountIsCounted(t *testing.T) {
 	runRig(t, "", "f/=1MiB", true, func(r *rig) {
-		r.mustPut("f/a", mib/2)
-		time.Sleep(idleRestMin)
-		rec, _, _ := r.Read(t.Context(), "f/a", false)
-		r.Replaced(inventory.Summary{Key: "f/a"}, inventory.SummaryOf("f/a", &rec))
-		if got := r.Status()[1].QuotaUsed; got != r.used("f/") {
-			t.Errorf("the quota counts %d bytes, want %d", got, r.used("f/"))
+		version := register.Stamp{Time: r.now()}
+		r.reload("", "f/=2MiB") // counts anew
+		synctest.Wait()
+		value := inventory.Summary{Key: "f/a", Kind: register.Data, Length: mib / 2, Version: version}
+		r.Replaced(inventory.Summary{Key: "f/a"}, value)
+		r.Replaced(value, inventory.Summary{Key: "f/b", Kind: register.Tombstone, Version: version}) // the count may have seen this delete
+		if got, want := r.Status()[1].QuotaUsed, Cost("f/a", mib/2); got != want {
+			t.Errorf("the quota counts %d bytes, want %d", got, want)
 		}
 	})
 }
@@ -225,22 +244,91 @@ func TestManyWritesThatWaitForRoomPollNoMoreThanAFew(t *testing.T) {
 	})
 }
 
+// Later writes must not take the room that was made for an earlier one, least of all for a large one.
 func TestEvictionKeepsUpOnABusyCluster(t *testing.T) {
-	runRig(t, "c/=30d", "c/=4000KiB,evict", true, func(r *rig) {
-		r.beforeDelete = func(key.Key) { _ = sleep.For(r.t.Context(), 500*time.Millisecond) }
+	for _, tc := range []struct {
+		perSecond int   // at 150, the cache turns over in seven seconds
+		oddSize   int64 // of one write
+	}{{150, small}, {150, mib}, {50, mib}} {
+		runRig(t, "c/=30d", "c/=4000KiB,evict", true, func(r *rig) {
+			r.beforeDelete = func(key.Key) { r.pass(500 * time.Millisecond) }
+			var wg sync.WaitGroup
+			var refused, late atomic.Int64
+			for i := range 40 * tc.perSecond {
+				r.pass(time.Second / time.Duration(tc.perSecond))
+				wg.Go(func() {
+					size, began := int64(small), time.Now()
+					if i == 25*tc.perSecond {
+						size = tc.oddSize
+					}
+					if r.put(fmt.Sprint("c/", i), size) != nil {
+						refused.Add(1)
+					} else if time.Since(began) > evictionWait/2 {
+						late.Add(1)
+					}
+				})
+			}
+			if wg.Wait(); refused.Load() > 0 || late.Load() > 0 {
+				t.Errorf("%+v: %d writes were refused, and %d waited for over %v", tc, refused.Load(), late.Load(), evictionWait/2)
+			}
+		})
+	}
+}
+
+func TestWriteThatFitsIsNotRefusedForOneThatWaits(t *testing.T) {
+	for quota, patience := range map[string]time.Duration{"c/=400KiB": 0, "c/=400KiB,evict": evictionWait + time.Second} {
+		runRig(t, "c/=30d", quota, true, func(r *rig) {
+			r.beforeDelete = func(key.Key) { r.pass(time.Minute) }
+			for i := range 70 {
+				r.mustPut(fmt.Sprint("c/", i), small)
+			}
+			underWay, _ := r.Admit(t.Context(), "c/under-way", -1, func(func()) error { return errors.New("it gave up its slot") })
+			defer underWay.Release()
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			wg.Go(func() { _ = r.put("c/large", 200<<10) })
+			synctest.Wait()
+
+			began := time.Now()
+			if _, err := io.Copy(io.Discard, underWay.Metered(strings.NewReader(strings.Repeat("x", 2*blockBytes)))); err != nil || time.Since(began) > 0 {
+				t.Errorf("%s: an upload under way got %v after %v", quota, err, time.Since(began))
+			}
+			for i := range 20 {
+				wg.Go(func() {
+					upload, err := r.admit(fmt.Sprint("c/new/", i), small)
+					if upload.Release(); err != nil || time.Since(began) > patience {
+						t.Errorf("%s: a small value got %v after %v", quota, err, time.Since(began))
+					}
+				})
+			}
+		})
+	}
+}
+
+func TestUploadUnderWayDoesNotWaitBehindAWriteThatNeedsItsRoom(t *testing.T) {
+	runRig(t, "c/=30d", "c/=400KiB,evict", true, func(r *rig) {
+		r.beforeDelete = func(key.Key) { r.pass(time.Second) }
+		for i := range 60 {
+			r.mustPut(fmt.Sprint("c/", i), small)
+		}
 		var wg sync.WaitGroup
-		var refused atomic.Int64
-		for i := range 6000 { // 150 a second, so the cache turns over in seven
-			_ = sleep.For(r.t.Context(), time.Second/150)
+		defer wg.Wait()
+		for i := range 4 {
 			wg.Go(func() {
-				if r.put(fmt.Sprint("c/", i), small) != nil {
-					refused.Add(1)
+				upload, _ := r.admit(fmt.Sprint("c/chunked/", i), -1)
+				defer upload.Release()
+				value := upload.Metered(strings.NewReader(strings.Repeat("x", 13*blockBytes)))
+				_, first := io.CopyN(io.Discard, value, 9*blockBytes)
+				r.pass(time.Second / 2)
+				_, rest := io.Copy(io.Discard, value)
+				r.pass(time.Second / 10)
+				if err := errors.Join(first, rest); err != nil {
+					t.Error(err)
 				}
 			})
 		}
-		if wg.Wait(); refused.Load() > 0 {
-			t.Errorf("%d writes were refused", refused.Load())
-		}
+		synctest.Wait()
+		r.mustPut("c/large", 55*blockBytes)
 	})
 }
 
