@@ -61,7 +61,7 @@ func TestCeilingIsRaisedAheadOnlyWhileBusy(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- d.Run(ctx) }()
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour + time.Millisecond) // a tick at the moment of the first request could raise the ceiling for it
 		if n := store.Calls("RaiseCeiling"); n != 0 {
 			t.Errorf("an idle node raised its ceiling %d times", n)
 		}
