@@ -282,11 +282,12 @@ func TestIncrementsUnderFaultsAreAppliedAtMostOnce(t *testing.T) {
 			var wg sync.WaitGroup
 			for i := range clients {
 				wg.Go(func() {
+					m := c.nodes[(int(seed)+i)%5]
 					for range writesEach {
-						switch err := c.nodes[(int(seed)+i)%5].increment(t, "n"); {
+						switch err := m.increment(t, "n"); {
 						case err == nil:
 							done.Add(1)
-						case errors.Is(err, register.ErrPrecondition):
+						case m.isRefusal(err):
 							refused.Add(1)
 						default:
 							unknown.Add(1)

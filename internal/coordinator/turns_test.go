@@ -244,10 +244,17 @@ func (m *member) increment(t *testing.T, k key.Key) error {
 	change.Condition.IfMatch = register.Tags{Sent: true, Versions: []register.Stamp{version}}
 	_, err := m.Write(t.Context(), k, change, strings.NewReader(strconv.FormatInt(n+1, 10)), -1)
 	var unknown *register.UnknownError
-	if err != nil && !errors.Is(err, register.ErrPrecondition) && !errors.As(err, &unknown) {
+	if err != nil && !m.isRefusal(err) && !errors.As(err, &unknown) {
 		t.Errorf("write: %v", err)
 	}
 	return err
+}
+
+// isRefusal reports whether err rightly says that nothing was written. A write may first have to settle an earlier one.
+// If those accepts are lost, it has no quorum. That is right only where the test loses accepts.
+func (m *member) isRefusal(err error) bool {
+	_, noQuorum := err.(*register.QuorumError) // not one that is the cause of an unknown outcome
+	return errors.Is(err, register.ErrPrecondition) || noQuorum && m.rng != nil
 }
 
 func TestOneOfManyConditionalPutsWins(t *testing.T) {
