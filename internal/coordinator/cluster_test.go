@@ -42,6 +42,7 @@ type member struct {
 	store           *replicatest.Store
 	down            atomic.Bool // messages to this node fail with an error
 	knownDown       atomic.Bool // the others know that this node is down
+	cutFrom         *member     // the link between that node and this one is down, and both know it
 	dropsMessages   atomic.Bool // messages to this node get no answer if shouldDrop(m) returns true
 	shouldDrop      func(m register.Message) bool
 	resets          bool                          // a dropped message fails at once, as when its connection breaks
@@ -170,7 +171,9 @@ type remote struct {
 	from *member
 }
 
-func (r remote) Up() bool { return !r.knownDown.Load() }
+func (r remote) Up() bool { return !r.knownDown.Load() && !r.isCut() }
+
+func (r remote) isCut() bool { return r.cutFrom == r.from || r.from.cutFrom == r.member }
 
 func (r remote) Ready() bool { return true }
 
@@ -198,7 +201,7 @@ func (r remote) checkReachable(ctx context.Context) error {
 	case r.from.isDead():
 		<-ctx.Done()
 		return ctx.Err()
-	case r.down.Load() || r.isDead():
+	case r.down.Load() || r.isDead() || r.isCut():
 		return errDown
 	}
 	return nil

@@ -231,6 +231,26 @@ func TestMissingMajorityIsExplained(t *testing.T) {
 	})
 }
 
+// One replica is down, and the other two do not reach each other. A node without a copy that reaches both has a quorum.
+func TestEntryNodeCoordinatesIfOnlyItReachesAQuorum(t *testing.T) {
+	for name, value := range map[string]string{"short value": "value", "long value": strings.Repeat("v", 1<<20)} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newWideCluster(t, 4, 3, nil)
+				c.nodes[0].cutFrom = c.nodes[1]
+				c.nodes[2].knownDown.Store(true)
+				c.nodes[2].down.Store(true)
+				began := time.Now()
+				c.nodes[3].mustPut(t, "k", value)
+				c.nodes[3].expect(t, "k", value)
+				if took := time.Since(began); took > 0 {
+					t.Errorf("the requests waited for %v", took)
+				}
+			})
+		})
+	}
+}
+
 func TestOverloadedCoordinatorIsNotTakenOver(t *testing.T) {
 	c := newCluster(t, 3, func(i int, config *coordinator.Config, _ *replicatest.Store) {
 		if i == 0 {

@@ -184,8 +184,11 @@ func (d *delegation) seemsIdle(ctx context.Context, preferred ring.NodeID) bool 
 // replica. Next comes this node if it holds a copy, because a local report cannot be lost. Then come the other
 // live replicas. This node comes last if it has no copy.
 func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
-	if len(d.assignees) >= coordinatorsMax || d.failures.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
+	if len(d.assignees) >= coordinatorsMax || ctx.Err() != nil || !time.Now().Before(d.deadline) {
 		return 0, false
+	}
+	if d.failures.quorumsMissed > 1 { // replicas that do not reach each other may still form a quorum for this node
+		return d.node, d.untried(d.node)
 	}
 	if len(d.assignees) > 0 && d.set.Holds(d.node) && d.canCoordinate(d.node) && d.untried(d.node) {
 		return d.node, true
