@@ -147,6 +147,7 @@ type Coordinator struct {
 
 	spareChunks chan struct{}   // a slot for each chunk that a spread holds beyond its window
 	backlogs    sync.Map        // ring.NodeID → *backlog
+	relays      sync.Map        // relayID → *sharedRelay
 	stopping    context.Context // ends the uploads that trail behind their writes, and their accepts
 	stop        context.CancelFunc
 }
