@@ -61,6 +61,7 @@ type Recorder struct {
 	unknownCounts []atomic.Int64
 	Clients       int
 	Lists         bool          // the clients list the keys, too; set it before they run
+	Unsettled     bool          // full disks may leave keys without a quorum for writes; see Recorder.mayBeUnsettled
 	lastValueID   atomic.Uint64 // each put increments this counter and writes the result as its value
 
 	mu        sync.Mutex // guards the fields below
@@ -86,6 +87,9 @@ func (rec *Recorder) CheckLinearizable(dir string) error {
 func (rec *Recorder) Operations() (ops []porcupine.Operation, unknown int) {
 	end := time.Since(rec.began).Nanoseconds() + 1
 	for _, op := range rec.ops {
+		if rec.mayBeUnsettled(op) {
+			continue
+		}
 		if op.Input.(history.Operation).Result == history.Unknown {
 			unknown++
 			op.Return = end

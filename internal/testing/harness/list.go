@@ -81,17 +81,8 @@ func (c *HistoryClient) list(ctx context.Context, byFolders bool) bool {
 	entries, last, err := c.client.List(ctx, query, []int{2, 5, 1000}[c.rng.IntN(3)])
 	r := c.client.listRequest(prefix, began, last, err)
 	var ops []history.Operation
-	for n := 0; n < len(rec.unknownCounts) && err == nil; n++ {
-		if byFolders && rec.generation(n) > 0 {
-			continue // the folder holds several keys, and does not show which of them exists
-		}
-		for generation := range rec.generation(n) + 1 {
-			op := history.Operation{Key: rec.key(n, generation), Kind: history.List, Result: history.Done}
-			if i := slices.IndexFunc(entries, func(e apitypes.ListEntry) bool { return e.Key == op.Key || e.Key == path.Dir(op.Key)+"/" }); i >= 0 {
-				op.Got = listedValue(entries[i])
-			}
-			ops = append(ops, op)
-		}
+	if err == nil {
+		ops = rec.listed(entries, byFolders)
 	}
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
@@ -108,6 +99,39 @@ func (c *HistoryClient) list(ctx context.Context, byFolders bool) bool {
 		c.onRequestDone(r)
 	}
 	return err == nil
+}
+
+// listed returns what a list says of each key. A value that is rightly marked as unsettled says nothing.
+func (rec *Recorder) listed(entries []apitypes.ListEntry, byFolders bool) (ops []history.Operation) {
+	for n := range rec.unknownCounts {
+		if byFolders && rec.generation(n) > 0 {
+			continue // the folder holds several keys, and does not show which of them exists
+		}
+		for generation := range rec.generation(n) + 1 {
+			op := history.Operation{Key: rec.key(n, generation), Kind: history.List, Result: history.Done}
+			i := slices.IndexFunc(entries, func(e apitypes.ListEntry) bool { return e.Key == op.Key || e.Key == path.Dir(op.Key)+"/" })
+			if rec.Unsettled && i >= 0 && entries[i].Unsettled {
+				continue
+			}
+			if i >= 0 {
+				op.Got = listedValue(entries[i])
+			}
+			ops = append(ops, op)
+		}
+	}
+	return ops
+}
+
+// mayBeUnsettled reports whether op is a list that may show a pending write. If full disks keep a key from being
+// settled, a list shows its newest copy. A value is then marked, but a tombstone or a folder is not.
+func (rec *Recorder) mayBeUnsettled(op porcupine.Operation) bool {
+	list := op.Input.(history.Operation)
+	return rec.Unsettled && list.Kind == history.List && slices.ContainsFunc(rec.ops, func(other porcupine.Operation) bool {
+		w := other.Input.(history.Operation)
+		isDelete := w.Kind == history.Delete || w.Kind == history.DeleteIfMatch
+		return w.Key == list.Key && other.Call <= op.Return && (other.Return >= op.Call || w.Result == history.Unknown) &&
+			(list.Got == 0 && isDelete || list.Got == history.SomeValue && w.Kind.IsPut())
+	})
 }
 
 // listedValue returns the number of the value that an entry stands for.

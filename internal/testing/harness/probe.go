@@ -94,9 +94,10 @@ func (c *VerdictChecker) probeAll(ctx context.Context) probes {
 }
 
 // probe reads, writes and deletes a key, and stops at the first failure. The delete makes the next write create the key
-// again: a full disk refuses that, but allows overwriting a small value.
+// again: a full disk refuses that, but allows overwriting a small value. It also reads what it wrote: a write can pass
+// through another node that has a quorum, while this one has none for the read.
 func (c *VerdictChecker) probe(ctx context.Context, key string) probe {
-	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodDelete} {
+	for _, method := range []string{http.MethodGet, http.MethodPut, http.MethodGet, http.MethodDelete} {
 		var value []byte
 		if method == http.MethodPut {
 			value = []byte("probe")
@@ -113,12 +114,13 @@ func (c *VerdictChecker) probe(ctx context.Context, key string) probe {
 }
 
 // outcomeOf classifies an answer. A missing quorum shows as 507 if full disks cause it. It shows as 504 if the replicas
-// fail in the middle of a write.
+// fail in the middle of a write. A read that lacks one to settle its key says that the copies differ.
 func outcomeOf(resp Response) outcome {
 	switch {
 	case resp.Status < http.StatusMultipleChoices, resp.Status == http.StatusNotFound:
 		return succeeded
 	case resp.Status == http.StatusServiceUnavailable && bytes.Contains(resp.Body, []byte("no quorum")),
+		resp.Status == http.StatusServiceUnavailable && bytes.Contains(resp.Body, []byte("copies differ")),
 		resp.Status == http.StatusInsufficientStorage, resp.Status == http.StatusGatewayTimeout:
 		return noQuorum
 	}

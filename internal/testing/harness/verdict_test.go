@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,8 +24,10 @@ type fakeNode struct {
 	status     int
 	text       string
 	refusals   int64 // if set, the partitions recover after this many refusals
+	ifWritten  bool  // they refuse only while the key has a value
 
 	probed, refused atomic.Int64
+	written         sync.Map // of keys
 }
 
 func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -42,6 +45,12 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(v)
 	default:
 		n.probed.Add(1)
+		if r.Method != http.MethodGet {
+			n.written.Store(key, r.Method == http.MethodPut)
+		}
+		if written, _ := n.written.Load(key); n.ifWritten && written != true {
+			return
+		}
 		if part < n.broken && r.Method == n.method && (n.refusals == 0 || n.refused.Add(1) <= n.refusals) {
 			http.Error(w, n.text, n.status)
 		}
@@ -64,6 +73,7 @@ func TestVerdictChecker(t *testing.T) {
 		{"all is served", &fakeNode{verdict: served}, ServedAgreed},
 		{"reads fail as reported", &fakeNode{verdict: unavailable, broken: 2, method: get, status: 503, text: quorum}, OutageAgreed},
 		{"disks are full as reported", &fakeNode{verdict: readOnly, broken: 2, method: put, status: 507}, OutageAgreed},
+		{"only reads of new values fail, as reported", &fakeNode{verdict: unavailable, broken: 2, method: get, ifWritten: true, status: 503, text: "the key's copies differ"}, OutageAgreed},
 		{"reads of one partition fail unreported", &fakeNode{verdict: served, broken: 1, method: get, status: 503, text: quorum}, Contradicted},
 		{"writes of one partition fail unreported", &fakeNode{verdict: served, broken: 1, method: put, status: 503, text: quorum}, Contradicted},
 		{"more partitions fail than reported", &fakeNode{verdict: unavailable, broken: 3, method: get, status: 503, text: quorum}, Contradicted},

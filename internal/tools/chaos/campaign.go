@@ -193,7 +193,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.printf("step %d: %v", n, s)
 	c.requests, c.counted = nil, nil
 	history := harness.NewRecorder(strconv.Itoa(n), hotKeysPerStep, clientTimeout)
-	history.Lists = true
+	history.Lists, history.Unsettled = true, s.mayUnsettle()
 	clientCtx, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	addClients := func(server harness.Server, count int, unaffected bool) {
@@ -313,7 +313,7 @@ func (c *campaign) runFaults(ctx context.Context, s step) (injected, healed, rec
 		return injected, healed, recovered, err
 	}
 	for _, f := range s.faults {
-		if err = c.checkEffect(ctx, f); err != nil {
+		if err = c.checkEffect(ctx, s, f); err != nil {
 			return injected, healed, recovered, fmt.Errorf("%s had no effect: %w", f, err)
 		}
 	}

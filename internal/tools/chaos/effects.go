@@ -22,14 +22,17 @@ const (
 	clockTolerance = time.Minute     // how far a node's clock may be from the expected time
 )
 
-// checkEffect returns an error if a fault has no visible effect.
-func (t *targets) checkEffect(ctx context.Context, f fault) error {
+// checkEffect returns an error if a fault of the step has no visible effect.
+func (t *targets) checkEffect(ctx context.Context, s step, f fault) error {
 	ctx, cancel := context.WithTimeout(ctx, effectTimeout)
 	defer cancel()
 	first := t.firstNode(f)
 	switch f.kind {
 	case isolated, inboundCut, outboundCut, linkCut, oneWayCut, split, allIsolated:
 		for _, link := range linksToCut(f, len(t.members)) {
+			if s.stops(link[0]) {
+				continue // it sends no packets
+			}
 			if err := poll.Await(ctx, func() error { return checkDropped(link[0], link[1]) }); err != nil {
 				return err
 			}

@@ -268,3 +268,15 @@ func (s step) unaffected(node int) bool { return !slices.Contains(s.affectedNode
 func (s step) balancerStaysUp() bool {
 	return !slices.ContainsFunc(s.faults, func(f fault) bool { return f.kind == balancerKilled })
 }
+
+// mayUnsettle reports whether a full disk meets another fault, so that some keys can be read but not settled.
+func (s step) mayUnsettle() bool {
+	return s.safetyOnly && slices.ContainsFunc(s.faults, func(f fault) bool { return f.kind == diskFull || f.kind == disksFilled })
+}
+
+// stops reports whether a fault that can be combined with another keeps the node from running.
+func (s step) stops(node int) bool {
+	return slices.ContainsFunc(s.faults, func(f fault) bool {
+		return slices.Contains([]faultKind{killed, paused, powerCut}, f.kind) && f.nodes[0] == node
+	})
+}
